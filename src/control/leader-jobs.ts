@@ -14,7 +14,7 @@ import {
   retirementJob,
   type StandbyIo,
   standbyImageJob,
-  standbyPassJob,
+  standbySyncJob,
 } from './data/standby/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
@@ -97,7 +97,7 @@ function volumeJobs({
     releaseSnapshotJob(takeSnapshots),
     snapshotHoldJob(sendHolders),
     copyReviewJob(reviewCopies),
-    standbyPassJob(standby),
+    standbySyncJob(standby),
     standbyImageJob(standby),
     retirementJob(retire),
     previewRemovalJob(previews),

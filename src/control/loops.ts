@@ -4,9 +4,9 @@ import { rootRotationLoop } from './cluster/root-rotation/index.ts';
 import {
   awaitsDeparture,
   conversionLoop,
+  failoverLoop,
   operationCreation,
   planDataRollback,
-  takeoverLoop,
 } from './data/operations/index.ts';
 import { standbyLoop } from './data/standby/index.ts';
 import { allocateLoop } from './network/allocator/index.ts';
@@ -53,7 +53,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     recoveryLoop(),
     conversionLoop(),
     standbyLoop(),
-    takeoverLoop(),
+    failoverLoop(),
   ];
 }
 

@@ -2,19 +2,19 @@
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
 
-/** Where the copy of a volume belongs. All records of a group have the same value, and an ordinary pass does not change it. */
+/** Where the copy of a volume belongs. All records of a group have the same value, and an ordinary sync does not change it. */
 export interface StandbyAssignment {
   /** It is absent only together with an `Obstacle`. */
   readonly NodeID?: NodeId;
-  /** Why there are no passes. */
+  /** Why there are no syncs. */
   readonly Obstacle?: string;
   /** The store time since which the group could not have run on that node. */
   readonly UnfitSince?: Instant;
-  /** A pass of the current generation has reached that node. Only the node knows how old its copy is. */
+  /** A sync of the current generation has reached that node. Only the node knows how old its copy is. */
   readonly HasCopy?: true;
   /** The previous standby, which keeps its copy until the new one has one. */
   readonly FormerNodeID?: NodeId;
-  /** Why several passes in a row have failed. */
+  /** Why several syncs in a row have failed. */
   readonly PassError?: string;
   /** Why the node could not start the tasks, such as an image that it cannot pull. */
   readonly StartError?: string;
@@ -41,7 +41,7 @@ export interface HandoverProgress {
   readonly message: string;
 }
 
-/** A volume record as both nodes of a pass see it. */
+/** A volume record as both nodes of a sync see it. */
 export interface StandbyVolume {
   readonly recordId: string;
   readonly name: string;
@@ -50,12 +50,12 @@ export interface StandbyVolume {
   readonly generation: number;
 }
 
-/** What a standby has stored about one volume at the end of a pass. */
+/** What a standby has stored about one volume at the end of a sync. */
 export interface StandbyEntry {
   readonly recordId: string;
   readonly snapshotId: string;
   readonly generation: number;
-  /** The number that the standby has given to the pass. Entries with the same number show one instant. */
+  /** The number that the standby has given to the sync. Entries with the same number show one instant. */
   readonly sequence: number;
   /** A store time. The snapshot has every write from before it. */
   readonly confirmedAt: Instant;
@@ -63,7 +63,7 @@ export interface StandbyEntry {
 
 /** What a node has of some volumes. */
 export interface StandbyInventory {
-  /** The number of the last pass that the node has completed, for any volume. */
+  /** The number of the last sync that the node has completed, for any volume. */
   readonly sequence: number;
   readonly entries: readonly StandbyEntry[];
   /** The newest snapshots of each volume. They need not be sent, and they can be the parents of incremental streams. */
@@ -106,7 +106,7 @@ export function findCompleteCopy(inventory: StandbyInventory, recordIds: readonl
   return copy?.isAtomic ? copy : undefined;
 }
 
-/** Returns the name under which both nodes hold the snapshots that the passes of a volume need. */
+/** Returns the name under which both nodes hold the snapshots that the syncs of a volume need. */
 export const standbyHolder = (recordId: string): string => `standby/${recordId}`;
 
 export const isStandbyHolder = (holder: string): boolean => holder.startsWith(standbyHolder(''));

@@ -47,7 +47,7 @@ export interface NodeSource extends OperationNode, SlotReference {
   readonly Replica: string;
   /** The services for which the user was authorized, sorted. */
   readonly ServiceIDs: readonly ServiceId[];
-  /** The target is the standby of the volumes, so passes carry the data. */
+  /** The target is the standby of the volumes, so syncs carry the data. */
   readonly UsesStandby?: true;
 }
 
@@ -177,7 +177,7 @@ export function changesNode(source: VolumeSource): source is NodeSource | Standb
 }
 
 /** Reports whether a standby's copy becomes the data. The volumes of the former primary then expire by themselves. */
-export function isTakeover(source: VolumeSource): boolean {
+export function isPromotion(source: VolumeSource): boolean {
   return source.Kind === 'standby' || (source.Kind === 'node' && source.UsesStandby === true);
 }
 
@@ -197,7 +197,7 @@ export function derivedVolumeName(name: string, role: 'staged' | 'before', opera
 /** Returns every volume with previous data that an operation has left, and that only a user deletes. */
 export function oldCopiesOf({ Spec, Status: { KeptVolumes = [], OldCopies = [] } }: VolumeOperation): VolumeCopy[] {
   const kept = KeptVolumes.map((Name) => ({ Name, Hostname: Spec.Target.Hostname }));
-  return isTakeover(Spec.Source) ? kept : [...kept, ...OldCopies];
+  return isPromotion(Spec.Source) ? kept : [...kept, ...OldCopies];
 }
 
 /** Returns the command that undoes an operation after its swap, if there is one. */

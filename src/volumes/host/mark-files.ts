@@ -50,7 +50,7 @@ async function fingerprintOfData(
   const volume = await engine.findVolume(name, signal);
   if (volume === undefined) return undefined;
   if (volume.driver !== 'local' || !isRoot) return EXISTS;
-  // The embedded engine has its volumes in the state directory. Each pass to a standby gets here twice.
+  // The embedded engine has its volumes in the state directory. Each sync to a standby gets here twice.
   const identify = volumes.dataPath === undefined ? identityOf : identityOfOwnDirectory;
   // The daemon cannot see the directories of an engine that is in a container.
   return (await identify(dirname(await volumes.mountPoint(name, signal)))) ?? EXISTS;

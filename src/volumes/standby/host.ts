@@ -24,7 +24,7 @@ export interface StandbyHostOptions {
   readonly stateDirectory: string;
 }
 
-/** Serves this node's part of each pass, as the primary or as the standby. See docs/design/standby.md. */
+/** Serves this node's part of each sync, as the primary or as the standby. See docs/design/standby.md. */
 export class StandbyHost {
   readonly #options: StandbyHostOptions;
   readonly #ledger: StandbyLedger;

@@ -9,9 +9,9 @@ import {
 import { refused } from '../errors.ts';
 import type { VolumeMarks } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
-import type { CommitRequest, CommitResponse, PassSnapshot } from '../transport/operations.ts';
+import type { CommitRequest, CommitResponse, SyncSnapshot } from '../transport/operations.ts';
 
-/** The snapshot of the last pass and one of an interrupted pass are enough. The others help after an exchange of roles. */
+/** The snapshot of the last sync and one of an interrupted sync are enough. The others help after an exchange of roles. */
 const MAX_OFFERED_SNAPSHOTS = 4;
 
 export interface LedgerState {
@@ -33,7 +33,7 @@ export interface LedgerStorage {
 }
 
 /**
- * Decides, for both ends of a pass, which snapshots a node keeps, and which passes it refuses. The simulator runs it too. See
+ * Decides, for both ends of a sync, which snapshots a node keeps, and which syncs it refuses. The simulator runs it too. See
  * docs/design/standby.md.
  */
 export class StandbyLedger {
@@ -70,7 +70,7 @@ export class StandbyLedger {
     offeredIds: readonly string[],
     take: () => Promise<readonly LocalSnapshot[]>,
     signal: AbortSignal,
-  ): Promise<PassSnapshot[]> {
+  ): Promise<SyncSnapshot[]> {
     await this.#requireOriginals(volumes, signal);
     const taken = await take();
     return await this.#lock.run(async () => {
@@ -91,13 +91,13 @@ export class StandbyLedger {
   /**
    * Runs on the standby, before a stream is read.
    *
-   * @throws {RucheError} `volume-operation-refused` if the volume's generation has been deposed.
+   * @throws {RucheError} `volume-operation-refused` if a later generation has fenced that of the volume.
    */
   admit(volume: StandbyVolume, signal: AbortSignal): Promise<void> {
-    return this.#lock.run(async () => this.#requireNotDeposed(await this.#read(), volume, signal), signal);
+    return this.#lock.run(async () => this.#requireNotFenced(await this.#read(), volume, signal), signal);
   }
 
-  /** Holds a snapshot that has arrived. It replaces one from an interrupted pass, but never the complete copy. */
+  /** Holds a snapshot that has arrived. It replaces one from an interrupted sync, but never the complete copy. */
   noteArrival({ recordId }: StandbyVolume, id: string, signal: AbortSignal): Promise<void> {
     return this.#lock.run(async () => {
       const complete = entryOf(await this.#read(), recordId);
@@ -106,17 +106,17 @@ export class StandbyLedger {
   }
 
   /**
-   * Makes the snapshots of a pass the complete copy of their volumes, in one durable write.
+   * Makes the snapshots of a sync the complete copy of their volumes, in one durable write.
    *
-   * It is not accepted if another pass has completed since this one has read the inventory, because its snapshots could be older.
+   * It is not accepted if another sync has completed since this one has read the inventory, because its snapshots could be older.
    *
-   * @throws {RucheError} `volume-operation-refused` if a generation has been deposed, or a snapshot is missing.
+   * @throws {RucheError} `volume-operation-refused` if a generation is fenced, or a snapshot is missing.
    */
   commit({ volumes, afterSequence, confirmedAt }: CommitRequest, signal: AbortSignal): Promise<CommitResponse> {
     const recordIds = volumes.map(({ recordId }) => recordId);
     return this.#lock.run(async () => {
       const state = await this.#read();
-      for (const volume of volumes) await this.#requireNotDeposed(state, volume, signal);
+      for (const volume of volumes) await this.#requireNotFenced(state, volume, signal);
       const isOvertaken = recordIds.some((id) => (entryOf(state, id)?.sequence ?? 0) > afterSequence);
       if (isOvertaken) return { isAccepted: false, inventory: this.#inventory(state, recordIds) };
 
@@ -190,7 +190,7 @@ export class StandbyLedger {
     }
   }
 
-  async #requireNotDeposed(state: LedgerState, volume: StandbyVolume, signal: AbortSignal): Promise<void> {
+  async #requireNotFenced(state: LedgerState, volume: StandbyVolume, signal: AbortSignal): Promise<void> {
     const { recordId, name, generation } = volume;
     const entry = entryOf(state, recordId);
     const mark = await this.#marks.markOf(name, signal);
@@ -217,7 +217,7 @@ export class StandbyLedger {
     if (!snapshot.holds.includes(holder)) await this.#storage.setHold(id, holder, true);
   }
 
-  /** It writes nothing if the holds are right, as in an idle pass. */
+  /** It writes nothing if the holds are right, as in an idle sync. */
   async #holdOnly(recordId: string, ids: ReadonlyArray<string | undefined>): Promise<void> {
     const holder = standbyHolder(recordId);
     for (const id of ids) if (id !== undefined) await this.#hold(recordId, id);

@@ -8,7 +8,7 @@ const WAIT_MS = 1_000;
 const CALL_TIMEOUT_MS = 10_000;
 /** Any viewer can read the status, so a node is called at most once in this time. */
 const REUSE_MS = 1_000;
-/** An old response overstates the age of a copy. This is well below the age at which a copy counts as behind. */
+/** An old response overstates the lag of a copy. This is well below the lag at which a copy no longer counts as current. */
 const MAX_RESPONSE_AGE_MS = 30_000;
 
 /** Asks the standbys for their copies, on behalf of the status, the API and the metrics of any manager. */

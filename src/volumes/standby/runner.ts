@@ -1,5 +1,5 @@
 import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
-import type { PassPlan, StandbyIo } from '../../control/index.ts';
+import type { StandbyIo, SyncPlan } from '../../control/index.ts';
 import {
   findCompleteCopy,
   type NodeId,
@@ -12,7 +12,7 @@ import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { withStallTimeout } from '../streams.ts';
 import { previewOf } from '../task-preview.ts';
-import type { PassSnapshot, StreamRequest } from '../transport/operations.ts';
+import type { StreamRequest, SyncSnapshot } from '../transport/operations.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 
 /** A node responds from its memory, or after one small write. */
@@ -20,7 +20,7 @@ const CALL_TIMEOUT_MS = 30_000;
 /** A node first writes all dirty data of its pool, both before a snapshot and at the end of a stream. */
 const FLUSH_TIMEOUT_MS = 5 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
-/** Only a pass that was canceled, or one of a former leader, can overtake another. */
+/** Only a sync that was canceled, or one of a former leader, can overtake another. */
 const ATTEMPTS = 3;
 /** All streams pass through the leader. Full ones have their own limits, so that they never delay an incremental one. */
 const MAX_FULL_STREAMS = 4;
@@ -47,8 +47,8 @@ export interface StandbyRunnerOptions {
 /** Does a manager's I/O for standbys. The simulator runs it too. See docs/design/standby.md. */
 export class StandbyRunner implements StandbyIo {
   readonly #options: StandbyRunnerOptions;
-  /** The standby's last response to each plan. A job repeats the same object, so an idle pass needs only one call to each node. */
-  readonly #inventories = new WeakMap<PassPlan, StandbyInventory>();
+  /** The standby's last response to each plan. A job repeats the same object, so an idle sync needs only one call to each node. */
+  readonly #inventories = new WeakMap<SyncPlan, StandbyInventory>();
   readonly #fullStreams = new Semaphore(MAX_FULL_STREAMS);
   /** The permits for each kind of stream from one node to another. */
   readonly #lanes = new Map<string, Semaphore>();
@@ -58,12 +58,12 @@ export class StandbyRunner implements StandbyIo {
   }
 
   /**
-   * Resolves when the standby durably has every write from before the call. It can run beside another pass of the same group, so it also
-   * serves as the final pass after the tasks have stopped.
+   * Resolves when the standby durably has every write from before the call. It can run beside another sync of the same group, so it also
+   * serves as the final sync after the tasks have stopped.
    *
    * @throws {RucheError} An error of `VolumeTransport`. The standby's previous copy stays usable.
    */
-  async pass(plan: PassPlan, signal: AbortSignal): Promise<StandbyCopy> {
+  async sync(plan: SyncPlan, signal: AbortSignal): Promise<StandbyCopy> {
     const { transport } = this.#options;
     const recordIds = plan.volumes.map(({ recordId }) => recordId);
     const describe = (inner: AbortSignal) => transport.describeStandby(plan.to, recordIds, inner);
@@ -79,7 +79,7 @@ export class StandbyRunner implements StandbyIo {
       }
       known = inventory;
     }
-    throw failed('the standby has not accepted the pass, because it keeps getting others');
+    throw failed('the standby has not accepted the sync, because it keeps getting others');
   }
 
   async prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
@@ -88,9 +88,9 @@ export class StandbyRunner implements StandbyIo {
   }
 
   /** `known` must be from before the call, so that its sequence orders these snapshots after those of the standby's copy. */
-  async #attempt(plan: PassPlan, known: StandbyInventory, signal: AbortSignal) {
+  async #attempt(plan: SyncPlan, known: StandbyInventory, signal: AbortSignal) {
     const { manager, transport } = this.#options;
-    // The snapshots are taken later, so they have every write from before this time, however long the pass takes.
+    // The snapshots are taken later, so they have every write from before this time, however long the sync takes.
     const confirmedAt = manager().storeNow();
     const { from: _from, to: _to, ...contents } = plan;
     const request = { ...contents, offeredIds: known.snapshotIds };
@@ -109,14 +109,14 @@ export class StandbyRunner implements StandbyIo {
     );
   }
 
-  async #send(plan: PassPlan, volume: StandbyVolume, snapshot: PassSnapshot, signal: AbortSignal): Promise<void> {
+  async #send(plan: SyncPlan, volume: StandbyVolume, snapshot: SyncSnapshot, signal: AbortSignal): Promise<void> {
     const { id, takenAt, parentId } = snapshot;
     if (parentId !== undefined) {
       try {
         const relay = () => this.#relay(plan, { volume, id, takenAt, parentId, sizeBytes: 0 }, signal);
         return await this.#lane('incremental', plan).run(relay, signal);
       } catch (error) {
-        // After a lost connection, the next pass can be incremental again.
+        // After a lost connection, the next sync can be incremental again.
         if (!(error instanceof RucheError && error.code === 'volume-node-failed')) throw error;
       }
     }
@@ -129,14 +129,14 @@ export class StandbyRunner implements StandbyIo {
     await this.#lane('full', plan).run(() => this.#fullStreams.run(sendAll, signal), signal);
   }
 
-  #relay(plan: PassPlan, request: StreamRequest, signal: AbortSignal): Promise<void> {
+  #relay(plan: SyncPlan, request: StreamRequest, signal: AbortSignal): Promise<void> {
     const { clock, transport } = this.#options;
     return withStallTimeout(clock, { timeoutMs: FLUSH_TIMEOUT_MS, signal }, (inner, onProgress) =>
       transport.relaySnapshot(plan, request, onProgress, inner),
     );
   }
 
-  #lane(kind: keyof typeof STREAMS_PER_PAIR, { from, to }: PassPlan): Semaphore {
+  #lane(kind: keyof typeof STREAMS_PER_PAIR, { from, to }: SyncPlan): Semaphore {
     return this.#lanes.getOrInsertComputed(`${kind} ${from} ${to}`, () => new Semaphore(STREAMS_PER_PAIR[kind]));
   }
 

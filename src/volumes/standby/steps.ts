@@ -1,10 +1,10 @@
 import { assert, RucheError, withTimeout } from '../../base/index.ts';
 import {
   chooseCopy,
-  type PassPlan,
-  planPassOfMove,
   planRetirement,
+  planSyncOfMove,
   type StepInput,
+  type SyncPlan,
   templatesOfMove,
   type VolumeOperationIo,
 } from '../../control/index.ts';
@@ -32,7 +32,7 @@ export function standbySteps({
   runner,
   isHostRunning,
 }: StandbyStepOptions): Pick<VolumeOperationIo, 'promote' | 'catchUp' | 'sendLast'> {
-  /** A pass can replace the copy meanwhile. Then a clone fails, and the next attempt stages all volumes again. */
+  /** A sync can replace the copy meanwhile. Then a clone fails, and the next attempt stages all volumes again. */
   function stageClones({ ID: operationId, Spec }: StepInput, snapshotIds: readonly string[], signal: AbortSignal) {
     const { NodeID, Hostname } = Spec.Target;
     const deadline = { timeoutMs: CLONE_TIMEOUT_MS, what: `preparing the copy on ${Hostname}`, signal };
@@ -45,14 +45,14 @@ export function standbySteps({
     });
   }
 
-  function requirePass(move: StepInput) {
-    const plan = planPassOfMove(manager().view(), move.Spec);
+  function requireSync(move: StepInput) {
+    const plan = planSyncOfMove(manager().view(), move.Spec);
     if (plan === undefined) throw failed(`${move.Spec.Target.Hostname} is no longer a usable standby`);
     return plan;
   }
 
   /** The data can return before `retirementJob` has had its turn, as in a reboot of one node after another. */
-  async function retireOldVolumes({ to, volumes }: PassPlan, signal: AbortSignal): Promise<void> {
+  async function retireOldVolumes({ to, volumes }: SyncPlan, signal: AbortSignal): Promise<void> {
     const deadline = { timeoutMs: CLONE_TIMEOUT_MS, what: 'taking a snapshot of the superseded volume', signal };
     for (const { recordId } of volumes) {
       const record = manager().view().get('volumeRecord', recordId);
@@ -91,15 +91,15 @@ export function standbySteps({
       await withTimeout(clock, deadline, (inner) =>
         runner.prepare(NodeID, templatesOfMove(manager().view(), move), inner),
       );
-      const plan = requirePass(move);
-      await runner.pass(plan, signal);
+      const plan = requireSync(move);
+      await runner.sync(plan, signal);
       await retireOldVolumes(plan, signal);
       return undefined;
     },
     async sendLast(move, signal) {
-      const plan = requirePass(move);
+      const plan = requireSync(move);
       const names = volumesOfOperation(move);
-      const copy = await runner.pass({ ...plan, stoppedVolumes: names }, signal);
+      const copy = await runner.sync({ ...plan, stoppedVolumes: names }, signal);
       const snapshotIds = names.flatMap(
         (name) => copy.snapshotIds[plan.volumes.findIndex((each) => each.name === name)] ?? [],
       );

@@ -134,7 +134,7 @@ export interface TakeRequest {
 }
 
 /** Announces the stream of one snapshot. Without a parent, it is a full one. */
-export interface StreamRequest extends PassSnapshot {
+export interface StreamRequest extends SyncSnapshot {
   readonly volume: StandbyVolume;
   /** The standby refuses unless it can spare this much. */
   readonly sizeBytes: number;
@@ -258,12 +258,12 @@ const snapshotsSchema = Type.Array(
   { maxItems: MAX_LISTED_SNAPSHOTS },
 );
 
-const passSnapshotSchema = Type.Object({
+const syncSnapshotSchema = Type.Object({
   id: snapshotIdSchema,
   takenAt: wallTimeSchema,
   parentId: Type.Optional(snapshotIdSchema),
 });
-export type PassSnapshot = Type.Static<typeof passSnapshotSchema>;
+export type SyncSnapshot = Type.Static<typeof syncSnapshotSchema>;
 
 const counterSchema = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 
@@ -310,7 +310,7 @@ export const resultSchemas = {
   'snapshot-measure': sizeSchema,
   'snapshot-clone': receiptSchema,
   'standby-describe': inventorySchema,
-  'standby-take': Type.Array(passSnapshotSchema, { maxItems: MAX_LISTED_VOLUMES }),
+  'standby-take': Type.Array(syncSnapshotSchema, { maxItems: MAX_LISTED_VOLUMES }),
   'standby-commit': Type.Object({ isAccepted: Type.Boolean(), inventory: inventorySchema }),
 } satisfies Partial<Record<NodeRequest['operation'], Type.TSchema>>;
 export type VolumeResults = { [Name in keyof typeof resultSchemas]: Type.Static<(typeof resultSchemas)[Name]> };

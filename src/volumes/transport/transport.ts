@@ -48,7 +48,6 @@ import {
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
-  type PassSnapshot,
   type RevertRequest,
   type RunOperation,
   resultSchemas,
@@ -59,6 +58,7 @@ import {
   type SwapResponse,
   type SyncRequest,
   type SyncResponse,
+  type SyncSnapshot,
   type TakeRequest,
   type TaskPreview,
   UNCHECKED_PIPELINE,
@@ -275,8 +275,8 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'standby-describe', recordIds }, signal);
   }
 
-  /** Has a primary take and hold the snapshots of a pass. They are in the order of the volumes. See `StandbyLedger.take`. */
-  takeForStandby(nodeId: NodeId, request: TakeRequest, signal: AbortSignal): Promise<PassSnapshot[]> {
+  /** Has a primary take and hold the snapshots of a sync. They are in the order of the volumes. See `StandbyLedger.take`. */
+  takeForStandby(nodeId: NodeId, request: TakeRequest, signal: AbortSignal): Promise<SyncSnapshot[]> {
     return this.#result(nodeId, { operation: 'standby-take', ...request }, signal);
   }
 
@@ -296,7 +296,7 @@ export class VolumeTransport {
     await resultOf(this.#call(to, { operation: 'standby-receive', ...request }, signal, counted(stream, onBytes)));
   }
 
-  /** Completes a pass. See `StandbyLedger.commit`. */
+  /** Completes a sync. See `StandbyLedger.commit`. */
   commitStandby(nodeId: NodeId, request: CommitRequest, signal: AbortSignal): Promise<CommitResponse> {
     return this.#result(nodeId, { operation: 'standby-commit', ...request }, signal);
   }

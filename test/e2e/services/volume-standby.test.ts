@@ -65,7 +65,7 @@ describe('a service with a standby', requiresBtrfs, () => {
   type Copy = NonNullable<ReturnType<typeof findCopy>>;
   const waitForCopy = (what: string, matches: (copy: Copy) => boolean) =>
     waitFor(what, async () => [findCopy()].find((copy) => copy !== undefined && matches(copy)), OPERATION_TIMEOUT_MS);
-  const nextCopy = ({ sequence }: Copy) => waitForCopy('another pass', (copy) => copy.sequence > sequence);
+  const nextCopy = ({ sequence }: Copy) => waitForCopy('another sync', (copy) => copy.sequence > sequence);
   async function writeAndWait(note: string): Promise<Copy> {
     await inside(`echo ${note} > /data/note`);
     return await waitForCopy(`the standby has the note "${note}"`, (copy) => copy.read(0, 'note') === note);
@@ -109,14 +109,14 @@ describe('a service with a standby', requiresBtrfs, () => {
   test('each copy shows both volumes at one instant', async () => {
     await inside('touch /data/busy');
     let copy = await waitForCopy('the counters arrive', (each) => each.read(1, 'count') !== undefined);
-    for (let passes = 0; passes < 4; passes++) {
+    for (let syncs = 0; syncs < 4; syncs++) {
       expect([0, 1]).toContain(Number(copy.read(0, 'count')) - Number(copy.read(1, 'count')));
       copy = await nextCopy(copy);
     }
     await inside('rm /data/busy');
   });
 
-  test('the last copy outlasts a kill in the middle of a stream, and the pass starts again', async () => {
+  test('the last copy outlasts a kill in the middle of a stream, and the sync starts again', async () => {
     await writeAndWait('before');
     await swarm.limitBandwidth(40);
     const incoming = join(poolOf(standby), 'incoming');
@@ -161,7 +161,7 @@ describe('a service with a standby', requiresBtrfs, () => {
     await writeAndWait('incremental');
   });
 
-  test('after a move to the standby, the passes go the other way with the next generation', async () => {
+  test('after a move to the standby, the syncs go the other way with the next generation', async () => {
     await ruche(`volume move shop_app ${standby} --yes`);
     [primary, standby] = [standby, primary];
     expect(await writeAndWait('moved')).toMatchObject({ generation: 2 });

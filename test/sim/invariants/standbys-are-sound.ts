@@ -67,7 +67,7 @@ export const standbysAreSound: Invariant = {
       if (Standby?.HasCopy && !host.data.pool.snapshots.has(entry?.snapshotId ?? ''))
         world.fail(name, `${host.name} has deleted its copy of ${Name}`);
       const key = `${host.name} ${ID}`;
-      if (!confirmedAt.has(key) || !isPassExpected(view, record)) confirmedAt.set(key, world.timeline.now);
+      if (!confirmedAt.has(key) || !isSyncExpected(view, record)) confirmedAt.set(key, world.timeline.now);
       if (isOverdue(confirmedAt.get(key) ?? 0, CONFIRMATION_DEADLINE))
         world.fail(name, `the copy of ${Name} on ${host.name} is no longer confirmed: ${JSON.stringify(Standby)}`);
     }
@@ -99,7 +99,7 @@ function hostOf(world: World, nodeId: string | undefined): Host | undefined {
 }
 
 /** Everything that this excuses is visible in the store. */
-function isPassExpected(view: View, { NodeID, Standby, Claims }: VolumeRecord): boolean {
+function isSyncExpected(view: View, { NodeID, Standby, Claims }: VolumeRecord): boolean {
   const neighbors = [...view.find('volumeRecord', 'node', NodeID)];
   const areReady = [NodeID, Standby?.NodeID].every((id) => view.get('node', id ?? '')?.Status.State === 'ready');
   return areReady && Claims.length > 0 && !Standby?.Obstacle && neighbors.every(({ Problem }) => Problem === undefined);

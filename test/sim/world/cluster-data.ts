@@ -160,12 +160,12 @@ export class ClusterData {
     };
     const sourceOf = ({ Spec: { Source, Target } }: StepInput) => (Source.Kind === 'node' ? Source : Target).NodeID;
 
-    const passes = simulatedStandbyTransport(
+    const syncs = simulatedStandbyTransport(
       { clock, random },
       (nodeId, signal, work) => call(nodeId, signal, (host) => work(host.data, (name) => isInUse(host, name))),
       (receipt, entries) => this.clones.set(receipt, entries),
     );
-    const standbyOptions = { clock, manager, transport: standbyTransport(passes) };
+    const standbyOptions = { clock, manager, transport: standbyTransport(syncs) };
     const standby = new StandbyRunner(standbyOptions);
     const isHostRunning = async ({ ID }: Node) => hostProbe(this.#isHostRunning(ID));
     const operations: VolumeOperationIo = {
@@ -254,7 +254,7 @@ export class ClusterData {
       sendHolders,
       reviewCopies: (nodeId, signal) => reviewCopies({ manager, transport: copyTransport }, nodeId, signal),
       standby,
-      retire: passes.retire,
+      retire: syncs.retire,
       previews,
     };
   }

@@ -59,7 +59,7 @@ export function findMissingData(group: FailoverGroup, standby: Node): string | u
 export function findFailoverObstacle(view: View, group: FailoverGroup): string | undefined {
   const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (standby === undefined) return 'it has no standby';
-  // A job cannot have a lease. What it writes on a lost node is lost like any other write that no pass has copied.
+  // A job cannot have a lease. What it writes on a lost node is lost like any other write that no sync has copied.
   const unleased = group.services.filter((service) => !isJob(service.Spec) && !hasLeases(view, service, group));
   if (unleased.length === 0) return findMissingData(group, standby) ?? findUnboundLeader(group);
   const names = formatList(unleased.map((service) => nameOf('service', service)));
@@ -108,7 +108,7 @@ export function findStartObstacle(view: View, group: FailoverGroup, standby: Nod
 }
 
 /**
- * Says how to return to the volumes of the previous primary. They are the best data that is left if a node is lost before its first pass.
+ * Says how to return to the volumes of the previous primary. They are the best data that is left if a node is lost before its first sync.
  * Returns `undefined` if a standby has a copy, or if there are no such volumes.
  */
 export function describeReturn(

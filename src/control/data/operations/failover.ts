@@ -2,7 +2,7 @@
  * The decisions of an operation whose source is a standby's copy. See docs/design/standby.md.
  *
  * One transaction gives the copy the next generation. Until then, the primary still has the only valid data, so its return ends the
- * operation without any loss. Afterward, no node accepts a task or a pass with the primary's generation.
+ * operation without any loss. Afterward, no node accepts a task or a sync with the primary's generation.
  */
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
@@ -94,7 +94,7 @@ export function handOver(view: View, operation: VolumeOperation, context: WriteC
   const nodes = primary === undefined ? [target] : [target, primary];
   const guard = { preconditions: nodes.map((node) => unchanged('node', node)), changes: [] };
   const relocated = Spec.Volumes.map(({ Volume: volume }, at) => ({ volume, record: group.records[at] }));
-  const arrival = { nodeId: target.ID, relocated, slots: Spec.MovedSlots, isTakeover: true };
+  const arrival = { nodeId: target.ID, relocated, slots: Spec.MovedSlots, isPromotion: true };
   const relocation = dataRelocation(view, arrival, context);
   const kept = primary === undefined ? [] : group.records.filter(({ Problem }) => Problem !== 'missing');
   const OldCopies = kept.map(({ Name }) => ({ Name, Hostname: source.Hostname }));

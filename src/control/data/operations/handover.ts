@@ -1,4 +1,4 @@
-/** Decides how long a host that is shutting down waits for the moves of `takeoverLoop`. See docs/design/standby.md. */
+/** Decides how long a host that is shutting down waits for the moves of `failoverLoop`. See docs/design/standby.md. */
 import { formatList } from '../../../base/index.ts';
 import {
   type HandoverProgress,

@@ -6,6 +6,7 @@ export { arrivalObstacle } from './capacity.ts';
 export { conversionLoop } from './conversion-loop.ts';
 export { impossible } from './errors.ts';
 export { chooseCopy } from './failover.ts';
+export { awaitsDeparture, failoverLoop } from './failover-loop.ts';
 export {
   describeReturn,
   findFailoverObstacle,
@@ -25,7 +26,7 @@ export {
   type MovePlan,
   planDeparture,
   planMove,
-  planPassOfMove,
+  planSyncOfMove,
   replicasWithDataOn,
   templatesOfMove,
 } from './move-plan.ts';
@@ -42,5 +43,4 @@ export { planDataRollback } from './rollback-plan.ts';
 export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
-export { awaitsDeparture, takeoverLoop } from './takeover-loop.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -40,9 +40,9 @@ import {
 import {
   findStandbyGroup,
   mainWriterOf,
-  type PassPlan,
-  planPass,
+  planSync,
   type StandbyGroup,
+  type SyncPlan,
   standbyNodeOf,
 } from '../standby/index.ts';
 import { impossible } from './errors.ts';
@@ -211,24 +211,24 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   return { spec, node: target, replicas: group.replicas, services, warnings: [...distinct.values()], rejection };
 }
 
-/** Returns the pass that takes all these volumes from `source` to `target`, if `target` is their standby. */
-function planPassBetween(view: View, source: NodeId, target: NodeId, names: readonly string[]): PassPlan | undefined {
+/** Returns the sync that takes all these volumes from `source` to `target`, if `target` is their standby. */
+function planSyncBetween(view: View, source: NodeId, target: NodeId, names: readonly string[]): SyncPlan | undefined {
   const record = findVolumeRecord(view, source, names[0] ?? '');
   const group = record && findStandbyGroup(view, record);
-  const plan = group && planPass(view, group);
+  const plan = group && planSync(view, group);
   const hasAll = names.every((name) => plan?.volumes.some((volume) => volume.name === name));
   return plan?.to === target && hasAll ? plan : undefined;
 }
 
-/** If passes fail, an ordinary copy may still succeed. */
+/** If syncs fail, an ordinary copy may still succeed. */
 function hasWorkingStandby(view: View, source: Node, target: Node, names: readonly string[]): boolean {
   const isFailing = names.some((name) => findVolumeRecord(view, source.ID, name)?.Standby?.PassError !== undefined);
-  return !isFailing && planPassBetween(view, source.ID, target.ID, names) !== undefined;
+  return !isFailing && planSyncBetween(view, source.ID, target.ID, names) !== undefined;
 }
 
-/** Returns the pass that carries the data of a move with `UsesStandby`, unless that has become impossible. */
-export function planPassOfMove(view: View, Spec: VolumeOperation['Spec']): PassPlan | undefined {
-  const plan = planPassBetween(
+/** Returns the sync that carries the data of a move with `UsesStandby`, unless that has become impossible. */
+export function planSyncOfMove(view: View, Spec: VolumeOperation['Spec']): SyncPlan | undefined {
+  const plan = planSyncBetween(
     view,
     sourceAs('node', { Spec }).NodeID,
     Spec.Target.NodeID,

@@ -8,7 +8,7 @@ import { type Instant, RucheError } from '../../../base/index.ts';
 import {
   equalCanonical,
   isJob,
-  isTakeover,
+  isPromotion,
   type NodeId,
   nameOf,
   nodesOfOperation,
@@ -105,7 +105,7 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
         writes.push(replaceTask(task, { ...task, Internal: { ...task.Internal, MoveTo: target.ID } }));
   }
   const relocated = arrivalsFrom(view, source.NodeID, move);
-  const arrival = { nodeId: target.ID, relocated, slots: spec.MovedSlots, isTakeover: isTakeover(source) };
+  const arrival = { nodeId: target.ID, relocated, slots: spec.MovedSlots, isPromotion: isPromotion(source) };
   writes.push(dataRelocation(view, arrival, context));
   const OldCopies = volumesOfOperation(move).map((Name) => ({ Name, Hostname: source.Hostname }));
   return { state: 'settled', status: { OldCopies }, writes };

@@ -32,16 +32,16 @@ function needsOfOperation(operation: VolumeOperation): Need[] {
 
 /**
  * A release needs its snapshots until the stack runs a good revision again. After a failure, they are the way back with
- * `ruche stack rollback --data`. Checkpoints are needed only while their deployment is in progress.
+ * `ruche stack rollback --data`. The pre-release snapshots of single services are needed only while their deployment is in progress.
  */
 function needsOfStack({ ID, History, Deployment }: StoredStack): Need[] {
   const lastSettled = History.findLastIndex(({ State }) => State === 'succeeded' || State === 'rolled-back');
   return History.slice(lastSettled + 1).flatMap(({ Number: revision, State, Snapshots = [] }) => {
     const needs = needsOfSnapshots(`release/${ID}/${revision}`, Snapshots);
     if (State !== 'deploying' && State !== 'rolling-back') return needs;
-    const checkpoints = (Deployment.Checkpoints ?? []).map(({ Snapshot }) => Snapshot);
+    const preRelease = (Deployment.Checkpoints ?? []).map(({ Snapshot }) => Snapshot);
     const restored = Deployment.Data?.Remaining ?? [];
-    return [...needs, ...needsOfSnapshots(`deployment/${ID}/${revision}`, [...checkpoints, ...restored])];
+    return [...needs, ...needsOfSnapshots(`deployment/${ID}/${revision}`, [...preRelease, ...restored])];
   });
 }
 
@@ -49,7 +49,7 @@ function needsOfSnapshots(name: string, snapshots: readonly ReleaseSnapshot[]): 
   return snapshots.flatMap((one) => (one.State === 'taken' ? { name, nodeId: one.NodeID, ids: one.IDs } : []));
 }
 
-/** Only the nodes know which snapshots their passes need, so they add these holds themselves. */
+/** Only the nodes know which snapshots their syncs need, so they add these holds themselves. */
 function needsOfRecord({ ID, NodeID, Standby }: VolumeRecord): Need[] {
   if (Standby === undefined) return [];
   const nodeIds = [NodeID, Standby.NodeID, Standby.FormerNodeID].filter((id) => id !== undefined);

@@ -72,7 +72,7 @@ function startOf(view: View, operation: VolumeOperation, now: Instant): Resumpti
 
 /**
  * Returns the name of a standby that is about to get the restored data. Until then, it has the replaced data, which is never promoted
- * automatically. A standby that cannot get a pass is not worth the wait, for the same reason.
+ * automatically. A standby that cannot get a sync is not worth the wait, for the same reason.
  */
 function findAwaitedStandby(view: View, operation: VolumeOperation): string | undefined {
   const { Source, Target } = operation.Spec;

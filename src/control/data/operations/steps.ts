@@ -32,9 +32,9 @@ export interface VolumeOperationIo {
   copy: Step;
   /** Makes the staged volumes equal to the unused source, verifies that, and syncs them. Returns `Receipts`. */
   finish: Step;
-  /** Like `copy`, for a move to the standby. It sends a pass. */
+  /** Like `copy`, for a move to the standby. It runs a sync. */
   catchUp: Step;
-  /** Like `finish`, for a move to the standby. It sends a pass of the unused source, and stages that copy. Returns `Receipts`. */
+  /** Like `finish`, for a move to the standby. It syncs the unused source, and stages that copy. Returns `Receipts`. */
   sendLast: Step;
   /** Stages the copy that the target has as a standby, if it may be promoted. Returns `Receipts` and `CopiedAt`, or `refusal`. */
   promote: Step;

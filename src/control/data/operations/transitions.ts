@@ -115,7 +115,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
   },
 };
 
-/** A move to the standby has the same rules as any other, but passes carry its data. */
+/** A move to the standby has the same rules as any other, but syncs carry its data. */
 const STANDBY_STEPS: Partial<Record<OperationPhase, keyof VolumeOperationIo>> = {
   staging: 'catchUp',
   finishing: 'sendLast',

@@ -32,14 +32,14 @@ export interface StandbyGroup extends FailoverGroup {
   readonly intervalMs: number;
 }
 
-/** What one pass copies. It is plain data. */
-export interface PassPlan {
+/** What one sync copies. It is plain data. */
+export interface SyncPlan {
   readonly from: NodeId;
   readonly to: NodeId;
   /** They are in the order of `snapshots.volumes`. */
   readonly volumes: readonly StandbyVolume[];
   readonly snapshots: SnapshotGroup;
-  /** The pass fails if a container that can write to one of these volumes is running. */
+  /** The sync fails if a container that can write to one of these volumes is running. */
   readonly stoppedVolumes?: readonly string[];
 }
 
@@ -165,10 +165,10 @@ export function standbyNodeOf({ records }: FailoverGroup): NodeId | undefined {
 }
 
 /**
- * Returns what a pass would copy now, or `undefined` if the group has no usable standby, or its primary is not known to have the data.
- * It ignores volume operations, so that one can send a final pass.
+ * Returns what a sync would copy now, or `undefined` if the group has no usable standby, or its primary is not known to have the data.
+ * It ignores volume operations, so that one can send a final sync.
  */
-export function planPass(view: View, group: StandbyGroup): PassPlan | undefined {
+export function planSync(view: View, group: StandbyGroup): SyncPlan | undefined {
   const { nodeId: from, records } = group;
   const to = standbyNodeOf(group);
   if (to === undefined || [from, to].some((id) => view.get('node', id)?.Status.State !== 'ready')) return undefined;

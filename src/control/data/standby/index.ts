@@ -9,14 +9,14 @@ export {
   findStandbyGroup,
   mainWriterOf,
   nameOfGroup,
-  type PassPlan,
-  planPass,
+  planSync,
   type StandbyGroup,
+  type SyncPlan,
   standbyGroupsOn,
   standbyNodeOf,
   templatesOfStandby,
 } from './group.ts';
-export { type StandbyIo, standbyImageJob, standbyPassJob } from './jobs.ts';
+export { type StandbyIo, standbyImageJob, standbySyncJob } from './jobs.ts';
 export { fitsOnStandby, standbyLoop } from './loop.ts';
 export { type StandbyReport, standbyReport } from './report.ts';
 export { planRetirement, type Retirement, retirementJob } from './retirement.ts';

@@ -9,18 +9,18 @@ import { affectedNodes, isBeingReplaced, RecordWrites } from '../../volumes/reco
 import { storedError } from '../backups/index.ts';
 import {
   findStandbyGroup,
-  type PassPlan,
-  planPass,
+  planSync,
   type StandbyGroup,
+  type SyncPlan,
   standbyNodeOf,
   templatesOfGroup,
 } from './group.ts';
 
 /** A first copy can take hours. The I/O ends one that makes no progress. */
-const PASS_TIMEOUT_MS = 48 * 3_600_000;
-/** Most passes wait or transfer nothing, and `StandbyRunner` limits the streams. */
-const MAX_CONCURRENT_PASSES = 256;
-/** After a long pass, the application has its disk to itself for at least this share of the interval. */
+const SYNC_TIMEOUT_MS = 48 * 3_600_000;
+/** Most syncs wait or transfer nothing, and `StandbyRunner` limits the streams. */
+const MAX_CONCURRENT_SYNCS = 256;
+/** After a long sync, the application has its disk to itself for at least this share of the interval. */
 const REST_SHARE = 0.25;
 /** Fewer failures are normal while a node restarts. */
 const REPORTED_FAILURES = 3;
@@ -32,31 +32,31 @@ const PULL_TIMEOUT_MS = 70 * 60_000;
 /** Both methods are safe to repeat. */
 export interface StandbyIo {
   /** Resolves when the standby durably has every write from before the call. */
-  pass(plan: PassPlan, signal: AbortSignal): Promise<unknown>;
+  sync(plan: SyncPlan, signal: AbortSignal): Promise<unknown>;
   /** Has a node get the images of future tasks. It rejects if the node could not start one of them. */
   prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void>;
 }
 
-/** Updates each standby at its interval. It writes to the store only after the first copy, and when passes begin or cease to fail. */
-export function standbyPassJob(io: StandbyIo): LeaderJob<PassPlan> {
+/** Updates each standby at its interval. It writes to the store only after the first copy, and when syncs begin or cease to fail. */
+export function standbySyncJob(io: StandbyIo): LeaderJob<SyncPlan> {
   return {
     name: 'standby-passes',
-    timeoutMs: PASS_TIMEOUT_MS,
+    timeoutMs: SYNC_TIMEOUT_MS,
     // Each attempt can pause the tasks.
     backoff: { initialMs: 500, maxMs: 30_000 },
-    concurrency: MAX_CONCURRENT_PASSES,
+    concurrency: MAX_CONCURRENT_SYNCS,
     keys,
     changedKeys,
     input(view, id) {
       const group = groupOfKey(view, id);
       if (group === undefined || group.records.some((record) => isBeingReplaced(view, record))) return undefined;
-      return planPass(view, group);
+      return planSync(view, group);
     },
     dueAt(view, id, lastSuccessAt) {
       const group = groupOfKey(view, id);
-      return group && (lastSuccessAt === undefined ? 0 : nextPassAt(group, lastSuccessAt));
+      return group && (lastSuccessAt === undefined ? 0 : nextSyncAt(group, lastSuccessAt));
     },
-    perform: (plan, signal) => io.pass(plan, signal),
+    perform: (plan, signal) => io.sync(plan, signal),
     record(view, id, outcome, context) {
       if (outcome.kind === 'succeeded')
         return changeAssignment(view, id, context, ({ PassError: _error, FormerNodeID: _former, ...rest }) => ({
@@ -70,8 +70,8 @@ export function standbyPassJob(io: StandbyIo): LeaderJob<PassPlan> {
   };
 }
 
-/** The passes of one primary start together, so that they can share a flush of its pool. Those of different nodes are spread. */
-function nextPassAt({ nodeId, intervalMs }: StandbyGroup, lastEndAt: Instant): Instant {
+/** The syncs of one primary start together, so that they can share a flush of its pool. Those of different nodes are spread. */
+function nextSyncAt({ nodeId, intervalMs }: StandbyGroup, lastEndAt: Instant): Instant {
   const phaseMs = [...nodeId].reduce((hash, character) => (hash * 31 + character.charCodeAt(0)) % intervalMs, 0);
   const earliest = lastEndAt + intervalMs * REST_SHARE;
   return Math.ceil((earliest - phaseMs) / intervalMs) * intervalMs + phaseMs;

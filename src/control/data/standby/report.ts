@@ -12,7 +12,7 @@ export type StandbyReport =
   | { readonly state: 'unassigned' }
   /**
    * - `unreachable`: the node has not said what it has.
-   * - `incomplete`: no single pass has brought all volumes of the group.
+   * - `incomplete`: no single sync has brought all volumes of the group.
    */
   | { readonly state: 'unreachable' | 'incomplete'; readonly nodeId: NodeId }
   /**

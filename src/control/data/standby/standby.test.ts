@@ -17,8 +17,8 @@ import {
   findStandbyGroup,
   retirementJob,
   standbyImageJob,
-  standbyPassJob,
   standbyReport,
+  standbySyncJob,
   templatesOfStandby,
 } from './index.ts';
 
@@ -26,7 +26,7 @@ const STANDBY = { 'ruche.volume.standby': '10s' };
 const volume = (Source: string): Mount => ({ Type: 'volume', Source, Target: `/${Source}` });
 const hostPath: Mount = { Type: 'bind', Source: '/srv/files', Target: '/files' };
 const unused = () => expect.unreachable();
-const passes = standbyPassJob({ pass: unused, prepare: unused });
+const syncs = standbySyncJob({ sync: unused, prepare: unused });
 
 function specOf(
   Name: string,
@@ -64,14 +64,14 @@ function start(first = specOf('db', STANDBY, [volume('data')]), ...others: Servi
     return node;
   };
   /** Returns whether the outcome was stored. */
-  const finishPass = (outcome: JobOutcome<unknown> = { kind: 'succeeded', result: undefined }) => {
-    const write = passes.record(world.view, ID, outcome, context());
+  const finishSync = (outcome: JobOutcome<unknown> = { kind: 'succeeded', result: undefined }) => {
+    const write = syncs.record(world.view, ID, outcome, context());
     if (write !== undefined) world.apply([write]);
     return write !== undefined;
   };
   const holdersOn = (id: NodeId) => snapshotHoldJob(unused).input(world.view, id)?.holders.length ?? 0;
-  const plan = () => passes.input(world.view, ID);
-  return { world, primary, db, context, check, record, addNode, finishPass, holdersOn, plan };
+  const plan = () => syncs.input(world.view, ID);
+  return { world, primary, db, context, check, record, addNode, finishSync, holdersOn, plan };
 }
 
 test('refuses the label where a standby could not have the data', () => {
@@ -110,10 +110,10 @@ test('chooses one node on which all services of the group could run', () => {
   expect([servicesOf(standby), servicesOf(unfit)]).toEqual([new Set(['db', 'files', 'proxy']), new Set()]);
 });
 
-test('stops the passes and says why if a companion has data outside the pool', () => {
-  const { world, primary, check, record, addNode, finishPass, plan } = start();
+test('stops the syncs and says why if a companion has data outside the pool', () => {
+  const { world, primary, check, record, addNode, finishSync, plan } = start();
   const standby = addNode();
-  finishPass();
+  finishSync();
   world.createService(specOf('files', { 'ruche.placement.with': 'db' }, [volume('uploads')]));
   check(primary, (name) => name === 'data');
   world.run(20);
@@ -121,30 +121,30 @@ test('stops the passes and says why if a companion has data outside the pool', (
   expect(plan()).toBeUndefined();
 });
 
-test('writes to the store only after the first copy, and when passes begin or cease to fail', () => {
-  const { record, addNode, finishPass, plan } = start();
+test('writes to the store only after the first copy, and when syncs begin or cease to fail', () => {
+  const { record, addNode, finishSync, plan } = start();
   const standby = addNode();
   const before = plan();
-  const fail = (failures: number) => finishPass({ kind: 'failed', error: new Error(`full ${failures}`), failures });
-  expect([finishPass(), finishPass(), ...[1, 2, 3, 4].map(fail)]).toEqual([true, false, false, false, true, false]);
+  const fail = (failures: number) => finishSync({ kind: 'failed', error: new Error(`full ${failures}`), failures });
+  expect([finishSync(), finishSync(), ...[1, 2, 3, 4].map(fail)]).toEqual([true, false, false, false, true, false]);
   expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true, PassError: 'full 3' });
   expect(plan()).toEqual(before);
-  finishPass();
+  finishSync();
   expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true });
 });
 
-test('starts a pass at every interval, and rests after a long one', () => {
+test('starts a sync at every interval, and rests after a long one', () => {
   const { world, record, addNode } = start();
   addNode();
-  const dueAfter = (endedAt: number) => passes.dueAt(world.view, record().ID, endedAt) ?? expect.unreachable();
+  const dueAfter = (endedAt: number) => syncs.dueAt(world.view, record().ID, endedAt) ?? expect.unreachable();
   const startedAt = dueAfter(world.clock.now());
   expect([100, 7_000, 9_000].map((ms) => dueAfter(startedAt + ms) - startedAt)).toEqual([10_000, 10_000, 20_000]);
 });
 
 test('replaces a standby five minutes after it fails, and keeps its copy until the next one is complete', () => {
-  const { world, record, addNode, finishPass, holdersOn } = start();
+  const { world, record, addNode, finishSync, holdersOn } = start();
   const [first, second] = [addNode(), addNode()];
-  finishPass();
+  finishSync();
   world.setAvailability(first, 'drain');
   world.run(200);
   world.setAvailability(first, 'active');
@@ -154,14 +154,14 @@ test('replaces a standby five minutes after it fails, and keeps its copy until t
   world.run(340);
   expect(record().Standby).toEqual({ NodeID: second, FormerNodeID: first });
   expect(holdersOn(first)).toBe(1);
-  finishPass();
+  finishSync();
   expect([holdersOn(first), holdersOn(second)]).toEqual([0, 1]);
 });
 
 test('nothing takes the copy away while the primary is down', () => {
-  const { world, primary, db, record, addNode, finishPass } = start();
+  const { world, primary, db, record, addNode, finishSync } = start();
   const [standby] = [addNode(), addNode()];
-  finishPass();
+  finishSync();
   world.loseNode(primary);
   world.setAvailability(standby, 'pause');
   world.run(400);
@@ -171,18 +171,18 @@ test('nothing takes the copy away while the primary is down', () => {
 });
 
 test('the standby ends with its label', () => {
-  const { world, primary, db, record, addNode, finishPass, holdersOn, plan } = start();
+  const { world, primary, db, record, addNode, finishSync, holdersOn, plan } = start();
   const standby = addNode();
-  finishPass();
+  finishSync();
   world.updateService(db, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '24h' } }));
   world.run(30);
   expect([record().Standby, plan(), holdersOn(primary), holdersOn(standby)]).toEqual([undefined, undefined, 0, 0]);
 });
 
 test('a volume keeps its copy when its service is removed, and the next service continues with that standby', () => {
-  const { world, db, record, addNode, finishPass, holdersOn, plan } = start();
+  const { world, db, record, addNode, finishSync, holdersOn, plan } = start();
   const [standby] = [addNode(), addNode(), addNode()];
-  finishPass();
+  finishSync();
   world.removeService(db);
   world.run(30);
   expect([record().Standby, plan(), holdersOn(standby)]).toEqual([{ NodeID: standby, HasCopy: true }, undefined, 1]);
@@ -200,9 +200,9 @@ test('a standby without a copy ends with its service', () => {
 });
 
 test('the nodes exchange their roles when the data goes to the standby', () => {
-  const { world, primary, context, record, addNode, finishPass } = start();
+  const { world, primary, context, record, addNode, finishSync } = start();
   const nodeId = addNode();
-  finishPass();
+  finishSync();
   const relocated = [{ volume: { Name: 'data', Labels: {}, IsPooled: true as const }, record: record() }];
   world.apply([dataRelocation(world.view, { nodeId, relocated, slots: [] }, context())]);
   expect(record().Standby).toEqual({ NodeID: primary });
@@ -228,7 +228,7 @@ function startProtected(spec = specOf('db', LEASED, [volume('data')]), ...others
   const started = start(spec, ...others);
   const { world, context } = started;
   const standby = started.addNode();
-  started.finishPass();
+  started.finishSync();
   const operations = () => [...world.view.list('volumeOperation')];
   /** Lets all I/O of the operations succeed. */
   const work = (seconds: number) => {
@@ -342,7 +342,7 @@ test('a drain moves the data to the standby', () => {
 const runningOn = (world: World, nodeId: NodeId) =>
   [...world.view.tasksOfNode(nodeId)].filter(({ Status }) => Status.State === 'running').length;
 
-test('a drain leaves the whole group running until the first pass has arrived, and stops other tasks immediately', () => {
+test('a drain leaves the whole group running until the first sync has arrived, and stops other tasks immediately', () => {
   const follower = specOf('proxy', { 'ruche.placement.with': 'db' }, []);
   const { world, primary, standby, work } = startProtected(undefined, follower, specOf('other', {}, []));
   world.setAvailability(primary, 'drain');
@@ -381,14 +381,14 @@ test('refuses the failover of a service that follows one without data', () => {
 });
 
 test('a restore is complete only when the standby has its data', () => {
-  const { world, context, check, finishPass, operations, work } = startProtected();
+  const { world, context, check, finishSync, operations, work } = startProtected();
   const plan = planImport(world.view, { name: 'data', node: undefined, stack: undefined });
   world.apply([operationCreation(world.view, 'op', plan, context().now)]);
   world.apply([phaseCompletion(world.view, operations()[0] ?? expect.unreachable(), {}, context().now)]);
   work(60);
   check();
   expect(operations()[0]?.Status.Phase).toBe('starting');
-  finishPass();
+  finishSync();
   work(1);
   expect(operations()[0]?.Status.Phase).toBe('complete');
 });
@@ -428,7 +428,7 @@ test('nothing moves to a standby that is shutting down too, and no failover foll
 });
 
 test('a former primary keeps its volume until the new generation has a copy, and then a snapshot for seven days', () => {
-  const { world, primary, context, record, finishPass, work } = startProtected();
+  const { world, primary, context, record, finishSync, work } = startProtected();
   const job = retirementJob(unused);
   const next = () => job.input(world.view, record().ID);
   world.setState(primary, 'down');
@@ -436,7 +436,7 @@ test('a former primary keeps its volume until the new generation has a copy, and
   world.setState(primary, 'ready');
   work(5);
   expect(next()).toBeUndefined();
-  finishPass();
+  finishSync();
   expect(next()).toMatchObject({ nodeId: primary, snapshots: { retentionMs: 7 * 24 * 3_600_000 } });
   world.apply([job.record(world.view, record().ID, { kind: 'succeeded', result: undefined }, context()) ?? unused()]);
   expect(next()).toBeUndefined();
@@ -447,7 +447,7 @@ test('replaces a standby that cannot start the tasks, but never with one that ha
   const other = addNode();
   const failToPrepare = () => {
     const outcome = { kind: 'failed', error: new Error('no such path'), failures: 3 } as const;
-    const job = standbyImageJob({ pass: unused, prepare: unused });
+    const job = standbyImageJob({ sync: unused, prepare: unused });
     world.apply([job.record(world.view, record().ID, outcome, context()) ?? unused()]);
     world.run(340);
   };

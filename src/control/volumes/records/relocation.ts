@@ -32,7 +32,7 @@ interface Relocation {
    */
   readonly slots: VolumeOperation['Spec']['MovedSlots'];
   /** The node was the standby, and its copy has become the data. */
-  readonly isTakeover?: boolean;
+  readonly isPromotion?: boolean;
 }
 
 /**
@@ -41,13 +41,13 @@ interface Relocation {
  */
 export function dataRelocation(
   view: View,
-  { nodeId, relocated, slots, isTakeover = false }: Relocation,
+  { nodeId, relocated, slots, isPromotion = false }: Relocation,
   context: WriteContext,
 ): Transaction {
   const node = view.get('node', nodeId);
   assert(node !== undefined, 'data arrives only on a node of the cluster', { nodeId });
   const writes = new RecordWrites(view, context);
-  for (const one of relocated) recordRelocation(writes, one, node, isTakeover);
+  for (const one of relocated) recordRelocation(writes, one, node, isPromotion);
   for (const { ServiceID, Slot: slot } of slots) {
     const service = view.get('service', ServiceID);
     if (service === undefined) continue;
@@ -67,7 +67,7 @@ function recordRelocation(
   writes: RecordWrites,
   { volume, record, formerId }: RelocatedVolume,
   node: Node,
-  isTakeover: boolean,
+  isPromotion: boolean,
 ): void {
   const arrived = {
     ...placeOf(node),
@@ -83,7 +83,7 @@ function recordRelocation(
   const otherNodes = (ids: readonly NodeId[]) =>
     [...new Set(ids)].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
   const OldCopies = otherNodes([...(record.OldCopies ?? []), record.NodeID]);
-  const formerPrimaries = isTakeover ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
+  const formerPrimaries = isPromotion ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
   writes.update(record, {
     ...arrived,
     Generation: record.Generation + 1,

@@ -25,7 +25,7 @@ import { planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 import type { OperationPlan } from './steps.ts';
 
-/** A takeover can wait for nodes, budgets and other operations, and it is rare. So it is examined at this interval. */
+/** A failover or a move can wait for nodes, budgets and other operations, and it is rare. So it is examined at this interval. */
 const STEP_INTERVAL_MS = 1_000;
 /** The groups of a node take turns, because two operations that are created together could choose the same lock. */
 const NEXT_GROUP_MS = 50;
@@ -33,14 +33,14 @@ const NEXT_GROUP_MS = 50;
 const MOVE_RETRY_MS = 60_000;
 
 /** Creates the loop that starts a failover for each group on a node that is down, and a move for each one on a node that is drained or shutting down. */
-export function takeoverLoop(): Loop {
+export function failoverLoop(): Loop {
   const keys = new Worklist<string>('takeover');
   const loop = keyedLoop({
     name: 'takeover',
     keys,
     start: (view) => eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID)),
     mark({ table, id, after }) {
-      if (table === 'node' && after !== undefined && needsTakeover(after)) keys.mark(id);
+      if (table === 'node' && after !== undefined && isLostOrLeaving(after)) keys.mark(id);
       if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(after.NodeID);
     },
     decide,
@@ -48,13 +48,13 @@ export function takeoverLoop(): Loop {
   return { ...loop, dependsOn: ({ table }) => table === 'node' || table === 'volumeRecord' };
 }
 
-function needsTakeover(node: Node): boolean {
+function isLostOrLeaving(node: Node): boolean {
   return node.Status.State === 'down' || node.Spec.Availability === 'drain' || isShuttingDown(node);
 }
 
 function decide(view: View, id: string, context: LoopContext): Decision {
   const node = view.get('node', id);
-  if (node === undefined || !needsTakeover(node)) return settled;
+  if (node === undefined || !isLostOrLeaving(node)) return settled;
   const { DownSince } = node.Internal;
   const isDecided = ({ Standby }: VolumeRecord) =>
     DownSince !== undefined && Standby?.Failover?.DownSince === DownSince;
@@ -117,7 +117,7 @@ function planNextMove(view: View, group: StandbyGroup, now: Instant): OperationP
 }
 
 /**
- * Reports whether a task on a drained node belongs to a group whose move is about to begin, or is sending its first pass. Such a task keeps
+ * Reports whether a task on a drained node belongs to a group whose move is about to begin, or is sending its first sync. Such a task keeps
  * running, as in any other move. If the group cannot move, the drain stops the task, so that the node still becomes empty.
  */
 export function awaitsDeparture(view: View, { NodeID, ServiceID }: Task, now: Instant): boolean {
