@@ -159,7 +159,9 @@ function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeR
   const volumes = describeVolumes(group.records.map(({ Name }) => Name));
   const host = hostnameOfData(view, record);
   const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
-  const Message = `the data of ${volumes} on ${host} is not available, and the standby ${remedy.Node} has a copy; to lose nothing, bring ${host} back, or else run: ${commandOf(remedy)}`;
+  const isDown = view.get('node', record.NodeID)?.Status.State === 'down';
+  const advice = isDown ? `to lose nothing, bring ${host} back, or else` : 'to continue with it,';
+  const Message = `the data of ${volumes} on ${host} is not available, and the standby ${remedy.Node} has a copy; ${advice} run: ${commandOf(remedy)}`;
   return { Key: `failover/${ID}`, Message, Remedies: [remedy], ...(Stack && { Stack }) };
 }
 

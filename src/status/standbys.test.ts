@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { job, toImage, web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
 import { listOperations } from '../control/index.ts';
-import { Permissions, STACK_LABEL } from '../model/index.ts';
+import { nameOf, Permissions, STACK_LABEL } from '../model/index.ts';
 import { failoverFindings, undoneJobs } from './failovers.ts';
 import { recoveryNotes } from './recovery.ts';
 import { serviceProblems } from './services/problems.ts';
@@ -156,4 +156,16 @@ test('a job that completed after the promoted copy is a problem until it is repe
   world.updateService(ID, toImage('web:2'));
   completeJob();
   expect(undoneJobs(world.view)).toEqual([]);
+});
+
+test('names the copy of a lost volume whose service was removed, and the command that promotes it', () => {
+  const world = new StandbyWorld();
+  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
+  for (const { ID } of [...world.view.list('service')]) world.removeService(ID);
+  world.run(30);
+  const findings = () => failoverFindings(world.view, world.clock.now(), undefined);
+  expect(findings()).toEqual([]);
+  world.loseNode(world.primary);
+  const command = `ruche volume move shop_db ${nameOf('node', world.node(world.standby))} --accept-data-loss`;
+  expect(findings()).toMatchObject([{ Stack: 'shop', Message: expect.stringContaining(command) }]);
 });

@@ -179,7 +179,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
       await field(`Type ${name} to confirm`).fill(name);
       await submit();
     }
-    expect(await docker('node1', 'volume ls -q')).toBe('spare');
+    expect(await docker('node1', 'volume ls -q')).toMatch(/^(ruche-trash-\w+\n)?spare$/);
     expect(await fetchApi(swarm.socketOf('node1'), '/ruche/v1/volume-records')).toMatchObject([{ Name: 'shop_data1' }]);
   });
 

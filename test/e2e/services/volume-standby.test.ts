@@ -182,7 +182,7 @@ describe('a service with a standby', requiresBtrfs, () => {
     const rows = (await ruche('volume ls --trash')).split('\n').map((row) => row.split(/ +/));
     const [, , id] = rows.findLast(([name, node]) => name === 'shop_data' && node === primary) ?? [];
     await ruche(`volume restore --snapshot ${id} --yes`);
-    await deploy({ 'ruche.volume.standby': '1s' });
+    expect(await deploy({ 'ruche.volume.standby': '1s' })).toContain('has a complete copy');
     expect(await inside('cat /data/note')).toBe('moved');
   });
 });
