@@ -132,6 +132,22 @@ for (const [engine, node, options] of [
       },
     );
 
+    test('a removed volume is spared by a prune, and is restored from the trash', async () => {
+      const stack = `${engine}-trash`;
+      await deploy(stack, 'db', pinnedTo(node));
+      await inside(`${stack}_db`, 'echo order > /data/orders');
+      await ruche(`stack rm ${stack} --volumes --yes`);
+      const [, id] = new RegExp(`^${stack}_data +${node} +(\\w+)`, 'm').exec(await ruche('volume ls --trash')) ?? [];
+      const trashed = await dockerOn(node)(`volume ls -q -f name=ruche-trash-${id}`);
+      await apiPrune(node);
+      await expect(dockerOn(node)(`volume rm ${trashed}`)).rejects.toThrow(`ruche volume rm --purge ${stack}_data`);
+
+      await ruche(`volume restore --snapshot ${id}`);
+      await deploy(stack, 'db');
+      expect(await inside(`${stack}_db`, 'cat /data/orders')).toBe('order');
+      await ruche(`stack rm ${stack} --volumes --yes`);
+    });
+
     test('an anonymous volume is adopted from a running task, and survives a failed release', async () => {
       const stack = `${engine}-anon`;
       const keys = { volumes: ['/data'] };
@@ -200,7 +216,7 @@ for (const [engine, node, options] of [
       expect(await ruche(`stack rm ${engine}`)).toContain(`The volume ${volume} stays on ${node}.`);
       expect((await tryRuche(`node remove ${node}`)).stderr).toContain(`it has data in ${volume}`);
       expect(await ruche(`volume rm ${volume} --yes`)).toContain(`Move volume ${volume} on ${node} to the trash`);
-      await ruche(`volume rm --purge ${volume} --yes`);
+      await ruche('volume rm --purge --yes', (await ruche('volume ls --trash -q')).split('\n'));
       expect([await dockerOn(node)('volume ls -q'), await ruche('volume inspect')]).toEqual(['', '[]']);
     });
   });
