@@ -182,6 +182,7 @@ const snapshotsSchema = Type.Array(
             ExpiresAt: time('When its retention ends, or about when it is deleted from the trash.'),
             Generation: Type.Optional(Type.Integer({ description: 'The generation of the volume that it has.' })),
             IsStandbyCopy: Type.Optional(flag('Whether its node has received it as a standby.')),
+            IsOutsidePool: Type.Optional(flag('Whether it is a removed volume that had no snapshots.')),
             TrashedAt: Type.Optional(time('When it was moved to the trash.')),
           },
           {

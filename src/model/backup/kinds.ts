@@ -165,6 +165,8 @@ export interface BackupSnapshot {
     readonly Generation?: number;
     readonly IsStandbyCopy?: boolean;
     readonly TrashedAt?: string;
+    /** It is a volume in the trash that was not in the pool. */
+    readonly IsOutsidePool?: boolean;
   };
 }
 

@@ -38,6 +38,8 @@ export interface ReportedSnapshot {
   readonly isReceived?: true;
   /** When it was moved to the trash. */
   readonly trashedAt?: number;
+  /** It is a volume in the trash that was not in the pool. */
+  readonly isOutsidePool?: true;
   readonly reason: SnapshotReason;
   /** It is the same for the snapshots of one pause. */
   readonly takenAt: number;

@@ -70,6 +70,7 @@ export class NodeCopies {
       recordId: ID,
       ...(Trash.Stack !== undefined && { stack: Trash.Stack }),
       ...(Generation > 0 && { generation: Generation }),
+      ...(!Trash.IsPooled && { isOutsidePool: true }),
       reason: 'removed',
       takenAt: Trash.At,
       unchangedUntil: Trash.At,

@@ -249,6 +249,7 @@ const snapshotsSchema = Type.Array(
     stack: Type.Optional(text),
     generation: Type.Optional(Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER })),
     isReceived: Type.Optional(Type.Literal(true)),
+    isOutsidePool: Type.Optional(Type.Literal(true)),
     trashedAt: Type.Optional(wallTimeSchema),
     reason: Type.Enum(SNAPSHOT_REASONS),
     takenAt: wallTimeSchema,

@@ -144,6 +144,7 @@ function describeSnapshot(
       ExpiresAt: timeOf(trashedAt === undefined ? snapshot.expiresAt : trashedAt + TRASH_MS),
       ...(snapshot.generation !== undefined && { Generation: snapshot.generation }),
       ...(snapshot.isReceived && { IsStandbyCopy: true }),
+      ...(snapshot.isOutsidePool && { IsOutsidePool: true }),
       ...(trashedAt !== undefined && { TrashedAt: timeOf(trashedAt) }),
     },
   };

@@ -2,11 +2,10 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import type { OperationPhase, ServiceId, VolumeOperation } from '../../../model/index.ts';
+import type { OperationPhase, ServiceId } from '../../../model/index.ts';
 import { withConversion } from '../../stacks/deployment/rollout/volume-conversions.ts';
 import { runCreation } from '../../stacks/run/index.ts';
 import { findVolumeRecord, listOperations, volumeCheckJob, volumeReset } from '../../volumes/records/index.ts';
-import { withStorage } from './conversion.ts';
 import { operationCreation, planMove } from './index.ts';
 
 const SNAPSHOTS = { 'ruche.volume.snapshots': '24h' };
@@ -158,17 +157,4 @@ test('a one-off task waits until the swap is over', () => {
   reach('starting');
   world.run(3);
   expect(world.tasks(id as ServiceId).map(({ NodeID }) => NodeID)).toEqual([expect.any(String)]);
-});
-
-test('a copy of a local snapshot stays in the pool, unless it is for a preview', () => {
-  const { world, node, begin, stored } = start();
-  begin();
-  const isPooled = (Stack: string) => {
-    const { Spec } = stored();
-    const Volumes = Spec.Volumes.map((entry) => ({ ...entry, Volume: { Name: `${Stack}_data`, Labels: {} } }));
-    const Source = { Kind: 'local-snapshot', NodeID: node.ID } as VolumeOperation['Spec']['Source'];
-    return withStorage(world.view, { ...Spec, Stack, Source, Volumes, MovedSlots: [] }, node).Volumes[0]?.Volume
-      .IsPooled;
-  };
-  expect([isPooled('shop'), isPooled('shop--preview-a')]).toEqual([true, undefined]);
 });

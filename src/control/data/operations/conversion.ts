@@ -5,7 +5,6 @@ import {
   hasSnapshots,
   isJob,
   type Node,
-  parentStackOf,
   type Service,
   STACK_LABEL,
   type VolumeOperation,
@@ -46,11 +45,8 @@ export function withStorage(view: View, spec: Spec, node: Node): Spec {
     const service = view.get('service', ServiceID);
     return service === undefined ? [] : { service, slot };
   });
-  // Without writers, the data can stay in the pool, which needs no copy. The services of a preview would take it out again.
-  const isInPool = spec.Source.Kind === 'local-snapshot' && spec.Source.NodeID === node.ID;
-  const staysInPool = isInPool && writers.length === 0 && parentStackOf(spec.Stack) === undefined;
   const Volumes = spec.Volumes.map((entry) =>
-    staysInPool || belongsInPool(entry.Volume.Name, writers, node)
+    belongsInPool(entry.Volume.Name, writers, node)
       ? { ...entry, Volume: { ...entry.Volume, IsPooled: true as const } }
       : entry,
   );

@@ -7,6 +7,7 @@ import {
   matchesConstraints,
   type Node,
   nameOf,
+  parentStackOf,
   projectDirectories,
   rebuildsVolumes,
   type Service,
@@ -96,9 +97,10 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const namesake = findNamesake(users, first);
   const origin = record?.ID === first.VolumeIDs?.[0] || isRenamed ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
-  const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [] }, at) => ({
+  const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [], Local }, at) => ({
     name: names[at] ?? '',
     ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
+    isOutsidePool: Local?.IsOutsidePool === true,
   }));
   const source = sourceOf(view, first, snapshots);
   const stack = record?.Stack ?? request.stack ?? first.Stack;
@@ -185,7 +187,11 @@ interface Replacement {
   /** The replica that the data belongs to. */
   readonly origin: Replica | undefined;
   readonly stack: string | undefined;
-  readonly volumes: ReadonlyArray<{ readonly name: string; readonly RecordID?: string }>;
+  readonly volumes: ReadonlyArray<{
+    readonly name: string;
+    readonly RecordID?: string;
+    readonly isOutsidePool?: boolean;
+  }>;
 }
 
 /**
@@ -233,7 +239,13 @@ function planSwap(
   if (users.length > MAX_HELD_SLOTS)
     throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
   const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
-  const Volumes = volumes.map(({ name, ...record }) => ({ ...record, Volume: referenceOf(name, stack, mounts) }));
+  // Without writers, the data can stay in the pool, which needs no copy. The services of a preview would take it out again.
+  const isOnNode = source.Kind === 'local-snapshot' && source.NodeID === node.ID;
+  const staysInPool = isOnNode && !users.some(writes) && parentStackOf(stack) === undefined;
+  const Volumes = volumes.map(({ name, isOutsidePool, ...record }) => ({
+    ...record,
+    Volume: { ...referenceOf(name, stack, mounts), ...(staysInPool && !isOutsidePool && { IsPooled: true as const }) },
+  }));
   const spec = {
     Source: source,
     Target: placeOf(node),

@@ -69,6 +69,21 @@ test('a restore does not silently go to the copy of a replica that was scaled aw
   expect(plan(nodeOf('db')).restarted).toEqual(['shop_db.1']);
 });
 
+test('a copy of a local snapshot stays in the pool, unless it is for a preview or was never there', () => {
+  const { world } = deploy(db);
+  const isPooled = (stack: string, IsOutsidePool: boolean) => {
+    const Local = { Reason: 'removed', UnchangedUntil: '', ExpiresAt: '', IsOutsidePool } as const;
+    const snapshots = [{ ...world.snapshot('db', 'files'), Local }];
+    return planRestore(world.view, { snapshots, node: undefined, name: undefined, stack }).spec.Volumes[0]?.Volume
+      .IsPooled;
+  };
+  expect([isPooled('blog', false), isPooled('shop--preview-a', false), isPooled('blog', true)]).toEqual([
+    true,
+    undefined,
+    undefined,
+  ]);
+});
+
 test('the recovery of data does not wait for the services of other stacks', () => {
   const { world } = deploy(db, service('web', 'web:1'));
   world.createService(web(1, { Name: 'unrelated' }));
