@@ -277,14 +277,14 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
     for (const client of clients) expect(await takeLost(client)).toEqual([]);
   });
 
-  test('the former primary keeps the upload that no pass has completed, in a snapshot of seven days', async () => {
+  test('the former primary keeps the upload that no sync has completed, in its trash for seven days', async () => {
     const archive = join(root, 'uploads.tar');
     const { Source = '' } = (await history()).at(-1) ?? {};
     await expect.poll(() => volumesOn(Source), { timeout: OPERATION_TIMEOUT_MS }).toEqual([]);
     const snapshots: BackupSnapshot[] = JSON.parse(await ruche('volume snapshot ls shop_uploads --json'));
-    const { ID, Time = '', Hostname, Local } = snapshots.findLast((each) => each.Local?.Reason === 'superseded') ?? {};
+    const { ID, Hostname, Local } = snapshots.findLast((each) => each.Local?.Reason === 'superseded') ?? {};
     expect(Hostname).toBe(Source);
-    expect(Date.parse(Local?.ExpiresAt ?? '') - Date.parse(Time)).toBe(7 * 24 * 3_600_000);
+    expect(Date.parse(Local?.ExpiresAt ?? '') - Date.parse(Local?.TrashedAt ?? '')).toBe(7 * 24 * 3_600_000);
     await ruche(`volume export shop_uploads ${archive} --snapshot ${ID}`);
     expect(await succeed('tar', ['-tf', archive])).toContain('bulk');
   });
