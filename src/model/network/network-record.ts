@@ -97,7 +97,7 @@ export interface TaskInNetwork extends BaseRecord {
    * A `stopping` task yields its hostname to its replacement.
    */
   readonly Role?: 'primary' | 'standby' | 'stopping';
-  /** Set while the task is not ready, if the names of its service must lead the task to itself. */
+  /** Set if the task resolves its own names and those of its service to its own address, as a container of Compose does. */
   readonly ResolvesToSelf?: true;
   /** Set if the task has the NET_ADMIN capability, with which it manages its own routes. */
   readonly HasNetAdmin?: true;

@@ -28,8 +28,10 @@ export function lookup(recordStore: DnsRecords, client: DnsClient, query: Query)
   const answer = srvAnswer ?? (name.endsWith(REVERSE) ? lookupPtr(client.zones, query) : undefined);
   if (answer !== undefined) return answer;
   const owners = findOwners(client, name);
-  if (owners !== undefined)
-    return { code: codes.noError, records: addressesOf(owners, client.self).filter((record) => record.type === type) };
+  if (owners !== undefined) {
+    const records = addressesOf(owners).filter((record) => record.type === type);
+    return { code: codes.noError, records, isOrdered: owners.self !== undefined };
+  }
   // This is the name of a task that no longer exists.
   return endsWithTaskId(name) ? nxDomain : undefined;
 }
@@ -38,6 +40,7 @@ export function lookup(recordStore: DnsRecords, client: DnsClient, query: Query)
 interface Search {
   readonly zone: Zone;
   readonly name: string;
+  readonly self: DnsClient['self'];
 }
 
 /**
@@ -49,14 +52,14 @@ interface Search {
  * 3. The cluster has assigned the name to a service or a task. Only its stack is searched.
  * 4. The first network that has the name wins.
  */
-function findOwners({ zones, stack }: DnsClient, name: string): NameOwners | undefined {
+function findOwners({ zones, stack, self }: DnsClient, name: string): NameOwners | undefined {
   const plain: Search[] = [];
   const qualified: Search[] = [];
   for (const zone of zones) {
     if (!zone.servesNames) continue;
-    plain.push({ zone, name });
+    plain.push({ zone, name, self });
     const shortName = zone.withoutNetworkName(name);
-    if (shortName !== undefined) qualified.push({ zone, name: shortName }, { zone, name });
+    if (shortName !== undefined) qualified.push({ zone, name: shortName, self }, { zone, name, self });
   }
   const own = stack === undefined ? undefined : (firstOwners(plain, stack) ?? firstOwners(qualified, stack));
   if (own !== undefined) return own;
@@ -68,8 +71,8 @@ function findOwners({ zones, stack }: DnsClient, name: string): NameOwners | und
 }
 
 function firstOwners(searches: readonly Search[], stack: string | undefined): NameOwners | undefined {
-  for (const { zone, name } of searches) {
-    const owners = zone.find(name, stack);
+  for (const { zone, name, self } of searches) {
+    const owners = zone.find(name, stack, self);
     if (owners !== undefined) return owners;
   }
   return undefined;
@@ -89,7 +92,8 @@ function lookupSrv(recordStore: DnsRecords, client: DnsClient, { name, type }: Q
   const matches = ({ Name, Protocol, PublishedPort }: PublishedPortRecord) =>
     protocol === `_${Protocol}` && (port === `_${PublishedPort}` || port === `_${Name?.toLowerCase()}`);
   if (!SRV_PROTOCOLS.includes(protocol)) return undefined;
-  const owners = findOwners(client, wireName(host.join('.')));
+  // An SRV record names its targets, and those are the same for every client.
+  const owners = findOwners({ ...client, self: undefined }, wireName(host.join('.')));
   if (owners === undefined) return undefined;
   const records = srvTargets(owners, host.join('.')).flatMap(({ service, target }) =>
     recordStore

@@ -50,6 +50,8 @@ export interface Query {
 export interface Answer {
   readonly code: number;
   readonly records: readonly ResourceRecord[];
+  /** The first record must stay first, so the records are not rotated. */
+  readonly isOrdered?: boolean;
 }
 
 export interface ResourceRecord {
@@ -98,10 +100,10 @@ export interface ResponseOptions {
 export function writeResponse(
   message: Buffer,
   { end, hasEdns }: Query,
-  { code, records }: Answer,
+  { code, records, isOrdered }: Answer,
   { maxBytes, rotation }: ResponseOptions,
 ): Buffer {
-  const first = records.length === 0 ? 0 : rotation % records.length;
+  const first = records.length === 0 || isOrdered ? 0 : rotation % records.length;
   let size = end + (hasEdns ? 11 : 0);
   let count = 0;
   for (; count < records.length; count++) {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { createLookup } from '../../../test/support/network/dns.ts';
 import {
@@ -315,4 +315,32 @@ test('a starting task resolves its service to itself and the other replicas, but
   own.update({ nodeId: 'here' as NodeId, isFull: true, changed, removed: [] });
   expect(createLookup(own)('10.0.1.13', 'web')).toEqual(['10.0.1.13', '10.0.1.14']);
   expect(createLookup(own)(shop, 'web')).toEqual(['10.0.1.2']);
+});
+
+describe.each([
+  ['is starting or stopping', false],
+  ['is ready', true],
+])('a deployed task that %s', (_state, isServing) => {
+  const address = '10.0.1.13';
+  const fields = { ServiceID: 'web', Slot: 4, Hostname: 'member', ResolvesToSelf: true };
+  const self = { ...task(front, 'new1', address, isServing), ...fields } as TaskInNetwork;
+  const peer = { ...task(front, 'web3', '10.0.1.14'), Hostname: 'member' } as TaskInNetwork;
+  const own = new Resolver({ clock: new ManualClock(), servers: async () => [] });
+  own.update({ nodeId: 'here' as NodeId, isFull: true, changed: [...records, peer, self], removed: [] });
+  const lookUp = createLookup(own, { keepsOrder: true });
+
+  test.each([
+    ['web', ['10.0.1.11', '10.0.1.14']],
+    ['web.front', ['10.0.1.11', '10.0.1.14']],
+    ['www', ['10.0.1.11', '10.0.1.14', '10.0.1.21', '10.0.1.22']],
+    ['member', ['10.0.1.14']],
+    ['member.front', ['10.0.1.14']],
+    [`web.4.${idOf('new1')}`, []],
+  ])('always gets its own address first for %s', (name, others) => {
+    for (let query = 0; query < 5; query++) expect(lookUp(address, name)).toEqual([address, ...others]);
+  });
+
+  test('does not change what others get for its service', () => {
+    expect(lookUp(shop, 'web')).toEqual(['10.0.1.2']);
+  });
 });

@@ -65,6 +65,8 @@ export interface ZoneTask {
 export interface NameOwners {
   readonly services: readonly ZoneService[];
   readonly tasks: readonly ZoneTask[];
+  /** The client, if it resolves its own names to itself, and this is one of them. */
+  readonly self?: ZoneTask | undefined;
 }
 
 /** The DNS names of one network. Updates are incremental, so their cost does not depend on the size of the zone. */
@@ -183,11 +185,15 @@ export class Zone {
    * name of a service, because clients would then bypass the service's VIP.
    *
    * @param stack Restricts the search to the services of this stack and their tasks.
+   * @param client The records of a client that resolves its own names to itself, even while it is not ready.
    */
-  find(name: string, stack?: string): NameOwners | undefined {
+  find(name: string, stack?: string, client?: readonly TaskInNetwork[]): NameOwners | undefined {
     const services = servicesInStack(this.#byName.get(name), stack);
     const containers = (stack ?? NO_STACK) === NO_STACK ? [...this.#byContainerName.get(name)] : [];
-    if (services.length + containers.length > 0) return { services, tasks: containers };
+    if (services.length + containers.length > 0) {
+      const isOwnService = services.some(({ record }) => record?.ID === client?.[0]?.ServiceID);
+      return { services, tasks: containers, self: isOwnService ? this.#taskOfClient(client) : undefined };
+    }
     if (name.startsWith(TASKS_PREFIX)) {
       const listed = servicesInStack(this.#byName.get(name.slice(TASKS_PREFIX.length)), stack);
       if (listed.length > 0)
@@ -197,7 +203,18 @@ export class Zone {
     const named =
       task !== undefined && wireName(taskDnsName(task) ?? '') === name ? [task] : this.#byHostname.get(name);
     const tasks = preferRunning([...named].filter(({ record }) => this.#isInStack(record.ServiceID, stack)));
+    const self = this.#taskOfClient(client);
+    if (self !== undefined && isNameOfTask(self, name))
+      return { services, tasks: tasks.filter((other) => isPeer(other, self)), self };
     return tasks.length > 0 ? { services, tasks } : undefined;
+  }
+
+  /** The zone has only the tasks that others can resolve, so it lacks a client that is starting or stopping. */
+  #taskOfClient(client: readonly TaskInNetwork[] | undefined): ZoneTask | undefined {
+    const record = client?.find(({ Network }) => Network === this.#network?.Network);
+    const service = record && this.#services.get(record.ServiceID);
+    if (record === undefined || service === undefined) return undefined;
+    return this.#tasks.get(record.ID) ?? { record, service, addresses: addressRecords(record.Addresses) };
   }
 
   /**
@@ -254,18 +271,13 @@ export function taskDnsName({ record: { ID, Slot, NodeID, Names }, service }: Zo
 /**
  * Returns the address records of a name's owners. A service without a VIP contributes the addresses of its tasks.
  *
- * @param self The records of a client that the VIP of its own service does not lead to.
+ * A server may listen on the first address of its own name, and it cannot listen on a VIP. The client's own addresses therefore come
+ * first, and its service contributes the other replicas.
  */
-export function addressesOf(
-  { services, tasks }: NameOwners,
-  self?: readonly TaskInNetwork[],
-): readonly ResourceRecord[] {
-  const records: ResourceRecord[] = [];
+export function addressesOf({ services, tasks, self }: NameOwners): readonly ResourceRecord[] {
+  const records: ResourceRecord[] = [...(self?.addresses ?? [])];
   for (const service of services) {
-    const own = self?.find(
-      ({ ServiceID, Network }) => ServiceID === service.record?.ID && Network === service.record.Network,
-    );
-    if (own !== undefined) records.push(...addressRecords(own.Addresses), ...peerAddresses(service, own));
+    if (service === self?.service) records.push(...peerAddresses(self));
     else if (service.vips.length > 0) records.push(...service.vips);
     else for (const task of service.tasks.values()) if (hasServiceName(task)) records.push(...task.addresses);
   }
@@ -283,10 +295,20 @@ function preferRunning(tasks: readonly ZoneTask[]): readonly ZoneTask[] {
   return running.length > 0 ? running : tasks;
 }
 
+function peerAddresses(self: ZoneTask): ResourceRecord[] {
+  return [...self.service.tasks.values()].filter((task) => isPeer(task, self)).flatMap(({ addresses }) => addresses);
+}
+
 /** A clustered application must find its other replicas, but the task that is being replaced must not answer a health check. */
-function peerAddresses({ tasks }: ZoneService, { Slot, NodeID }: TaskInNetwork): ResourceRecord[] {
-  const isPeer = ({ record }: ZoneTask) => (Slot === 0 ? record.NodeID !== NodeID : record.Slot !== Slot);
-  return [...tasks.values()].filter(isPeer).flatMap(({ addresses }) => addresses);
+function isPeer({ record }: ZoneTask, { record: self }: ZoneTask): boolean {
+  if (record.ServiceID !== self.ServiceID) return true;
+  return self.Slot === 0 ? record.NodeID !== self.NodeID : record.Slot !== self.Slot;
+}
+
+function isNameOfTask(task: ZoneTask, name: string): boolean {
+  return (
+    hostnamesOf(task.record).includes(name) || (endsWithTaskId(name) && wireName(taskDnsName(task) ?? '') === name)
+  );
 }
 
 function servicesInStack(services: ReadonlySet<ZoneService>, stack: string | undefined): readonly ZoneService[] {

@@ -215,8 +215,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const NameServers = nameServersOf(view, task);
   const privileges = privilegesOf(view, task);
   const Http = httpOf(view, task);
-  const resolvesToSelf =
-    !canServe && Role === undefined && hasComposeStartup(view.get('service', ServiceID)?.Spec ?? {});
+  const resolvesToSelf = Role === undefined && hasComposeStartup(view.get('service', ServiceID)?.Spec ?? {});
   return NetworksAttachments.map(({ Network, Addresses }, Interface) => ({
     Kind: 'task',
     Network,
