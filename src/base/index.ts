@@ -32,6 +32,7 @@ export {
   serializeError,
   unreachable,
 } from './errors.ts';
+export { fnv1a64 } from './fnv.ts';
 export { formatBytes, formatList, formatMs, formatShellArgument, formatTimestamp, plural } from './format.ts';
 export { IdMap } from './id-map.ts';
 export { jsonLineChunks } from './json-lines.ts';

@@ -171,6 +171,12 @@ const snapshotsSchema = Type.Array(
       Slot: Type.Optional(Type.Integer()),
       Volume: Type.Optional(Type.String()),
       VolumeIDs: Type.Optional(Type.Array(text('The ID of a volume whose data it has.'))),
+      Hostnames: Type.Optional(
+        list(
+          Type.Object({ Replica: text(), Hostname: text(), Repository: text('The image without its tag.') }),
+          'The hostnames of the replicas that have written the files.',
+        ),
+      ),
       IsAfterReset: Type.Optional(Type.Boolean()),
       Path: text("The snapshot's only file."),
       SizeBytes: Type.Integer(),

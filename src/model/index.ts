@@ -880,6 +880,14 @@ export {
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
 export {
+  formatReplicaHostnames,
+  GENERATED_HOSTNAME_LENGTH,
+  isGeneratedHostname,
+  MAX_REPLICA_HOSTNAMES,
+  parseReplicaHostnames,
+  type ReplicaHostname,
+} from './volume/replica-hostname.ts';
+export {
   copyHolderOf,
   type FailoverDecision,
   findCompleteCopy,

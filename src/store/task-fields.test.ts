@@ -51,6 +51,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   IsRestart: true,
   CreatedAt: 5,
   Volumes: [{ ID: 'volume-record1', Name: 'data', Generation: 1, State: 'marked', IsRequired: true }],
+  Hostname: '0123456789ab',
   VolumeNotice: {
     Kind: 'moved',
     ServiceName: 'web',

@@ -62,10 +62,8 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy ?? internal.StoppingSince;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
   const readiness = internal.FirstUnreadyAt ?? internal.LastUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
-  if (
-    (deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? internal.VolumeNotice ?? internal.Volumes) !==
-    undefined
-  )
+  const data = internal.VolumeNotice ?? internal.Volumes ?? internal.Hostname;
+  if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? data) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };
 }

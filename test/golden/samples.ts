@@ -201,6 +201,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       IsRestart: true,
       CreatedAt: 1_767_225_600_000,
       Volumes: [{ ID: 'volume-record1', Name: 'data', Generation: 1, State: 'marked', IsRequired: true }],
+      Hostname: '0123456789ab',
       VolumeNotice: {
         Kind: 'moved',
         ServiceName: 'web',

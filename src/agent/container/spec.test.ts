@@ -16,6 +16,12 @@ describe('planContainer', () => {
     expect(plan({}, {}, 0).name).toBe(`web.${NODE}.t1`);
   });
 
+  test("uses the hostname of the replica's data, unless the spec has one", () => {
+    const hostnameWith = (spec: ContainerSpec) =>
+      planContainer({ ...task('t1'), Hostname: '0123456789ab' }, template(spec), node).create.Hostname;
+    expect([hostnameWith({}), hostnameWith({ Hostname: 'mine' })]).toEqual(['0123456789ab', 'mine']);
+  });
+
   test('omits fields that the spec does not set', () => {
     expect(plan({}).create).toEqual({
       Image: 'busybox:latest',

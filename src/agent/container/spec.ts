@@ -61,7 +61,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('Entrypoint', nonEmpty(spec.Command)),
     ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...taskEnv(task)])),
     ...optionalField('ExposedPorts', exposedPortsOf(spec.Labels)),
-    ...optionalField('Hostname', nonEmptyString(spec.Hostname)),
+    ...optionalField('Hostname', nonEmptyString(spec.Hostname) ?? task.Hostname),
     ...optionalField('User', nonEmptyString(spec.User)),
     ...optionalField('WorkingDir', nonEmptyString(spec.Dir)),
     ...optionalField('Tty', spec.TTY),

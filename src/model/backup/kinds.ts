@@ -5,6 +5,7 @@ import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { SnapshotReason } from '../volume/local-snapshot.ts';
+import type { ReplicaHostname } from '../volume/replica-hostname.ts';
 
 export const BACKUP_REPOSITORY_ID = 'backup-repository';
 
@@ -148,6 +149,8 @@ export interface BackupSnapshot {
   readonly Volume?: string;
   /** The IDs of the records whose data it has. It is absent if that data had no record. */
   readonly VolumeIDs?: readonly string[];
+  /** For files, the hostnames of the replicas that have written them. `Hostname` is that of the node. */
+  readonly Hostnames?: readonly ReplicaHostname[];
   /** One of those records has replaced an earlier one, so the snapshot does not continue those without IDs. */
   readonly IsAfterReset?: boolean;
   /** The ID of the image that it archives. */

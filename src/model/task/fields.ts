@@ -1,4 +1,4 @@
-import { type Feature, type FeatureLevel, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { type Feature, type FeatureLevel, LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { Task, TaskInternal, TaskStatus } from './task.ts';
 
 /*
@@ -61,6 +61,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   CreatedAt: LEVEL_0_5,
   VolumeNotice: LEVEL_0_5,
   Volumes: LEVEL_0_5,
+  Hostname: LEVEL_0_6,
 };
 
 /** Yields the fields of a task that are newer than the task kind itself. */

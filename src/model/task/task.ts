@@ -144,6 +144,8 @@ export interface TaskInternal extends InternalMeta {
   readonly VolumeNotice?: VolumeNotice;
   /** The data that the task uses on its node. It is set when the task is assigned, or when its volumes are adopted. */
   readonly Volumes?: readonly ExpectedVolume[];
+  /** The hostname that the replica keeps with its data. It is set together with `Volumes`, unless the spec has a hostname. */
+  readonly Hostname?: string;
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

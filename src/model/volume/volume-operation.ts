@@ -7,6 +7,7 @@ import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../wording/index.ts';
+import type { ReplicaHostname } from './replica-hostname.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
 
@@ -93,6 +94,8 @@ export interface VolumeOperation extends Meta {
       readonly Volume: VolumeReference;
       /** The record that a restore or an import continues, if the plan knows it. */
       readonly RecordID?: string;
+      /** The hostnames that the restored snapshot has recorded. */
+      readonly Hostnames?: readonly ReplicaHostname[];
     }>;
     /** The keys of the slots whose tasks stop for the swap. */
     readonly HeldSlots: readonly string[];

@@ -2,11 +2,12 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
 import { formatShellArgument, type Instant, unreachable } from '../../base/index.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes } from '../wording/index.ts';
+import type { ReplicaHostname } from './replica-hostname.ts';
 import type { StandbyAssignment } from './standby.ts';
 
 /**
@@ -73,6 +74,8 @@ export interface VolumeRecord extends Meta {
   /** A deployment has declared it as external, so further replicas share it instead of getting their own copies. */
   readonly IsExternal?: true;
   readonly Origin?: VolumeOrigin;
+  /** The hostnames of the deployed replicas that write or have written to it, oldest first. */
+  readonly Hostnames?: readonly ReplicaHostname[];
   /** The ID of the record whose data was given up for this one. */
   readonly Replaces?: string;
   /** While the record is `new`, the node sets aside any other data that it has under this name. */
@@ -147,9 +150,11 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
 
 export const volumeRecordKind: Kind<
   VolumeRecord,
-  'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'stack' | 'service' | 'slot'
+  'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
   level: LEVEL_0_5,
+  features: ({ Hostnames }) =>
+    Hostnames === undefined ? [] : [{ name: 'the hostname of a replica', level: LEVEL_0_6 }],
   nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
   indexes: {
     volume: ({ Name }) => Name,
@@ -160,6 +165,7 @@ export const volumeRecordKind: Kind<
     stack: ({ Stack }) => Stack,
     service: ({ Claims }) => distinctKeys(Claims.map(({ ServiceID }) => ServiceID)),
     slot: (record) => distinctKeys(record.Claims.map((claim) => claimKey(record, claim))),
+    hostname: ({ Hostnames }) => distinctKeys(Hostnames?.map(({ Hostname }) => Hostname)),
   },
   requiredFields: Type.Object({ Name: Type.String(), NodeID: Type.String(), Claims: Type.Array(Type.Object({})) }),
 };

@@ -54,6 +54,8 @@ const assignedTask = object(
     HasSlot: bool,
     /** The required data of the task. */
     Volumes: list(plainObject<ExpectedVolume>()),
+    /** The hostname that the replica keeps with its data. */
+    Hostname: text,
     /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
   },

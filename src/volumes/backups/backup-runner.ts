@@ -261,7 +261,8 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
     const originOf = (Volume: string) => {
       const own = records.filter(({ Name }) => Name === Volume);
-      return { ...replica, ...identityOf(own), Kind: 'files', Volume } as const;
+      const Hostnames = own.flatMap((record) => record.Hostnames ?? []);
+      return { ...replica, ...identityOf(own), Hostnames, Kind: 'files', Volume } as const;
     };
     await this.#backUpFiles(target, originOf, run);
   }

@@ -1,5 +1,5 @@
 /** How a snapshot is described in the repository. A new cluster has nothing else to go by. */
-import type { BackupSnapshot } from '../../model/index.ts';
+import { type BackupSnapshot, formatReplicaHostnames, parseReplicaHostnames } from '../../model/index.ts';
 
 export type SnapshotOrigin = Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
 
@@ -28,6 +28,7 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     slot: Slot,
     volume: Volume,
     'volume-ids': origin.VolumeIDs?.join('.') || undefined,
+    replicas: formatReplicaHostnames(origin.Hostnames ?? []) || undefined,
     image: origin.Image,
     'needed-images': origin.NeededImages?.join('.') || undefined,
     'after-reset': origin.IsAfterReset ? 'true' : undefined,
@@ -66,6 +67,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
   const [Stack, Service, slot, Volume] = ['stack', 'service', 'slot', 'volume'].map((name) => tags.get(name));
   const ServiceID = tags.get('service-id');
   const VolumeIDs = tags.get('volume-ids')?.split('.');
+  const Hostnames = parseReplicaHostnames(tags.get('replicas') ?? '');
   const Image = tags.get('image');
   const NeededImages = tags.get('needed-images')?.split('.');
   return {
@@ -81,6 +83,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     ...(slot && { Slot: Number(slot) }),
     ...(Volume && { Volume }),
     ...(VolumeIDs?.every((id) => /^[0-9a-z]{25}$/.test(id)) && { VolumeIDs }),
+    ...(Hostnames.length > 0 && { Hostnames }),
     ...(tags.has('after-reset') && { IsAfterReset: true }),
     ...(Image && { Image }),
     ...(NeededImages && { NeededImages }),

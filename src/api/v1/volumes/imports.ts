@@ -51,6 +51,9 @@ function decide(view: View, { queryParams: query, identity }: Exchange<'name' | 
   return authorizeOperation(view, identity?.permissions, planImport(view, { name, node, stack }));
 }
 
+/** An archive does not say under which hostname its files were written. */
+const COMPOSE_HOSTNAME_ADVICE = `If a server files this data under its hostname, as RabbitMQ does, set the service's "hostname" to that of the old container: docker inspect -f '{{.Config.Hostname}}' CONTAINER`;
+
 async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node' | 'stack'>): Promise<TransferPlan> {
   const view = await consistentView(ports.swarm, exchange.signal);
   const { spec, services, restarted, moved, warnings } = decide(view, exchange);
@@ -65,6 +68,7 @@ async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node
   if (restarted.length > 0) Steps.push(`Restart ${formatList(restarted)}.`);
   if (moved.length > 0) Steps.push(`Move ${formatList(moved)} to ${Hostname}.`);
   if (services.length === 0) Steps.push('No service uses it yet.');
+  Steps.push(COMPOSE_HOSTNAME_ADVICE);
   const newerCopies = await newerCopyWarnings(ports, exchange, view, replacementsOf(view, spec, undefined));
   Steps.push(...[...newerCopies, ...warnings].map(({ message }) => `Warning: ${message}.`));
   return { NodeID, Hostname, Steps, NeedsConfirmation: exists || record !== undefined || services.length > 0 };

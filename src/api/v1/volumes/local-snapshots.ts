@@ -136,6 +136,7 @@ function describeSnapshot(
     ...writer,
     Volume: Name,
     VolumeIDs: ID === '' ? [] : [ID],
+    ...(record?.Hostnames && { Hostnames: [...record.Hostnames] }),
     Path: `/${Name}.tar`,
     SizeBytes: 0,
     Local: {

@@ -2,13 +2,16 @@ import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   describeVolumes,
+  hasFeatureLevel,
   isJob,
+  LEVEL_0_6,
   type Mount,
   matchesConstraints,
   type Node,
   nameOf,
   parentStackOf,
   projectDirectories,
+  type ReplicaHostname,
   rebuildsVolumes,
   type Service,
   STACK_LABEL,
@@ -97,10 +100,11 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const namesake = findNamesake(users, first);
   const origin = record?.ID === first.VolumeIDs?.[0] || isRenamed ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
-  const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [], Local }, at) => ({
+  const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [], Local, Hostnames }, at) => ({
     name: names[at] ?? '',
     ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
     isOutsidePool: Local?.IsOutsidePool === true,
+    ...(Hostnames !== undefined && hasFeatureLevel(view, LEVEL_0_6) && { Hostnames }),
   }));
   const source = sourceOf(view, first, snapshots);
   const stack = record?.Stack ?? request.stack ?? first.Stack;
@@ -191,6 +195,7 @@ interface Replacement {
     readonly name: string;
     readonly RecordID?: string;
     readonly isOutsidePool?: boolean;
+    readonly Hostnames?: readonly ReplicaHostname[];
   }>;
 }
 

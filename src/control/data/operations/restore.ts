@@ -28,10 +28,11 @@ export function movedSlotKeys({ MovedSlots }: VolumeOperation['Spec']): SlotKey[
 
 /** Ties the tasks to the target in the transaction that releases them, so that none starts anywhere else. */
 export function handOver(view: View, { Spec }: VolumeOperation, context: WriteContext): Verdict {
-  const relocated = Spec.Volumes.map(({ Volume, RecordID }) => ({
+  const relocated = Spec.Volumes.map(({ Volume, RecordID, Hostnames }) => ({
     volume: Volume,
     record: continuedRecord(view, Spec, Volume.Name, RecordID),
     formerId: RecordID,
+    hostnames: Hostnames,
   }));
   const relocation = dataRelocation(view, { nodeId: Spec.Target.NodeID, relocated, slots: Spec.MovedSlots }, context);
   const ids = relocation.changes.flatMap((change) => {

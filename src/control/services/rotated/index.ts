@@ -1,4 +1,5 @@
 /** Follows rotations. Stored revisions and previous specs are never rewritten, so whatever restores one passes it through this file. */
+import { fnv1a64 } from '../../../base/index.ts';
 import {
   type Config,
   type ContainerSpec,
@@ -38,16 +39,7 @@ export function isReplaced(view: View, kind: PayloadKind, id: string): boolean {
  * because it never leaves the managers, and because anyone who could craft a collision can rotate the secret anyway.
  */
 export function contentDigest(data: string, isTemplate: boolean): string {
-  const text = `${isTemplate} ${data}`;
-  let [high, low] = [0xcbf29ce4, 0x84222325];
-  for (let at = 0; at < text.length; at++) {
-    // The prime is 2^40 + 0x1b3, and both halves are unsigned 32-bit integers.
-    const mixed = (low ^ text.charCodeAt(at)) >>> 0;
-    const product = mixed * 0x1b3;
-    high = (high * 0x1b3 + (mixed << 8) + Math.floor(product / 2 ** 32)) >>> 0;
-    low = product >>> 0;
-  }
-  return [high, low].map((half) => half.toString(16).padStart(8, '0')).join('');
+  return fnv1a64(`${isTemplate} ${data}`);
 }
 
 /** Returns a revision with the successors of the secrets and configs that have been rotated since it was stored. */

@@ -30,6 +30,7 @@ import {
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { adoptSlot } from './adoption.ts';
+import { adoptHostname } from './hostnames.ts';
 import { findVolumeLocations, hasRun } from './locate.ts';
 import { implicitMounts, mountsOfReplica, volumeOriginOf } from './mounts.ts';
 import {
@@ -58,6 +59,7 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
   const records = bound.filter((record) => isWrittenBy(view, service, key, record));
   // The data may have been moved, restored or reset since a task ended, so such a task only confirms pending claims.
   const isCurrent = isLive(last) && !isTerminal(last.Status.State);
+  adoptHostname(writes, last, records, isCurrent);
   if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
   writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
 }

@@ -103,6 +103,7 @@ export function volumeReset(
         // Otherwise, a needless conversion could start before the node's first check.
         ...(record.IsPooled && { IsPooled: true }),
         ...(record.Origin && { Origin: record.Origin }),
+        ...(record.Hostnames && { Hostnames: record.Hostnames }),
         ...(record.IsExternal && { IsExternal: true }),
       });
   }

@@ -35,6 +35,7 @@ import {
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
+import { assignHostname } from './hostnames.ts';
 import { type ExpandedMount, effectiveSpec, isForeign, mountsOfReplica, mountsOfTask, namedAfter } from './mounts.ts';
 import { isAwaitingDump } from './operations.ts';
 import {
@@ -213,7 +214,7 @@ export function findFormerWriter(view: View, successor: Task, records: readonly 
 }
 
 /**
- * Returns a task with the list of volumes that it expects on `node`, and the writes that must commit with its
+ * Returns a task with its hostname and the volumes that it expects on `node`, and the writes that must commit with its
  * assignment. They create the missing records of its writable mounts, and add the task's pending claims.
  */
 export function claimVolumes(
@@ -232,6 +233,7 @@ export function claimVolumes(
   for (const record of [...view.find('volumeRecord', 'slot', key)])
     if (record.NodeID !== node.ID && findClaim(record, key)?.IsPending) writes.release(record, key, 'left-behind');
   const Volumes: ExpectedVolume[] = [];
+  const written: VolumeRecord[] = [];
   const preconditions: Precondition[] = [];
   for (const mount of mountsOfTask(view, task, node)) {
     const existing = findVolumeRecord(view, node.ID, mount.name);
@@ -247,7 +249,10 @@ export function claimVolumes(
     const fields = { ...namedAfter(mount), ...placeOf(node), IsRequired, ...(StartsEmpty && { StartsEmpty }) };
     const storage = storageOf(view, task, node, mount);
     const record = reused ?? writes.create({ ...fields, ...storage, State: 'new' });
-    if (mount.isWritable) writes.claim(record, key, 'pending');
+    if (mount.isWritable) {
+      writes.claim(record, key, 'pending');
+      written.push(record);
+    }
     Volumes.push({
       ...expectedVolumeOf(record),
       IsRequired,
@@ -255,8 +260,9 @@ export function claimVolumes(
       ...(AwaitsDump && { AwaitsDump }),
     });
   }
+  const Hostname = assignHostname(writes, task, written, context.random);
   const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
-  return { task: { ...task, Internal: { ...task.Internal, Volumes } }, transaction };
+  return { task: { ...task, Internal: { ...task.Internal, Volumes, ...(Hostname && { Hostname }) } }, transaction };
 }
 
 /** Returns where a node creates the volume of a mount. If the volume exists already, the node's next check corrects the record. */

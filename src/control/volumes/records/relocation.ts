@@ -2,6 +2,7 @@ import { assert } from '../../../base/index.ts';
 import {
   type Node,
   type NodeId,
+  type ReplicaHostname,
   STACK_LABEL,
   type StandbyAssignment,
   type VolumeOperation,
@@ -12,6 +13,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
+import { followRestoredHostname } from './hostnames.ts';
 import { mountsOfReplica, namedAfter } from './mounts.ts';
 import { findVolumeRecord, isInRecovery, placeOf, RecordWrites } from './records.ts';
 
@@ -22,6 +24,8 @@ export interface RelocatedVolume {
   readonly record: VolumeRecord | undefined;
   /** The ID for a new record, if the data has had one before. */
   readonly formerId?: string | undefined;
+  /** The hostnames under which restored data was written, if they are known. They replace those of the record. */
+  readonly hostnames?: readonly ReplicaHostname[] | undefined;
 }
 
 interface Relocation {
@@ -48,6 +52,7 @@ export function dataRelocation(
   assert(node !== undefined, 'data arrives only on a node of the cluster', { nodeId });
   const writes = new RecordWrites(view, context);
   for (const one of relocated) recordRelocation(writes, one, node, isPromotion);
+  const withHostnames = relocated.filter(({ hostnames }) => hostnames !== undefined).map(({ volume }) => volume.Name);
   for (const { ServiceID, Slot: slot } of slots) {
     const service = view.get('service', ServiceID);
     if (service === undefined) continue;
@@ -55,17 +60,17 @@ export function dataRelocation(
     const isWritten = (name: string) =>
       mountsOfReplica(service, slot, node).some((mount) => mount.isWritable && mount.name === name);
     const names = relocated.map(({ volume }) => volume.Name).filter(isWritten);
-    writes.settle(
-      key,
-      names.flatMap((name) => findVolumeRecord(writes.view, node.ID, name) ?? []),
-    );
+    const records = names.flatMap((name) => findVolumeRecord(writes.view, node.ID, name) ?? []);
+    writes.settle(key, records);
+    const restored = records.filter(({ Name }) => withHostnames.includes(Name));
+    followRestoredHostname(writes, key, service.Spec, restored);
   }
   return allOf(writes.transactions());
 }
 
 function recordRelocation(
   writes: RecordWrites,
-  { volume, record, formerId }: RelocatedVolume,
+  { volume, record, formerId, hostnames }: RelocatedVolume,
   node: Node,
   isPromotion: boolean,
 ): void {
@@ -73,6 +78,7 @@ function recordRelocation(
     ...placeOf(node),
     State: 'unmarked',
     ...(volume.IsPooled && { IsPooled: volume.IsPooled }),
+    ...(hostnames && { Hostnames: hostnames }),
   } as const;
   if (record === undefined) {
     const isIdFree = formerId !== undefined && writes.view.get('volumeRecord', formerId) === undefined;

@@ -279,11 +279,11 @@ function isPublishedEarly(view: View, task: Task): boolean {
   return service !== undefined && publishesUnhealthyTasks(service.Spec);
 }
 
-/** Returns the custom hostname of a service's task, as its agent expands it. */
+/** Returns the hostname of a service's task, as its agent expands it, unless that is the ID of its container. */
 function hostnameOf(view: View, task: Task, NodeID: NodeId): string | undefined {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   const text = template?.Spec.ContainerSpec?.Hostname;
-  if (template === undefined || !text) return undefined;
+  if (template === undefined || !text) return task.Internal.Hostname;
   const context = taskTemplateContext(
     { ...task, NodeID, HasSlot: task.Internal.HasSlot },
     template,

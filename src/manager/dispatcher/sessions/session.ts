@@ -403,5 +403,6 @@ function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
     ...(task.NetworksAttachments === undefined ? {} : { NetworksAttachments: task.NetworksAttachments }),
     ...(task.GenericResources === undefined ? {} : { GenericResources: task.GenericResources }),
     ...(Volumes?.length ? { Volumes } : {}),
+    ...(task.Internal.Hostname !== undefined && { Hostname: task.Internal.Hostname }),
   };
 }
