@@ -930,6 +930,7 @@ export {
   volumesOfOperation,
 } from './volume/volume-operation.ts';
 export {
+  checkedVolumeOf,
   claimKey,
   describeVolumeProblem,
   type ExpectedVolume,

@@ -1,6 +1,6 @@
 import { type Clock, withTimeout } from '../base/index.ts';
 import { findVolumeRecord, hostnameOfData } from '../control/index.ts';
-import { describeVolumeProblem, expectedVolumeOf, type NodeId, type VolumeRecord } from '../model/index.ts';
+import { checkedVolumeOf, describeVolumeProblem, type NodeId, type VolumeRecord } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { refused } from './errors.ts';
 import type { VolumeTransport } from './transport/transport.ts';
@@ -21,7 +21,7 @@ export async function requireRecordedData(
   const records = names.flatMap((name) => findVolumeRecord(view, nodeId, name) ?? []);
   const deadline = { timeoutMs: CHECK_TIMEOUT_MS, what: 'checking the volumes', signal };
   const checks = await withTimeout(clock, deadline, (inner) =>
-    transport.check(nodeId, records.map(expectedVolumeOf), inner),
+    transport.check(nodeId, records.map(checkedVolumeOf), inner),
   );
   for (const [at, record] of records.entries()) {
     const problem = checks[at]?.problem;

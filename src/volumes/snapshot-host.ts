@@ -49,7 +49,8 @@ export interface SnapshotHostOptions {
 }
 
 /** A volume of a group, as it was found on this node. */
-type Member = SnapshotGroup['volumes'][number] & Pick<LocalSnapshot, 'subvolume' | 'stack' | 'generation'>;
+type Member = SnapshotGroup['volumes'][number] &
+  Pick<LocalSnapshot, 'subvolume' | 'stack' | 'generation' | 'hostnames'>;
 
 interface OpenCopy extends Disposable {
   /** The directory with the volume's files. */
@@ -167,11 +168,13 @@ export class SnapshotHost {
     const stack = (await engines.engine.findVolume(Name, signal))?.labels?.[STACK_LABEL];
     const mark = await host.marks.markOf(Name, signal);
     const generation = mark?.ID === entry.recordId ? dataGenerationOf(mark) : undefined;
+    const hostnames = mark?.ID === entry.recordId ? mark.Hostnames : undefined;
     return {
       ...entry,
       subvolume,
       ...(stack !== undefined && { stack }),
       ...(generation !== undefined && { generation }),
+      ...(hostnames !== undefined && { hostnames }),
     };
   }
 

@@ -34,6 +34,8 @@ export interface ReportedSnapshot {
   readonly stack?: string;
   /** The generation of the record that it has. Version 0.5 did not store this. */
   readonly generation?: number;
+  /** The result of `formatReplicaHostnames` for the replicas that have written it, if the node knew them. */
+  readonly hostnames?: string;
   /** It has come from another node, as part of a standby's copy. It does not belong to this node's history. */
   readonly isReceived?: true;
   /** When it was moved to the trash. */

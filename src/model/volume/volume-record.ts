@@ -7,7 +7,7 @@ import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes } from '../wording/index.ts';
-import type { ReplicaHostname } from './replica-hostname.ts';
+import { formatReplicaHostnames, type ReplicaHostname } from './replica-hostname.ts';
 import type { StandbyAssignment } from './standby.ts';
 
 /**
@@ -101,6 +101,8 @@ export interface ExpectedVolume
   readonly AwaitsDump?: true;
   /** If the node creates the volume, it does so in its pool. */
   readonly IsPooled?: true;
+  /** The result of `formatReplicaHostnames`. The node stores it with the volume, and with each of its snapshots. */
+  readonly Hostnames?: string;
 }
 
 export function expectedVolumeOf({
@@ -112,6 +114,12 @@ export function expectedVolumeOf({
   StartsEmpty,
 }: VolumeRecord): ExpectedVolume {
   return { ID, Name, Generation, State, IsRequired, ...(State === 'new' && StartsEmpty && { StartsEmpty }) };
+}
+
+/** Like `expectedVolumeOf`, for a manager's check of a volume, which also tells the node the hostnames that go with the data. */
+export function checkedVolumeOf(record: VolumeRecord): ExpectedVolume {
+  const { Hostnames } = record;
+  return { ...expectedVolumeOf(record), ...(Hostnames && { Hostnames: formatReplicaHostnames(Hostnames) }) };
 }
 
 /** What a node has found in place of an expected volume. */

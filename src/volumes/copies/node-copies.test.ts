@@ -165,6 +165,14 @@ describe('a removal', () => {
     expect([await node.list(), node.volumes.size]).toEqual([[], 0]);
   });
 
+  test("keeps the hostnames of the volume's replicas, also after a task's own check", async () => {
+    const node = new FakeNode();
+    await node.marks.check({ ...expected, Hostnames: 'queue.1 0123456789ab queue' }, never);
+    await node.marks.check(expected, never);
+    await node.copies.removeVolume('data', false, never);
+    expect(await node.copies.listTrashedVolumes(never)).toMatchObject([{ hostnames: 'queue.1 0123456789ab queue' }]);
+  });
+
   test('of another volume with the same name leaves the snapshots alone', async () => {
     const node = await FakeNode.marked();
     node.addSnapshot('history');

@@ -64,12 +64,13 @@ export class NodeCopies {
   async listTrashedVolumes(signal: AbortSignal): Promise<ReportedSnapshot[]> {
     const { trash } = this.#options;
     if (trash.list().some(({ Trash }) => Trash.IsPending)) await trash.settle(signal);
-    return trash.list().map(({ ID, Generation, Trash }) => ({
+    return trash.list().map(({ ID, Generation, Hostnames, Trash }) => ({
       id: Trash.ID,
       volume: Trash.Volume,
       recordId: ID,
       ...(Trash.Stack !== undefined && { stack: Trash.Stack }),
       ...(Generation > 0 && { generation: Generation }),
+      ...(Hostnames && { hostnames: Hostnames }),
       ...(!Trash.IsPooled && { isOutsidePool: true }),
       reason: 'removed',
       takenAt: Trash.At,

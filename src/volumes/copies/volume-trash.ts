@@ -107,6 +107,7 @@ export class VolumeTrash {
       Name,
       Generation: (original && dataGenerationOf(original)) ?? 0,
       IsRequired: true,
+      ...(original?.Hostnames && { Hostnames: original.Hostnames }),
       Fingerprint: await this.#marks.requireFingerprint(Name, never),
       Trash: {
         ID: id,

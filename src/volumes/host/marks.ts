@@ -5,7 +5,7 @@ import { failed } from '../errors.ts';
 const UNKNOWN_ID = '';
 
 /** What a node has noted about one of its volumes. It is not a label, because engines cannot add one to an existing volume. */
-export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Generation' | 'IsRequired'> {
+export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Generation' | 'IsRequired' | 'Hostnames'> {
   /** It differs for a volume that was deleted and created again. */
   readonly Fingerprint: string;
   /** A later generation is on another node. */
@@ -52,6 +52,15 @@ export function dataGenerationOf({ ID, Generation, IsSuperseded, DataGeneration 
   return ID === UNKNOWN_ID ? undefined : Generation;
 }
 
+/** @param known The volume's mark, if it has the expected ID and at least the expected generation. */
+function updatedMark(expected: ExpectedVolume, Fingerprint: string, known: VolumeMark | undefined): VolumeMark {
+  const { ID, Name, IsRequired } = expected;
+  const { Generation } = known ?? expected;
+  // The check before the start of a task has no hostnames.
+  const Hostnames = expected.Hostnames ?? known?.Hostnames;
+  return { ID, Name, Generation, IsRequired, Fingerprint, ...(Hostnames && { Hostnames }) };
+}
+
 /** The I/O of `VolumeMarks`. A write is durable when it resolves. */
 export interface MarkStorage {
   read(name: string): Promise<VolumeMark | undefined>;
@@ -74,8 +83,8 @@ export class VolumeMarks {
   }
 
   /** Compares a volume with what is expected, and marks it if the expected state is `unmarked`. A `new` volume that does not exist is `missing` too. */
-  async check({ State, ID, Name, Generation, IsRequired }: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
-    const expected = { ID, Name, Generation, IsRequired };
+  async check(expected: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
+    const { State } = expected;
     const Fingerprint = await this.#storage.fingerprint(expected.Name, signal);
     return await this.#lock.run(async (): Promise<VolumeCheck> => {
       const mark = await this.#storage.read(expected.Name);
@@ -89,7 +98,7 @@ export class VolumeMarks {
       if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
       if (State === 'new') return {};
       if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };
-      const current = { ...expected, Fingerprint, Generation: isKnown ? mark.Generation : expected.Generation };
+      const current = updatedMark(expected, Fingerprint, isKnown ? mark : undefined);
       if (!equalCanonical(current, mark)) await this.#storage.write(current);
       return { generation: current.Generation };
     }, signal);

@@ -248,6 +248,7 @@ const snapshotsSchema = Type.Array(
     recordId: text,
     stack: Type.Optional(text),
     generation: Type.Optional(Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER })),
+    hostnames: Type.Optional(Type.String()),
     isReceived: Type.Optional(Type.Literal(true)),
     isOutsidePool: Type.Optional(Type.Literal(true)),
     trashedAt: Type.Optional(wallTimeSchema),

@@ -19,6 +19,7 @@ import {
   type NodeId,
   nameOf,
   type Permissions,
+  parseReplicaHostnames,
   type ReportedSnapshot,
   STACK_NAME,
   TRASH_MS,
@@ -125,6 +126,9 @@ function describeSnapshot(
   const timeOf = (wallMs: number) => new Date(wallMs).toISOString();
   // The node moves the snapshots of a removed record to the trash at its next review.
   const trashedAt = snapshot.trashedAt ?? (record === undefined ? view.storeTime + clockOffsetMs(view) : undefined);
+  // A standby's copy and a snapshot of version 0.5 have recorded no hostnames.
+  const Hostnames =
+    snapshot.hostnames === undefined ? [...(record?.Hostnames ?? [])] : parseReplicaHostnames(snapshot.hostnames);
   return {
     ID: snapshot.id,
     Time: timeOf(snapshot.takenAt),
@@ -136,7 +140,7 @@ function describeSnapshot(
     ...writer,
     Volume: Name,
     VolumeIDs: ID === '' ? [] : [ID],
-    ...(record?.Hostnames && { Hostnames: [...record.Hostnames] }),
+    ...(Hostnames.length > 0 && { Hostnames }),
     Path: `/${Name}.tar`,
     SizeBytes: 0,
     Local: {

@@ -5,6 +5,7 @@
 
 import { compareText } from '../../../base/index.ts';
 import {
+  checkedVolumeOf,
   type ExpectedVolume,
   expectedVolumeOf,
   locksOf,
@@ -73,7 +74,7 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
     input(view, id) {
       const node = view.get('node', id);
       if (node?.Status.State !== 'ready' || !hasVolumeHost(node)) return undefined;
-      const current = checkedRecords(view, id).map(expectedVolumeOf);
+      const current = checkedRecords(view, id).map(checkedVolumeOf);
       const superseded = supersededRecords(view, id).map(expectedVolumeOf);
       return current.length + superseded.length === 0 ? undefined : { nodeId: node.ID, current, superseded };
     },

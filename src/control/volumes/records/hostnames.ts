@@ -75,6 +75,14 @@ export function adoptHostname(
   if (isCurrent || findOwnHostname(replica, records) === undefined) storeHostname(writes, replica, records, hostname);
 }
 
+/** Reports whether a record has all of these entries. A restore then keeps its others, which are those of newer replicas. */
+export function hasHostnames(record: VolumeRecord | undefined, entries: readonly ReplicaHostname[]): boolean {
+  const own = record?.Hostnames ?? [];
+  return entries.every((entry) =>
+    own.some(({ Replica, Hostname }) => Replica === entry.Replica && Hostname === entry.Hostname),
+  );
+}
+
 /** Gives a replica the hostname that restored data has brought, which its other volumes would otherwise contradict. */
 export function followRestoredHostname(
   writes: RecordWrites,

@@ -13,7 +13,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { followRestoredHostname } from './hostnames.ts';
+import { followRestoredHostname, hasHostnames } from './hostnames.ts';
 import { mountsOfReplica, namedAfter } from './mounts.ts';
 import { findVolumeRecord, isInRecovery, placeOf, RecordWrites } from './records.ts';
 
@@ -78,7 +78,7 @@ function recordRelocation(
     ...placeOf(node),
     State: 'unmarked',
     ...(volume.IsPooled && { IsPooled: volume.IsPooled }),
-    ...(hostnames && { Hostnames: hostnames }),
+    ...(hostnames && !hasHostnames(record, hostnames) && { Hostnames: hostnames }),
   } as const;
   if (record === undefined) {
     const isIdFree = formerId !== undefined && writes.view.get('volumeRecord', formerId) === undefined;
