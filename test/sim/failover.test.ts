@@ -19,6 +19,10 @@ async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handover
     expect(failure).toBeUndefined();
     if (!counts.has('branch move through the standby')) return false;
     const promotions = ['automatic', 'manual'].map((kind) => counts.get(`branch ${kind} failover`) ?? 0);
+    // If a move of the set-up fails, or is refused because the previous one is slow, the wrong worker has the data.
+    const hasLostMove =
+      counts.has('branch operation from node failed') || counts.has('branch move requested during an operation');
+    if (hasLostMove && promotions.join() !== [automatic, manual].join()) return false;
     expect(promotions).toEqual([automatic, manual]);
     expect(counts.get('branch move from a host that is shutting down') ?? 0).toBe(handovers);
     expect(counts.get('branch drained task ran through the first pass') ?? 0).toBe(drains);

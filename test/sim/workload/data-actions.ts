@@ -1,5 +1,6 @@
 import { RucheError } from '../../../src/base/index.ts';
 import {
+  activeOperations,
   allOf,
   backupRequest,
   findOperation,
@@ -77,6 +78,7 @@ function decide(
       { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } },
       now,
     );
+  if (kind === 'move' && activeOperations(view).length > 0) world.count('branch move requested during an operation');
   if (kind === 'move')
     return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
   if (kind === 'promote')
