@@ -40,7 +40,10 @@ export async function ownerPrefixes(lab: Lab, hosts: readonly Host[]): Promise<s
 export async function powerOff(lab: Lab, hosts: readonly Host[]): Promise<void> {
   const namespaces = hosts.map((host) => hostNamespace(lab, host));
   const owners = await ownerPrefixes(lab, hosts);
-  const areGone = await tryKillAll(async () => [...(await pidsInNamespaces(namespaces)), ...containerPids(owners)]);
+  const areGone = await tryKillAll(
+    async () => [...(await pidsInNamespaces(namespaces)), ...containerPids(owners)],
+    owners,
+  );
   if (!areGone)
     throw labError('lab-command-failed', { command: 'kill', reason: 'lab processes are still running after SIGKILL' });
 }

@@ -1,4 +1,4 @@
-import { type Dirent, readdirSync, readFileSync, rmdirSync } from 'node:fs';
+import { type Dirent, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorCode, killNow } from './processes.ts';
@@ -8,12 +8,21 @@ const CGROUPS = '/sys/fs/cgroup';
 const POLL_MS = 10;
 const MAX_ATTEMPTS = 1_000;
 
-/** Kills the processes that `find` returns, in that order, until it returns none. Resolves to false after about 10 s. */
-export async function tryKillAll(find: () => readonly number[] | Promise<readonly number[]>): Promise<boolean> {
+/**
+ * Kills the processes that `find` returns, in that order, until it returns none. Resolves to false after about 10 s.
+ *
+ * @param cgroups The names of the top-level cgroups that may have paused containers. With cgroup v1, a frozen process does not exit
+ *   until it is thawed. That happens after the signal, so that it runs no more code.
+ */
+export async function tryKillAll(
+  find: () => readonly number[] | Promise<readonly number[]>,
+  cgroups: readonly string[],
+): Promise<boolean> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const found = await find();
     if (found.length === 0) return true;
     for (const pid of found) killNow(pid);
+    for (const directory of findCgroups(cgroups)) thawCgroupTree(directory);
     await delay(POLL_MS);
   }
   return false;
@@ -52,6 +61,12 @@ function pidsInCgroupTree(directory: string): number[] {
     .map(Number)
     .filter((pid) => pid > 0);
   return [...own, ...subdirectories(directory).flatMap(pidsInCgroupTree)];
+}
+
+function thawCgroupTree(directory: string): void {
+  // Only the freezer hierarchy of cgroup v1 has this file.
+  ignoreMissing(() => writeFileSync(join(directory, 'freezer.state'), 'THAWED', { flag: 'r+' }));
+  for (const child of subdirectories(directory)) thawCgroupTree(child);
 }
 
 /** Ignores EBUSY, because a killed process may remain in its cgroup briefly. */

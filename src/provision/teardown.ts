@@ -60,7 +60,8 @@ export async function tearDown(
 }
 
 async function killContainers(owner: string): Promise<void> {
-  const areGone = (await tryKillAll(() => containerPids([owner]))) && (await tryRemoveContainerCgroups([owner]));
+  const areGone =
+    (await tryKillAll(() => containerPids([owner]), [owner])) && (await tryRemoveContainerCgroups([owner]));
   if (!areGone) throw provisionError('containers-survived-kill', { cgroup: owner });
 }
 
