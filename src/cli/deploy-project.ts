@@ -16,7 +16,8 @@ import {
 } from '../compose/index.ts';
 import type { DeployedCheckout } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
-import { Checkout, NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { Checkout, type CheckoutFlags, NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { checkInheritedDirectories } from './checkout/directory.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
 import { compareVariables, keptVariableFiles, storedVariables } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
@@ -28,14 +29,15 @@ import { localFiles, projectPath, withFile } from './project-files.ts';
 
 const MAX_LISTED_PORTS = 4;
 
-export interface ProjectFlags {
+export interface ProjectFlags extends CheckoutFlags {
   readonly file?: readonly string[];
   readonly projectName?: string;
   readonly name?: string;
   readonly preview?: string;
   readonly envFile?: readonly string[];
   readonly profile?: readonly string[];
-  readonly removeUntracked?: readonly string[];
+  readonly build?: boolean;
+  readonly withRegistryAuth?: true;
   readonly json?: true;
 }
 
@@ -88,13 +90,15 @@ export async function readStack(
   };
   const location = locateProject(request);
   const name = flags.preview === undefined ? location.name : stackOfPreview(location.name, flags.preview);
-  const checkout = await Checkout.open({ ...location, name }, await cluster.readDeployed(name), flags.removeUntracked);
+  const checkout = await Checkout.open({ ...location, name }, await cluster.readDeployed(name), flags);
   // Deployed variables must not redirect the deployment to another stack.
   const loaded = loadProject({
     ...request,
     name: location.name,
     keptVariableFiles: keptVariableFiles(checkout),
     storedVariables: storedVariables(checkout),
+    skipsBuilds: flags.build === false,
+    sendsRegistryLogins: flags.withRegistryAuth === true,
   });
   const project = flags.preview === undefined ? loaded : asPreview(loaded, flags.preview);
   compareVariables(checkout, project.variableUsage, request.variables);
@@ -112,6 +116,7 @@ export async function readStack(
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
   const selected = keys.length === 0 ? stack : selectServices(stack, keys);
+  checkInheritedDirectories(checkout, selected, fresh);
   checkCacheDestinations(selected, project.directory);
   // The user has chosen these files, and not the project.
   for (const path of [...(flags.file ?? []), ...(flags.envFile ?? [])])

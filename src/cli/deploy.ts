@@ -24,12 +24,9 @@ import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOpti
 interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly fileConflicts?: ConflictResolution;
   readonly offline?: true;
-  readonly trust?: readonly string[];
   readonly pull?: PullPolicy;
-  readonly build?: boolean;
   readonly builder?: string;
   readonly ingress: boolean;
-  readonly withRegistryAuth?: true;
   readonly withData?: true;
 }
 
@@ -85,7 +82,7 @@ export function registerDeploy(program: Command): void {
     )
     .option(
       '--trust <user>',
-      'Let the files, images and variables that this user has supplied run with privileges that they lack (repeatable)',
+      "Let this user's variables choose what is read or built here, and let what they supplied run with privileges that they lack (repeatable)",
       collect,
     )
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { Command } from 'commander';
-import { formatList, formatTimestamp } from '../base/index.ts';
+import { formatTimestamp } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
 import {
   describeVariableUpdate,
@@ -10,7 +10,6 @@ import {
   VARIABLE_STATES,
   v1,
 } from '../contract/index.ts';
-import { locatesProject } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { readFileOrStdin } from './input-files.ts';
@@ -124,9 +123,7 @@ async function readVariableFile(file: string): Promise<Update> {
     path,
   );
   for (const note of notes) printNote(`Warning: ${formatDiagnostic(note)}`);
-  const skipped = [...values.keys()].filter(locatesProject);
-  if (skipped.length > 0) printNote(`Skipped, because they are needed to find the stack: ${formatList(skipped)}`);
-  const Variables = [...values].flatMap(([Name, Value]) => (locatesProject(Name) ? [] : { Name, Value }));
+  const Variables = Array.from(values, ([Name, Value]) => ({ Name, Value }));
   if (Variables.length === 0) throw cliError('env-file-empty');
   return { Variables };
 }

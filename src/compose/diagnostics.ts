@@ -18,6 +18,16 @@ export interface Location {
   readonly line: number;
   /** The path of the key, such as `services.web.ports[0]`. It is empty outside of any key. */
   readonly key: string;
+  /** The untrusted values without which the text at this place would be another one. */
+  readonly changedBy?: readonly UntrustedValue[];
+}
+
+/** A variable from the cluster whose authors the caller does not trust. */
+export interface UntrustedValue {
+  readonly name: string;
+  /** Follows the name in a message, such as `in the deployed .env`. */
+  readonly origin: string;
+  readonly authors: readonly string[];
 }
 
 export type ProblemCause =
@@ -27,6 +37,8 @@ export type ProblemCause =
   | 'too-large'
   | 'missing-file'
   | 'missing-variable'
+  /** A value from the cluster would choose what the client reads or runs. */
+  | 'untrusted-value'
   /** A relative bind mount cannot travel with the stack. */
   | 'relative-bind-mount'
   /** The key cannot work on a cluster. */

@@ -15,7 +15,7 @@ export {
   type ProjectLocation,
   type ProjectRequest,
 } from './load/project.ts';
-export type { VariableFiles, VariableUsage } from './load/variables.ts';
+export type { ClusterValue, KeptVariableFiles, VariableUsage } from './load/variables.ts';
 export { serviceNameOf } from './translate/names.ts';
 export { maxPayloadBytes } from './translate/payloads.ts';
 export { asPreview } from './translate/preview.ts';

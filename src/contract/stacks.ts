@@ -255,6 +255,8 @@ const planQuery = {
   'show-values': flag('With `true`, the plan has the values of environment variables and of driver options.'),
 };
 
+const authorsSchema = Type.Record(Type.String(), list(text()));
+
 const deployedCheckoutSchema = named('DeployedCheckout', {
   Revision: integer(
     'The running revision, the latest one if none has succeeded, or 0 for a new stack. A preview gets that of its stack.',
@@ -264,6 +266,15 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
   Variables: Type.Object(
     { Generation: integer('Increases with every change.'), Values: Type.Record(Type.String(), text()) },
     { description: 'The variables that are stored for the next deployment.' },
+  ),
+  OtherAuthors: Type.Optional(
+    Type.Object(
+      { Variables: authorsSchema, Files: authorsSchema, Directories: authorsSchema },
+      {
+        description:
+          'The users who have supplied each stored variable, file of variables and mounted directory, except for the caller and administrators.',
+      },
+    ),
   ),
   Payloads: list(
     Type.Object({ Kind: oneOf('secret', 'config'), Name: text(), UID: integer(), GID: integer(), Mode: integer() }),

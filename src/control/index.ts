@@ -296,6 +296,7 @@ export {
   hasStartRequirements,
   type ImagePaths,
   type InheritedInput,
+  inputAuthors,
   inputRevision,
   inputStackOf,
   isPreview,

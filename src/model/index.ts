@@ -780,7 +780,6 @@ export {
   stackId,
 } from './stack/stack.ts';
 export {
-  locatesProject,
   MAX_VARIABLES_BYTES,
   type StackVariable,
   type StackVariables,

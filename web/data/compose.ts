@@ -57,7 +57,9 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
   };
   const located = locateProject(request).name;
   const { Generation, Values } = (await send(v1('GET /stacks/{name}/checkout', { name: located }))).Variables;
-  const project = loadProject({ ...request, name: located, storedVariables: new Map(Object.entries(Values)) });
+  // The project can read nothing but the files of the draft, which the user has supplied for this stack.
+  const stored = Object.entries(Values).map(([key, value]) => [key, { value, untrustedAuthors: [] }] as const);
+  const project = loadProject({ ...request, name: located, storedVariables: new Map(stored) });
   const Names = project.variableUsage.stored;
   const variableNotes = Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`];
   const stack = translateProject(project, files);

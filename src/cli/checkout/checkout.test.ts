@@ -18,12 +18,13 @@ import { succeed } from '../../../test/support/command.ts';
 import { randomCases } from '../../../test/support/tier.ts';
 import type { ImagesPort } from '../../api/ports.ts';
 import type { VolumesPort } from '../../api/volumes-port.ts';
-import { mountedFileName } from '../../compose/index.ts';
+import { directoryVolumeName, mountedFileName } from '../../compose/index.ts';
 import type { DeployedCheckout, Plan } from '../../contract/index.ts';
 import { computeDigest, type Digest } from '../../images/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { type OpenImage, openFileSet } from '../../volumes/project/file-set.ts';
 import { registerDeploy } from '../deploy.ts';
+import { readStack } from '../deploy-project.ts';
 import { directoryError } from '../directories/errors.ts';
 import { registerEnv } from '../env.ts';
 
@@ -497,9 +498,9 @@ test('a removed variable returns with a local .env, but not with the deployed on
 test('variables can precede the stack, stand for "env_file: .env", and stay until its volumes are removed', async () => {
   write('ci', {
     'compose.yaml': 'services: {web: {image: busybox, env_file: .env}}',
-    'new.env': "COMPOSE_FILE=other\nKEY=hunter2\nURL=db://$KEY@db\nRAW='$HOME'",
+    'new.env': "KEY=hunter2\nURL=db://$KEY@db\nRAW='$HOME'",
   });
-  expect(await env('import', join(root, 'ci/new.env'))).toMatch(/Skipped.*COMPOSE_FILE/);
+  await env('import', join(root, 'ci/new.env'));
   expect(await env('set', '--generate', 'KEY', 'TOKEN')).toContain('not changed: KEY');
   await deploy('ci');
   const token = expect.stringMatching(/^TOKEN=[0-9a-f]{64}$/);
@@ -523,7 +524,6 @@ test('a value can come from the standard input, and invalid input changes nothin
   await expect(setFrom('')).rejects.toThrow('the input is empty');
   await expect(setFrom('a\0b')).rejects.toThrow('null byte');
   await expect(env('set', 'KEY=1', 'a b=2')).rejects.toThrow('the name of a variable');
-  await expect(env('set', 'COMPOSE_FILE=other')).rejects.toThrow('cannot be stored');
   await expect(env('set', ...Array.from({ length: 500 }, (_, at) => `V${at}=`))).rejects.toThrow('500 variables');
   expect(JSON.parse(await env('ls', '--show-values', '--json'))).toMatchObject([{ Name: 'KEY', Value: 'two\nlines' }]);
   await expect(
@@ -585,6 +585,55 @@ test("an operator's profile cannot start a privileged service through an adminis
   const debug = '{image: busybox, profiles: [debug], cap_add: [SYS_ADMIN]}';
   write('ci', { 'compose.yaml': `services: {web: {image: busybox}, debug: ${debug}}` });
   await expect(plan('ci')).rejects.toThrow('olga supplied the variable COMPOSE_PROFILES');
+});
+
+const STAGED = `services: {web: {image: busybox, volumes: ["./conf/\${STAGE:-bin}:/conf:ro"]}}`;
+
+test.each([
+  'with "ruche env"',
+  'in the deployed',
+])('a variable %s chooses an uploaded path only for its author, or with --trust', async (origin) => {
+  const [olga, rita] = [await asOperator('olga'), await asOperator('rita')];
+  for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': STAGED });
+  write('laptop', { '.env': origin === 'in the deployed' ? 'STAGE=.' : '' });
+  if (origin === 'with "ruche env"') await env('set', 'STAGE=.', ...olga);
+  await deploy('laptop', '--yes', ...olga);
+  await plan('ci', ...olga);
+
+  write('ci', { 'conf/private': 'marker' });
+  await api.root('POST', `${STACK}/previews`, { Enabled: true });
+  const uploadsBefore = blobs.size;
+  for (const flags of [[], rita, ['--trust', 'rita'], ['--preview', 'topic'], ['--dry-run']])
+    await expect(run('ci', '--yes', ...flags)).rejects.toThrow(`olga supplied the variable STAGE ${origin}`);
+  expect(blobs.size).toBe(uploadsBefore);
+
+  await deploy('ci', '--yes', '--trust', 'olga');
+  expect((await plan('ci', ...rita)).Unchanged).toBe(true);
+});
+
+test("an operator's deployed .env cannot ask for the other variables in a local one", async () => {
+  const Checkout = { VariableFiles: { '.env': { PERSONAL: 'guess' } } };
+  const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
+  await api.send(olga, 'POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web') }], Checkout });
+  await finish();
+  await deploy('laptop', '--yes');
+  const { Record }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
+  expect(Object.keys(Record?.VariableFiles?.['.env'] ?? {})).toEqual(['PASSWORD', 'MODE', 'REGION']);
+});
+
+test('the volume of a directory above a mount widens the upload only if its author is trusted', async () => {
+  const mounting = (path: string) => ({ 'compose.yaml': `services: {web: {image: busybox, volumes: ["${path}:/a"]}}` });
+  write('ci', mounting('./conf'));
+  await deploy('ci', ...(await asOperator('olga')));
+  write('ci', mounting('./conf/bin'));
+  const cluster = {
+    listVolumes: async () => new Set([directoryVolumeName('site', 'conf')]),
+    readDeployed: () => api.root('GET', `${STACK}/checkout`),
+  };
+  const read = (...trust: string[]) =>
+    readStack({ file: [join(root, 'ci/compose.yaml')], name: 'site', trust }, [], cluster);
+  await expect(read()).rejects.toThrow(/olga supplied the volume site_conf-\w+, .* upload all of .\/conf;/);
+  expect((await read('olga')).directories).toMatchObject([{ path: './conf' }]);
 });
 
 test('variables keep their author when they are imported from the deployed .env', async () => {

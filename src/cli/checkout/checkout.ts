@@ -25,6 +25,12 @@ export const NOTHING_DEPLOYED: DeployedCheckout = {
   Directories: [],
 };
 
+export interface CheckoutFlags {
+  /** The paths, relative to the project, below which no deployed file is kept. */
+  readonly removeUntracked?: readonly string[];
+  readonly trust?: readonly string[];
+}
+
 type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 
 /** The inputs of the comparison, and what the steps for variables, single files and directories have found. */
@@ -59,6 +65,7 @@ export class Checkout {
   readonly #keptImages: string[] = [];
   readonly #directory: string;
   readonly #removals: readonly string[];
+  readonly #trustedUsers: readonly string[];
   /** The Compose file shows which umask and owner Git has given to the files of this checkout. */
   readonly #typicalFile: Stats;
   #source: RevisionSource | undefined;
@@ -69,30 +76,28 @@ export class Checkout {
     { name, directory, composeFile }: ProjectLocation,
     deployed: DeployedCheckout,
     repository: Repository | undefined,
-    removals: readonly string[],
+    { removeUntracked: removals = [], trust = [] }: CheckoutFlags,
   ) {
     this.stack = name;
     this.deployedStack = parentStackOf(name) ?? name;
     this.deployed = deployed;
+    this.#trustedUsers = trust;
     this.repository = repository;
     this.#directory = directory;
     this.#removals = removals.map((path) => this.absolute(path));
     this.#typicalFile = statSync(existsSync(composeFile) ? composeFile : directory);
   }
 
-  /**
-   * @param removals The paths, relative to the project, below which no deployed file is kept.
-   */
   static async open(
     location: ProjectLocation,
     deployed: DeployedCheckout,
-    removals: readonly string[] = [],
+    flags: CheckoutFlags = {},
   ): Promise<Checkout> {
     try {
-      return new Checkout(location, deployed, await Repository.open(location.directory), removals);
+      return new Checkout(location, deployed, await Repository.open(location.directory), flags);
     } catch (error) {
       if (!(error instanceof ExecError || error instanceof RucheError)) throw error;
-      const checkout = new Checkout(location, deployed, undefined, removals);
+      const checkout = new Checkout(location, deployed, undefined, flags);
       checkout.warnings.add(`It is unknown which files Git tracks: ${messageOf(error)}`);
       return checkout;
     }
@@ -122,6 +127,14 @@ export class Checkout {
 
   relative(path: string): string {
     return posix.relative(this.#directory, this.absolute(path));
+  }
+
+  /** Returns the users who have supplied an input from the cluster, without the caller, administrators and those of `--trust`. */
+  untrustedAuthors(kind: keyof NonNullable<DeployedCheckout['OtherAuthors']>, key: string): string[] {
+    // A manager from before version 0.6 names no authors.
+    const known = this.deployed.OtherAuthors?.[kind] ?? {};
+    const authors = (Object.hasOwn(known, key) ? known[key] : undefined) ?? ['unknown'];
+    return authors.filter((name) => !this.#trustedUsers.includes(name));
   }
 
   /** Reports whether Git tracks the file that a path leads to. */

@@ -1,15 +1,38 @@
 import { type Stats, statSync } from 'node:fs';
 import { basename, dirname, join, posix } from 'node:path';
-import { formatList } from '../../base/index.ts';
-import { mountedFileName, type StackDirectory } from '../../compose/index.ts';
+import { formatList, formatShellArgument } from '../../base/index.ts';
+import { fail, mountedFileName, type Stack, type StackDirectory } from '../../compose/index.ts';
 import type { DeployedCheckout } from '../../contract/index.ts';
-import { coversPath, type FileOwner, type ProjectEntry, payloadKey } from '../../model/index.ts';
+import { coversPath, type FileOwner, isWithinPath, type ProjectEntry, payloadKey } from '../../model/index.ts';
 import type { Checkout } from './checkout.ts';
 import { resolveLinks } from './repository.ts';
 import { mountedPayload, withExecutableBit } from './single-files.ts';
 
 export type DeployedDirectory = DeployedCheckout['Directories'][number];
 type Entries = ReadonlyMap<string, ProjectEntry>;
+
+/**
+ * A directory stays in the existing volume of a directory above it, and all files of that one are then uploaded. Any operator can
+ * create such a volume, so a directory that the project itself does not mount needs a trusted author.
+ *
+ * @param fresh The translation for a cluster without volumes.
+ * @throws {RucheError} `compose-rejected` with the names of the authors.
+ */
+export function checkInheritedDirectories(checkout: Checkout, stack: Stack, fresh: Stack): void {
+  const directoriesOf = ({ services }: Stack) => services.flatMap(({ directories = [] }) => directories);
+  const mounted = directoriesOf(fresh);
+  for (const { source, path, volume, location } of directoriesOf(stack)) {
+    if (mounted.some((directory) => isWithinPath(source, directory.source))) continue;
+    const authors = checkout.untrustedAuthors('Directories', path);
+    if (authors.length === 0) continue;
+    const options = authors.map((author) => `--trust ${formatShellArgument(author)}`).join(' ');
+    fail(
+      location,
+      `${formatList(authors)} supplied the volume ${volume}, which would make this machine upload all of ${path}; remove that volume, or accept it with "${options}"`,
+      'untrusted-value',
+    );
+  }
+}
 
 /** Compares one mounted directory with its deployed version. Paths are relative to that directory. */
 export class DirectoryComparison {

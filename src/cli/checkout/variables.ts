@@ -1,16 +1,25 @@
 import { formatList } from '../../base/index.ts';
-import type { VariableFiles, VariableUsage } from '../../compose/index.ts';
+import type { ClusterValue, KeptVariableFiles, VariableUsage } from '../../compose/index.ts';
 import type { Checkout } from './checkout.ts';
 
 /** Returns the deployed values of the `.env` and `env_file` files that a checkout does not have, by absolute path. */
-export function keptVariableFiles(checkout: Checkout): VariableFiles {
-  const missing = [...deployedFiles(checkout)].filter(([path]) => checkout.usesDeployed(path));
-  return new Map(missing.map(([path, values]) => [checkout.absolute(path), new Map(Object.entries(values))]));
+export function keptVariableFiles(checkout: Checkout): KeptVariableFiles {
+  const files = new Map<string, ReadonlyMap<string, ClusterValue>>();
+  for (const [path, values] of deployedFiles(checkout)) {
+    if (!checkout.usesDeployed(path)) continue;
+    const untrustedAuthors = checkout.untrustedAuthors('Files', path);
+    const entries = Object.entries(values).map(([name, value]) => [name, { value, untrustedAuthors }] as const);
+    files.set(checkout.absolute(path), new Map(entries));
+  }
+  return files;
 }
 
 /** Returns the variables of `ruche env`. */
-export function storedVariables({ deployed }: Checkout): ReadonlyMap<string, string> {
-  return new Map(Object.entries(deployed.Variables.Values));
+export function storedVariables(checkout: Checkout): ReadonlyMap<string, ClusterValue> {
+  const variables = new Map<string, ClusterValue>();
+  for (const [name, value] of Object.entries(checkout.deployed.Variables.Values))
+    variables.set(name, { value, untrustedAuthors: checkout.untrustedAuthors('Variables', name) });
+  return variables;
 }
 
 /**
@@ -30,8 +39,11 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
     // A `.env` often has credentials for other tools too, which must not leave this machine.
     const isUsed = (name: string) => kind === 'service' || usage.lookups.has(name);
     const before = new Map(Object.entries(deployed.get(path) ?? {}));
-    // A deployed variable stays until its line is removed, because this checkout may lack the file that refers to it.
-    const used = new Map([...effective].filter(([name]) => isUsed(name) || before.has(name)));
+    const isTrusted = checkout.untrustedAuthors('Files', path).length === 0;
+    // A deployed variable stays until its line is removed, because this checkout may lack the file that refers to it. But an untrusted
+    // author could list any name in order to receive its local value, so such a variable stays only if it is unchanged.
+    const stays = (name: string, value: string) => (isTrusted ? before.has(name) : before.get(name) === value);
+    const used = new Map([...effective].filter(([name, value]) => isUsed(name) || stays(name, value)));
     const names = new Set([...before.keys(), ...used.keys()]);
     const changed = [...names].filter((name) => before.get(name) !== used.get(name));
     if (changed.length > 0 && checkout.deployed.Record !== undefined)
@@ -47,8 +59,14 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
 }
 
 /** Returns the lines of a `.env` that no stored variable overrides. */
-function withoutStored(checkout: Checkout, values: ReadonlyMap<string, string>, stored: ReadonlyMap<string, string>) {
-  const differing = [...values.keys()].filter((name) => stored.has(name) && stored.get(name) !== values.get(name));
+function withoutStored(
+  checkout: Checkout,
+  values: ReadonlyMap<string, string>,
+  stored: ReadonlyMap<string, ClusterValue>,
+) {
+  const differing = [...values.keys()].filter(
+    (name) => stored.has(name) && stored.get(name)?.value !== values.get(name),
+  );
   if (differing.length > 0)
     checkout.notes.add(`The values from "ruche env" override those in .env: ${formatList(differing)}.`);
   return new Map([...values].filter(([name]) => !stored.has(name)));

@@ -20,6 +20,7 @@ import {
   withEntry,
   withoutTags,
 } from './tree.ts';
+import { requireTrustedTree } from './trust.ts';
 
 const includedSections = ['services', 'networks', 'volumes', 'secrets', 'configs', 'models'];
 
@@ -95,6 +96,7 @@ function loadIncludes(reader: Reader, include: Tree | undefined, scope: Scope, c
   if (include === undefined || isNull(include)) return undefined;
   if (chain.length > MAX_DEPTH) fail(include.at, `the includes are nested more than ${MAX_DEPTH} deep`, 'too-large');
   const expanded = expandField(includeField, include, scope);
+  requireTrustedTree(expanded, 'the Compose files');
   let included: Tree | undefined;
   for (const [index, entry] of readField(includeField, expanded).entries()) {
     const at = itemsOf(expanded)[index]?.at ?? include.at;
@@ -140,6 +142,7 @@ function expandService(reader: Reader, file: ServiceFile, name: string, service:
   scope.budget.spend('bytes', link.length + file.path.length, at);
   if (chain.includes(link)) fail(at, `the services extend each other: ${[...chain, link].join(' -> ')}`);
   if (chain.length > MAX_DEPTH) fail(at, `the chain of extends is longer than ${MAX_DEPTH}`, 'too-large');
+  requireTrustedTree(reference, 'the service to extend');
   const target = readField(extendsField, expandField(extendsField, reference, scope));
   const baseFile =
     target.file === undefined ? file : readServiceFile(reader, localPath(target.file, at, scope), at, scope);
@@ -171,5 +174,7 @@ function readServiceFile(reader: Reader, path: string, at: Location, { variables
 function localPath(path: string, at: Location, scope: Scope): string {
   if (/^([a-z]+:\/\/|git@|github\.com\/)/.test(path))
     fail(at, 'remote Compose files are not supported; download the file, and name its path', 'unsupported');
-  return resolvePath('/', textOf(expandPath(scalarTree(at, path), scope)) ?? '');
+  const expanded = expandPath(scalarTree(at, path), scope);
+  requireTrustedTree(expanded, 'the Compose files');
+  return resolvePath('/', textOf(expanded) ?? '');
 }

@@ -1,11 +1,14 @@
 import { fail, type Location } from '../diagnostics.ts';
 import { cut } from '../records.ts';
-import { interpolate, type Lookup } from './interpolate.ts';
+import { interpolate } from './interpolate.ts';
 import type { Scope } from './tree.ts';
+import { type Lookup, trustedVariable, type Variable, type VariableMap, withFallback } from './variables.ts';
 
 export interface TextFile {
   /** The name of the file in locations. */
   readonly name: string;
+  /** The absolute path. */
+  readonly path: string;
   readonly text: string;
 }
 
@@ -28,15 +31,11 @@ const escapes: Readonly<Record<string, string>> = {
  * @param earlier The variables of earlier files, which references see last.
  * @param lookup Provides the variables that references see first, and the value of a name that stands alone.
  */
-export function parseDotenv(
-  file: TextFile,
-  earlier: ReadonlyMap<string, string>,
-  lookup: Lookup,
-  scope: Scope,
-): Map<string, string> {
-  const variables = new Map<string, string>();
-  const { text } = file;
-  const visible: Lookup = (name) => lookup(name) ?? variables.get(name) ?? earlier.get(name);
+export function parseDotenv(file: TextFile, earlier: VariableMap, lookup: Lookup, scope: Scope): VariableMap {
+  const variables = new Map<string, Variable>();
+  const { text, path } = file;
+  const source = { kind: 'file', path } as const;
+  const visible: Lookup = (name) => withFallback(lookup(name), variables.get(name) ?? earlier.get(name));
   let position = 0;
   let line = 1;
   const advanceTo = (end: number): string => {
@@ -67,7 +66,7 @@ export function parseDotenv(
     const mark = take(/["']/y);
     if (mark === '') {
       const [value] = cut(take(/[^\n]*/y), ' #');
-      variables.set(name, interpolate(value.trimEnd(), visible, at, scope));
+      variables.set(name, { ...interpolate(value.trimEnd(), visible, at, scope), source });
       continue;
     }
     const body = advanceTo(closingQuote(text, position, mark) ?? fail(at, `the closing ${mark} is missing`));
@@ -77,22 +76,27 @@ export function parseDotenv(
       if (mark === "'") return sequence;
       return code.length > 1 ? String.fromCharCode(Number.parseInt(code, 8)) : (escapes[code] ?? sequence);
     });
-    variables.set(name, mark === '"' ? interpolate(value, visible, at, scope) : value);
+    const isLiteral = mark === "'";
+    variables.set(
+      name,
+      isLiteral ? trustedVariable(value, source) : { ...interpolate(value, visible, at, scope), source },
+    );
   }
   return variables;
 }
 
 /** Returns the variables of a file with `format: raw`, in which quotes and dollar signs have no meaning. */
-export function parseRawEnv(file: TextFile, lookup: Lookup, scope: Scope): Map<string, string> {
-  const variables = new Map<string, string>();
+export function parseRawEnv(file: TextFile, lookup: Lookup, scope: Scope): VariableMap {
+  const variables = new Map<string, Variable>();
   for (const [index, line] of file.text.split(/\r?\n/).entries()) {
     const at = { file: file.name, line: index + 1, key: '' };
     scope.budget.spend('values', 1, at);
     const statement = line.trimStart();
     if (statement === '' || statement.startsWith('#')) continue;
-    const [name, value = lookup(name)] = cut(statement, '=');
+    const [name, value] = cut(statement, '=');
     if (!/^\S+$/.test(name)) fail(at, 'expected NAME=value, without spaces in the name');
-    if (value !== undefined) variables.set(name, value);
+    const variable = value === undefined ? lookup(name) : trustedVariable(value, { kind: 'file', path: file.path });
+    if (variable !== undefined) variables.set(name, variable);
   }
   return variables;
 }

@@ -27,6 +27,8 @@ export interface Field<T> {
   isOmitted(value: T): boolean;
   /** If this is not set, the methods never see null: a null leaves an earlier value alone, and is otherwise an error. */
   readonly acceptsNull?: true;
+  /** The fixed keys of the mapping, or of the mappings in the list or record. A test lists the whole schema with them. */
+  readonly keys?: Fields | undefined;
 }
 
 export type ValueOf<F> = F extends Field<infer T> ? T : never;
@@ -81,6 +83,7 @@ export function refined<T>(field: Field<T>, refine: (value: T, tree: Tree) => T)
 export function nullable<T>(field: Field<T>): Field<T | null> {
   return {
     acceptsNull: true,
+    keys: field.keys,
     expand: (tree, scope) => (isNull(tree) ? tree : field.expand(tree, scope)),
     merge: (base, override) => (isNull(override) ? base : field.merge(base, override)),
     read: (tree) => (isNull(tree) ? null : field.read(tree)),
@@ -115,6 +118,7 @@ export function list<T>(item: Field<T>, identify?: (item: Tree) => string): Fiel
   const distinct = (items: readonly Tree[]) =>
     identify === undefined ? items : [...new Map(items.map((tree) => [identify(tree), tree])).values()];
   return {
+    keys: item.keys,
     expand(tree, scope) {
       if (tree.kind !== 'list') failType(tree, 'a list');
       return listTree(tree.at, distinct(tree.items.map((each) => expandField(item, each, scope))));
@@ -141,6 +145,7 @@ export function oneOrMore<T>(field: Field<readonly T[]>): Field<readonly T[]> {
 /** A mapping whose keys the user chooses. */
 export function record<T>(value: Field<T>): Field<Readonly<Record<string, T>>> {
   return {
+    keys: value.keys,
     expand: (tree, scope) => expandEntries(tree, scope, () => value),
     merge: (base, override) => mergeEntries(base, override, () => value),
     read: (tree) => Object.fromEntries([...entriesOf(tree)].map(([key, each]) => [key, readField(value, each)])),
@@ -202,6 +207,7 @@ export function struct<F extends Fields, Present extends keyof F & string = neve
     return fail(at, `unknown key${suggestion(key, known.keys(), fallback)}`);
   };
   return {
+    keys: fields,
     expand: (tree, scope) => expandEntries(tree, scope, fieldOf),
     merge: (base, override) => mergeEntries(base, override, fieldOf),
     read(tree) {

@@ -1,8 +1,20 @@
 import { MAX_DEPTH } from '../budget.ts';
 import { fail, type Location } from '../diagnostics.ts';
-import { charge, type Scope, type Tree } from './tree.ts';
+import { changedAt, charge, type Scope, type Tree } from './tree.ts';
+import { requireTrusted } from './trust.ts';
+import type { ComparedValue, Lookup, Variable } from './variables.ts';
 
-export type Lookup = (name: string) => string | undefined;
+/** Stands for a required variable that only an untrusted value sets. No path and no stored value has a null byte. */
+const REQUIRED_PLACEHOLDER = '\0';
+
+/** Supplies the values for one substitution. */
+interface Resolver {
+  value(name: string): string | undefined;
+  /** Returns the text for a plain reference to a variable that is not set. */
+  unset(name: string, isNested: boolean): string;
+  /** Returns the text for a reference with `?` to a variable that has no value. */
+  required(name: string, advice: string): string;
+}
 
 /** Substitutes the variables in all strings of a tree. Keys are left as they are. */
 export function interpolateTree(tree: Tree, scope: Scope): Tree {
@@ -13,14 +25,47 @@ export function interpolateTree(tree: Tree, scope: Scope): Tree {
     return { ...tree, entries: new Map(entries) };
   }
   if (typeof tree.value !== 'string' || !tree.value.includes('$')) return tree;
-  return { ...tree, value: interpolate(tree.value, (name) => scope.variables.get(name), tree.at, scope) };
+  const { value, changedBy } = interpolate(tree.value, (name) => scope.variables.get(name), tree.at, scope);
+  return { ...tree, value, at: changedAt(tree.at, changedBy) };
 }
 
 /**
  * Substitutes `$NAME`, `${NAME}` and `$$`, and the forms with `:-`, `-`, `:+`, `+`, `:?` and `?`. A variable that is not
  * set is empty and produces a warning. Substituted values are not examined again.
+ *
+ * @throws `compose-rejected` for an invalid reference, for a required variable without a value, or if an untrusted value makes the
+ *   text read a variable of the caller's environment, as `${A:+$B}` can.
  */
-export function interpolate(text: string, lookup: Lookup, at: Location, scope: Scope, depth = 0): string {
+export function interpolate(text: string, lookup: Lookup, at: Location, scope: Scope): ComparedValue {
+  const used = new Map<string, Variable>();
+  const value = substitute(text, at, scope, {
+    value(name) {
+      const variable = lookup(name);
+      if (variable !== undefined) used.set(name, variable);
+      return variable?.value;
+    },
+    unset: (name, isNested) => unsetVariable(name, isNested, at, scope),
+    required: (name, advice) => fail(at, `the required variable ${name} has no value: ${advice}`, 'missing-variable'),
+  });
+  const changedBy = [...new Set([...used.values()].flatMap((variable) => variable.changedBy))];
+  if (changedBy.length === 0) return { value, trustedValue: value, changedBy };
+
+  scope.budget.spend('values', changedBy.length, at);
+  const usedAnyway = new Set<string>();
+  const trustedValue = substitute(text, at, scope, {
+    value(name) {
+      usedAnyway.add(name);
+      return lookup(name)?.trustedValue;
+    },
+    unset: () => '',
+    required: () => REQUIRED_PLACEHOLDER,
+  });
+  const readsShell = [...used].some(([name, { source }]) => source.kind === 'shell' && !usedAnyway.has(name));
+  if (readsShell) requireTrusted(changedBy, at, 'a variable of your environment');
+  return { value, trustedValue, changedBy: trustedValue === value ? [] : changedBy };
+}
+
+function substitute(text: string, at: Location, scope: Scope, resolver: Resolver, depth = 0): string {
   if (depth > MAX_DEPTH) fail(at, `the variables are nested more than ${MAX_DEPTH} deep`, 'too-large');
   scope.budget.spend('bytes', text.length, at);
   const reference = /\$(?:\$|([A-Za-z_]\w*)|\{(?:([A-Za-z_]\w*)(\}|:?[-+?]))?)/g;
@@ -32,11 +77,11 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
     let value: string;
     if (matched === '$$') value = '$';
     else if (name === undefined) failSyntax(at);
-    else if (operator === '}') value = lookup(name) ?? unsetVariable(name, depth > 0, at, scope);
+    else if (operator === '}') value = resolver.value(name) ?? resolver.unset(name, depth > 0);
     else {
       const end = closingBrace(text, reference.lastIndex) ?? failSyntax(at);
       const operand = text.slice(reference.lastIndex, end);
-      value = applyOperator(name, lookup(name), operator, () => interpolate(operand, lookup, at, scope, depth + 1), at);
+      value = applyOperator(name, operator, () => substitute(operand, at, scope, resolver, depth + 1), resolver);
       reference.lastIndex = end + 1;
     }
     scope.budget.spend('values', 1, at);
@@ -47,20 +92,13 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
   return result + text.slice(position);
 }
 
-function applyOperator(
-  name: string,
-  value: string | undefined,
-  operator: string,
-  operand: () => string,
-  at: Location,
-): string {
+function applyOperator(name: string, operator: string, operand: () => string, resolver: Resolver): string {
+  const value = resolver.value(name);
   // With a colon, an empty variable counts as one that is not set.
   const present = operator.startsWith(':') && value === '' ? undefined : value;
   if (operator.endsWith('-')) return present ?? operand();
   if (operator.endsWith('+')) return present === undefined ? '' : operand();
-  if (present !== undefined) return present;
-  const advice = operand() || 'set it in the environment or in .env';
-  return fail(at, `the required variable ${name} has no value: ${advice}`, 'missing-variable');
+  return present ?? resolver.required(name, operand() || 'set it in the environment or in .env');
 }
 
 /** Finds the brace that closes a reference. If the braces do not balance, Compose takes the last one. */

@@ -1,7 +1,8 @@
-import { STACK_NAME } from '../../model/index.ts';
+import { equalCanonical, STACK_NAME } from '../../model/index.ts';
 import { fail, type Note, quote } from '../diagnostics.ts';
 import { stackError } from '../errors.ts';
 import { baseName, type ProjectFiles, parentOf, resolvePath } from '../files.ts';
+import { type ClientOptions, checkClientInputs } from './client-inputs.ts';
 import { combineFiles, withDefaultContexts } from './combine.ts';
 import { checkConsistency } from './consistency.ts';
 import { parseDotenv } from './dotenv.ts';
@@ -11,7 +12,17 @@ import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
 import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
-import { ObservedVariables, type VariableFiles, type VariableUsage } from './variables.ts';
+import { requireTrusted } from './trust.ts';
+import {
+  type ClusterValue,
+  type KeptVariableFiles,
+  ObservedVariables,
+  shellVariables,
+  trustedVariable,
+  type VariableMap,
+  type VariableUsage,
+  valuesOf,
+} from './variables.ts';
 
 const defaultFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 const overrideFileNames = [
@@ -22,7 +33,7 @@ const overrideFileNames = [
 ];
 
 /** Everything that a project depends on. The options have the meaning of those of `docker compose`. */
-export interface ProjectRequest {
+export interface ProjectRequest extends ClientOptions {
   readonly files: ProjectFiles;
   /** The environment of the caller. It takes precedence over `.env` files. */
   readonly variables: ReadonlyMap<string, string>;
@@ -37,9 +48,9 @@ export interface ProjectRequest {
   /** The default is `COMPOSE_PROJECT_NAME`, the key `name`, or else the name of the project's directory. */
   readonly name?: string | undefined;
   /** The values that take the place of missing `.env` and `env_file` files. */
-  readonly keptVariableFiles?: VariableFiles;
+  readonly keptVariableFiles?: KeptVariableFiles;
   /** The variables of `ruche env`. They take precedence over `.env`, but not over `variables` and `envFiles`. */
-  readonly storedVariables?: ReadonlyMap<string, string>;
+  readonly storedVariables?: ReadonlyMap<string, ClusterValue>;
 }
 
 export interface Project {
@@ -61,13 +72,11 @@ export interface Project {
  * @throws `compose-rejected` for the first problem, or `compose-file-not-found`. Errors of `files` pass through.
  */
 export function loadProject(request: ProjectRequest): Project {
-  const { reader, paths, directory, variables, name, scope } = openProject(request);
+  const { reader, paths, directory, name, scope } = openProject(request);
   const source = withDefaultContexts(combineFiles(reader, paths, scope), directory);
-  // As in Compose, the empty profile is enabled by default. Files rely on that with `profiles: ["${NAME:-}"]`.
-  const defaultProfiles = (variables.get('COMPOSE_PROFILES') ?? '').split(',').map((profile) => profile.trim());
-  const profiles = request.profiles?.length ? request.profiles : defaultProfiles;
   const file = readField(fileField, source);
-  const model = resolveModel({ reader, scope, source, file, name, profiles });
+  const model = resolveModel({ reader, scope, source, file, name, profiles: request.profiles ?? [] });
+  checkClientInputs(model, source, request);
   checkConsistency(model, file, source);
   const mounts = Object.values(file.services ?? {}).flatMap(({ volumes = [] }) => volumes);
   const writtenPaths = mounts
@@ -135,8 +144,9 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
 export function loadVariableFile({ files, workingDirectory, variables }: ProjectRequest, path: string) {
   const reader = new Reader(files, workingDirectory);
   const file = reader.text(resolvePath(workingDirectory, path));
-  const values = parseDotenv(file, variables, () => undefined, reader.scope(workingDirectory, variables));
-  return { values, notes: reader.notes };
+  const shell = shellVariables(variables);
+  const parsed = parseDotenv(file, shell, () => undefined, reader.scope(workingDirectory, shell));
+  return { values: valuesOf(parsed), notes: reader.notes };
 }
 
 function openProject(request: ProjectRequest) {
@@ -148,8 +158,9 @@ function openProject(request: ProjectRequest) {
   );
   const { paths, directory, variables } = findInputs(reader, request);
   const name = projectName(reader, request, paths, reader.scope(directory, variables));
-  const scope = reader.scope(directory, reader.observe([...variables, ['COMPOSE_PROJECT_NAME', name]]));
-  return { reader, paths, directory, variables, name, scope };
+  const nameVariable = ['COMPOSE_PROJECT_NAME', trustedVariable(name, { kind: 'project' })] as const;
+  const scope = reader.scope(directory, reader.observe([...variables, nameVariable]));
+  return { reader, paths, directory, name, scope };
 }
 
 /** An environment file can name the Compose files, and the directory of those can have another environment file. */
@@ -163,14 +174,25 @@ function findInputs(reader: Reader, request: ProjectRequest) {
 
   const [firstFile] = composeFiles;
   const start = firstFile === undefined ? resolve('.') : parentOf(resolve(firstFile));
-  const given = reader.withEnvFiles(reader.observe(request.variables), namedEnvFiles.map(resolve), undefined, 'option');
+  const shell = reader.observe(shellVariables(request.variables));
+  const given = reader.withEnvFiles(shell, namedEnvFiles.map(resolve), undefined, 'option');
   const early = reader.withEnvFiles(reader.withStoredVariables(given), defaultEnvFiles(start));
-  const fromVariable = splitList(early.get('COMPOSE_FILE'), early.get('COMPOSE_PATH_SEPARATOR') || ':');
-  const namedFiles = composeFiles.length > 0 ? composeFiles : fromVariable;
+  const fromVariable = filesFromVariable(early);
+  if (composeFiles.length === 0) requireTrusted(fromVariable.changedBy, reader.locationOf(start), 'the Compose files');
+  const namedFiles = composeFiles.length > 0 ? composeFiles : fromVariable.paths;
   const paths = namedFiles.length > 0 ? namedFiles.map(resolve) : findDefaultFiles(reader, start);
   const directory = parentOf(paths[0] ?? start);
   const variables = directory === start ? early : reader.withEnvFiles(early, defaultEnvFiles(directory));
   return { paths, directory, variables };
+}
+
+function filesFromVariable(variables: VariableMap) {
+  const list = variables.get('COMPOSE_FILE');
+  const separator = variables.get('COMPOSE_PATH_SEPARATOR');
+  const paths = splitList(list?.value, separator?.value || ':');
+  const trustedPaths = splitList(list?.trustedValue, separator?.trustedValue || ':');
+  const causes = [list, separator].flatMap((variable) => variable?.changedBy ?? []);
+  return { paths, changedBy: equalCanonical(paths, trustedPaths) ? [] : causes };
 }
 
 function findDefaultFiles(reader: Reader, start: string): readonly string[] {
@@ -196,7 +218,7 @@ function projectName(reader: Reader, request: ProjectRequest, paths: readonly st
     })
     .findLast((tree) => textOf(tree));
   // A name that the user gives is not changed, because `docker stack deploy` also allows capitals and dots.
-  const given = request.name ?? (ObservedVariables.peek(scope.variables, 'COMPOSE_PROJECT_NAME') || undefined);
+  const given = request.name ?? (ObservedVariables.peek(scope.variables, 'COMPOSE_PROJECT_NAME')?.value || undefined);
   const fromFile = () => normalizeName((written && textOf(interpolateTree(written, scope))) ?? '');
   const name = given ?? (fromFile() || normalizeName(baseName(scope.directory)));
   if (STACK_NAME.test(name)) return name;

@@ -3,7 +3,18 @@ import { fail, type Location, located, type Note } from '../diagnostics.ts';
 import { type ProjectFiles, relativePath, resolvePath } from '../files.ts';
 import { parseDotenv, type TextFile } from './dotenv.ts';
 import { isNull, type Scope, type Tree } from './tree.ts';
-import { ObservedVariables, type VariableFile, type VariableFiles, type VariableUsage } from './variables.ts';
+import {
+  type ClusterValue,
+  clusterVariables,
+  type KeptVariableFiles,
+  ObservedVariables,
+  type Variable,
+  type VariableFile,
+  type VariableMap,
+  type VariableUsage,
+  valuesOf,
+  withFallbacks,
+} from './variables.ts';
 import { parseYaml } from './yaml.ts';
 
 const MAX_NOTES = 1_000;
@@ -15,10 +26,10 @@ export class Reader {
   private readonly workingDirectory: string;
   private readonly parsed = new Map<string, readonly Tree[]>();
   private readonly notesByText = new Map<string, Note>();
-  private readonly keptFiles: VariableFiles;
+  private readonly keptFiles: KeptVariableFiles;
   private readonly variableFiles = new Map<string, VariableFile>();
   private readonly lookups = new Map<string, boolean>();
-  private readonly stored: ReadonlyMap<string, string>;
+  private readonly stored: VariableMap;
   private readonly overridden = new Set<string>();
   /** The names that files of variables refer to. */
   private readonly references = new Set<string>();
@@ -27,10 +38,10 @@ export class Reader {
   constructor(
     files: ProjectFiles,
     workingDirectory: string,
-    keptFiles: VariableFiles = new Map(),
-    stored: ReadonlyMap<string, string> = new Map(),
+    keptFiles: KeptVariableFiles = new Map(),
+    stored: ReadonlyMap<string, ClusterValue> = new Map(),
   ) {
-    this.stored = stored;
+    this.stored = clusterVariables(stored, { kind: 'stored' }, 'with "ruche env"');
     this.keptFiles = keptFiles;
     this.files = files;
     this.workingDirectory = workingDirectory;
@@ -56,21 +67,21 @@ export class Reader {
   }
 
   /** Returns the variables with the stored ones added. A variable that is set already keeps its value. */
-  withStoredVariables(variables: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
-    for (const [name, value] of this.stored)
-      if ((ObservedVariables.peek(variables, name) ?? value) !== value) this.overridden.add(name);
-    return this.observe([...this.stored, ...variables]);
+  withStoredVariables(variables: VariableMap): VariableMap {
+    for (const [name, { value }] of this.stored)
+      if ((ObservedVariables.peek(variables, name)?.value ?? value) !== value) this.overridden.add(name);
+    return this.observe(withFallbacks(variables, this.stored));
   }
 
   /** Returns all stored variables for the environment of a service. */
-  readStoredVariables(at: Location): ReadonlyMap<string, string> {
+  readStoredVariables(at: Location): VariableMap {
     this.usesAllStored = true;
-    for (const [name, value] of this.stored) this.budget.spend('bytes', name.length + value.length, at);
+    for (const [name, { value }] of this.stored) this.budget.spend('bytes', name.length + value.length, at);
     return this.stored;
   }
 
   /** Returns variables whose lookups count as uses by the project. */
-  observe(variables: Iterable<readonly [string, string]>): ReadonlyMap<string, string> {
+  observe(variables: Iterable<readonly [string, Variable]>): VariableMap {
     return new ObservedVariables(variables, this.lookups);
   }
 
@@ -82,7 +93,7 @@ export class Reader {
     if (this.notesByText.size > MAX_NOTES) fail(at, `the files have more than ${MAX_NOTES} warnings`, 'too-large');
   };
 
-  scope(directory: string, variables: ReadonlyMap<string, string>): Scope {
+  scope(directory: string, variables: VariableMap): Scope {
     return { directory, variables, budget: this.budget, note: this.note };
   }
 
@@ -100,7 +111,7 @@ export class Reader {
   text(writtenPath: string, at: Location = this.locationOf(writtenPath)): TextFile {
     const path = resolvePath('/', writtenPath);
     const name = this.locationOf(path).file;
-    if (path === '/dev/null') return { name, text: '' };
+    if (path === '/dev/null') return { name, path, text: '' };
     const info = this.files.stat(path);
     if (info === undefined) fail(at, `the file ${path} does not exist`, 'missing-file');
     if (info.kind !== 'file') fail(at, `${path} is not a regular file`);
@@ -109,7 +120,7 @@ export class Reader {
     this.budget.spend('bytes', info.sizeBytes, at);
     const bytes = this.files.read(path);
     try {
-      return { name, text: new TextDecoder('utf-8', { fatal: true }).decode(bytes) };
+      return { name, path, text: new TextDecoder('utf-8', { fatal: true }).decode(bytes) };
     } catch {
       return fail(at, `the file ${path} is not UTF-8 text`);
     }
@@ -130,38 +141,39 @@ export class Reader {
 
   /** Returns the variables with those of `.env` files added. A variable that is set already keeps its value. */
   withEnvFiles(
-    variables: ReadonlyMap<string, string>,
+    variables: VariableMap,
     paths: readonly string[],
     at?: Location,
     kind: VariableFile['kind'] = 'project',
-  ): ReadonlyMap<string, string> {
+  ): VariableMap {
     if (paths.length === 0) return variables;
-    const added = new Map<string, string>();
+    let added: VariableMap = new Map();
     for (const path of paths) {
-      this.budget.spend('values', variables.size, at ?? this.locationOf(path));
+      this.budget.spend('values', variables.size + added.size, at ?? this.locationOf(path));
       const lookup = (name: string) => {
         this.references.add(name);
         return ObservedVariables.peek(variables, name);
       };
       const parse = (file: TextFile) => parseDotenv(file, added, lookup, this.scope('/', variables));
-      for (const [name, value] of this.readVariables(path, kind, parse, at)) added.set(name, value);
+      added = withFallbacks(this.readVariables(path, kind, parse, at), added);
     }
-    return this.observe([...added, ...variables]);
+    return this.observe(withFallbacks(variables, added));
   }
 
   /** Returns the variables that one file sets. Kept values are not interpolated, so they cannot read the user's environment. */
   readVariables(
     writtenPath: string,
     kind: VariableFile['kind'],
-    parse: (file: TextFile) => ReadonlyMap<string, string>,
+    parse: (file: TextFile) => VariableMap,
     at: Location = this.locationOf(writtenPath),
-  ): ReadonlyMap<string, string> {
+  ): VariableMap {
     const path = resolvePath('/', writtenPath);
     const kept = kind === 'option' ? undefined : this.keptFiles.get(path);
-    for (const [name, value] of kept ?? []) this.budget.spend('bytes', name.length + value.length, at);
-    const values = kept ?? parse(this.text(path, at));
-    if (path !== '/dev/null') this.variableFiles.set(path, { kind, values });
-    return values;
+    for (const [name, { value }] of kept ?? []) this.budget.spend('bytes', name.length + value.length, at);
+    const origin = `in the deployed ${this.locationOf(path).file}`;
+    const variables = kept ? clusterVariables(kept, { kind: 'kept', path }, origin) : parse(this.text(path, at));
+    if (path !== '/dev/null') this.variableFiles.set(path, { kind, values: valuesOf(variables) });
+    return variables;
   }
 
   hasVariableFile(path: string): boolean {

@@ -7,6 +7,8 @@ import type { Reader } from './reader.ts';
 import { expandPath } from './scalars.ts';
 import type { ComposeDependency, ComposeFile, ComposeModel, ComposeService, ComposeVolume } from './schema.ts';
 import { childOf, type KeyPath, locate, type Scope, scalarTree, type Tree, textOf } from './tree.ts';
+import { requireTrusted, requireTrustedTree } from './trust.ts';
+import { trustedVariable, type Variable, valuesOf, withFallback } from './variables.ts';
 
 export interface Resolution {
   readonly reader: Reader;
@@ -15,6 +17,7 @@ export interface Resolution {
   /** The value of `source`. */
   readonly file: ComposeFile;
   readonly name: string;
+  /** The profiles that the user has named. Without any, `COMPOSE_PROFILES` applies. */
   readonly profiles: readonly string[];
 }
 
@@ -26,9 +29,13 @@ export function resolveModel(resolution: Resolution): ComposeModel {
   if (version !== undefined) note(['version'], 'This key is obsolete and has no effect.');
   if (file.services === undefined) fail(source.at, 'the project has no services; add the key "services"');
 
-  const profiles = new Set(resolution.profiles);
+  const selection = selectProfiles(resolution);
   const enabled = Object.entries(file.services).filter(([key, service]) => {
-    const isEnabled = profiles.has('*') || (service.profiles?.some((profile) => profiles.has(profile)) ?? true);
+    const written = childOf(childOf(childOf(source, 'services'), key), 'profiles');
+    requireTrustedTree(written, 'the profiles');
+    const isEnabled = enables(selection.profiles, service);
+    if (isEnabled !== enables(selection.trustedProfiles, service))
+      requireTrusted(selection.changedBy, written?.at ?? source.at, 'the profiles');
     if (!isEnabled) note(['services', key, 'profiles'], 'The service is left out. To enable it, add --profile.');
     return isEnabled;
   });
@@ -54,6 +61,22 @@ export function resolveModel(resolution: Resolution): ComposeModel {
     configs: withNames(name, usedResources(project, 'configs', configs)),
     models: unlessEmpty(usedResources(project, 'models', models)),
   });
+}
+
+/** Returns the enabled profiles, both with and without the untrusted values. */
+function selectProfiles({ profiles, scope }: Resolution) {
+  const variable = scope.variables.get('COMPOSE_PROFILES');
+  // As in Compose, the empty profile is enabled by default. Files rely on that with `profiles: ["${NAME:-}"]`.
+  const parse = (list = '') => new Set(profiles.length > 0 ? profiles : list.split(',').map((name) => name.trim()));
+  return {
+    profiles: parse(variable?.value),
+    trustedProfiles: parse(variable?.trustedValue),
+    changedBy: variable?.changedBy,
+  };
+}
+
+function enables(profiles: ReadonlySet<string>, service: ComposeService): boolean {
+  return profiles.has('*') || (service.profiles?.some((profile) => profiles.has(profile)) ?? true);
 }
 
 const sourcesOf = (references: readonly { readonly source?: string }[] = []) => references.map(({ source }) => source);
@@ -112,8 +135,12 @@ function readEnvFiles(
   key: string,
   { reader, scope, source }: Resolution,
 ): Map<string, string> {
-  const variables = new Map<string, string>();
-  const lookup = (name: string) => scope.variables.get(name) ?? own(service.environment, name) ?? undefined;
+  const variables = new Map<string, Variable>();
+  const lookup = (name: string) => {
+    const written = own(service.environment, name);
+    const ofService = typeof written === 'string' ? trustedVariable(written, { kind: 'project' }) : undefined;
+    return withFallback(scope.variables.get(name), ofService);
+  };
   for (const [index, { path, required = true, format }] of (service.env_file ?? []).entries()) {
     const at = locate(source, ['services', key, 'env_file', index]);
     const parse = (file: TextFile) =>
@@ -125,7 +152,7 @@ function readEnvFiles(
     const written = isRead ? reader.readVariables(path, 'service', parse, at) : [];
     for (const [name, value] of [...written, ...stored]) variables.set(name, value);
   }
-  return variables;
+  return valuesOf(variables);
 }
 
 function resolveService(service: ComposeService, key: string, resolution: Resolution): ComposeService {
@@ -133,8 +160,11 @@ function resolveService(service: ComposeService, key: string, resolution: Resolu
   const { reader, scope, source } = resolution;
   const at = (...path: KeyPath) => locate(source, ['services', key, ...path]);
 
+  const written = childOf(childOf(source, 'services'), key);
+  requireTrustedTree(childOf(written, 'env_file'), 'a file on this machine');
+  requireTrustedTree(childOf(written, 'label_file'), 'a file on this machine');
   const fileVariables = readEnvFiles(service, key, resolution);
-  const fileLabels = new Map<string, string>();
+  const fileLabels = new Map<string, Variable>();
   for (const [index, path] of (label_file ?? []).entries()) {
     const labels = parseDotenv(reader.text(path, at('label_file', index)), fileLabels, () => undefined, scope);
     for (const [name, value] of labels) fileLabels.set(name, value);
@@ -147,7 +177,7 @@ function resolveService(service: ComposeService, key: string, resolution: Resolu
     ...service,
     env_file: undefined,
     environment: unlessEmpty({ ...Object.fromEntries(fileVariables), ...service.environment }),
-    labels: unlessEmpty({ ...Object.fromEntries(fileLabels), ...service.labels }),
+    labels: unlessEmpty({ ...Object.fromEntries(valuesOf(fileLabels)), ...service.labels }),
     networks: service.networks ?? (needsNetwork ? { default: null } : undefined),
     depends_on: unlessEmpty({ ...impliedDependencies(service), ...service.depends_on }),
     deploy: deploy !== undefined && scale !== undefined ? { ...deploy, replicas: scale } : deploy,

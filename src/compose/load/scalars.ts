@@ -2,7 +2,17 @@ import { formatDuration, parseDuration, parseSize } from '../../model/index.ts';
 import { fail, quote, suggestion } from '../diagnostics.ts';
 import { resolvePath } from '../files.ts';
 import { type Field, failType } from './fields.ts';
-import { plainValue, type ScalarTree, type ScalarValue, type Scope, scalarTree, type Tree, textOf } from './tree.ts';
+import {
+  changedAt,
+  plainValue,
+  type ScalarTree,
+  type ScalarValue,
+  type Scope,
+  scalarTree,
+  type Tree,
+  textOf,
+} from './tree.ts';
+import { requireTrustedTree } from './trust.ts';
 
 /** The longest text of a number, a size or a duration. */
 const MAX_QUANTITY_LENGTH = 64;
@@ -120,7 +130,8 @@ export const variableName: Field<string> = {
   ...string,
   expand(tree, scope) {
     const name = textOf(string.expand(tree, scope)) ?? '';
-    const variableValue = scope.variables.get(name);
+    requireTrustedTree(tree, 'a variable of your environment');
+    const variableValue = scope.variables.get(name)?.value;
     return { ...scalarTree(tree.at, name), ...(variableValue !== undefined && { variableValue }) };
   },
 };
@@ -134,9 +145,10 @@ export function expandPath(tree: Tree, scope: Scope): Tree {
   if (!text.startsWith('~'))
     return { ...scalarTree(tree.at, resolvePath(scope.directory, text)), relativeTo: 'project' };
   const home = scope.variables.get('HOME');
-  if (!home) fail(tree.at, '"~" needs the variable HOME; write an absolute path', 'missing-variable');
-  scope.budget.spend('bytes', home.length, tree.at);
-  return { ...scalarTree(tree.at, resolvePath(home, `./${text.slice(1)}`)), relativeTo: 'home' };
+  if (!home?.value) fail(tree.at, '"~" needs the variable HOME; write an absolute path', 'missing-variable');
+  scope.budget.spend('bytes', home.value.length, tree.at);
+  const at = changedAt(tree.at, home.changedBy);
+  return { ...scalarTree(at, resolvePath(home.value, `./${text.slice(1)}`)), relativeTo: 'home' };
 }
 
 export const path: Field<string> = { ...string, expand: expandPath };

@@ -55,6 +55,7 @@ import {
   expandPorts,
 } from './short-forms.ts';
 import {
+  changedAt,
   childOf,
   entriesOf,
   isNull,
@@ -67,6 +68,7 @@ import {
   textOf,
   withEntry,
 } from './tree.ts';
+import { requireTrustedTree } from './trust.ts';
 
 const byText = (item: Tree) => textOf(item) ?? '';
 const textAt = (item: Tree, key: string) => textOf(childOf(item, key));
@@ -86,8 +88,11 @@ const environment: Field<Readonly<Record<string, string | null>>> = {
   expand(tree, scope) {
     const entries = [...entriesOf(keyValues(textOrNull).expand(tree, scope))].map(([name, value]) => {
       if (tree.kind === 'list' && /\s$/.test(name)) fail(value.at, 'remove the space before "="');
-      const outside = isNull(value) && value.tag !== 'reset' ? scope.variables.get(name) : undefined;
-      return [name, outside === undefined ? value : scalarTree(value.at, outside)] as const;
+      if (!isNull(value) || value.tag === 'reset') return [name, value] as const;
+      // In a list, the name itself can be the result of a substitution.
+      requireTrustedTree(value, 'a variable of your environment');
+      const outside = scope.variables.get(name);
+      return [name, outside ? scalarTree(changedAt(value.at, outside.changedBy), outside.value) : value] as const;
     });
     return mappingTree(tree.at, entries);
   },

@@ -1,5 +1,6 @@
 import type { Budget } from '../budget.ts';
-import type { Location, Note } from '../diagnostics.ts';
+import type { Location, Note, UntrustedValue } from '../diagnostics.ts';
+import type { VariableMap } from './variables.ts';
 
 /** A value of a Compose file that remembers where it was written, also after files are merged. */
 export type Tree = ScalarTree | ListTree | MappingTree;
@@ -39,13 +40,18 @@ export type KeyPath = readonly (string | number)[];
 export interface Scope {
   /** The base of relative paths. */
   readonly directory: string;
-  readonly variables: ReadonlyMap<string, string>;
+  readonly variables: VariableMap;
   readonly budget: Budget;
   readonly note: (level: Note['level'], at: Location, message: string) => void;
 }
 
 export function scalarTree(at: Location, value: ScalarValue): ScalarTree {
   return { kind: 'scalar', at, value };
+}
+
+/** Returns the location of a text that some untrusted values have changed. */
+export function changedAt(at: Location, changedBy: readonly UntrustedValue[]): Location {
+  return changedBy.length === 0 ? at : { ...at, changedBy };
 }
 
 export function listTree(at: Location, items: readonly Tree[]): ListTree {

@@ -1,5 +1,41 @@
-/** The values of files with variables, by the absolute path of the file and then by name. */
-export type VariableFiles = ReadonlyMap<string, ReadonlyMap<string, string>>;
+import type { UntrustedValue } from '../diagnostics.ts';
+
+/** Where a value comes from. A `path` is absolute. */
+export type VariableSource =
+  /** The environment of the caller. */
+  | { readonly kind: 'shell' }
+  /** `ruche env`. */
+  | { readonly kind: 'stored' }
+  /** A file on the client, or the deployed copy of one that the client does not have. */
+  | { readonly kind: 'file' | 'kept'; readonly path: string }
+  /** The Compose files, which supply `COMPOSE_PROJECT_NAME` and the `environment` of a service. */
+  | { readonly kind: 'project' };
+
+/** A value that the cluster supplies. */
+export interface ClusterValue {
+  readonly value: string;
+  /** The users who have supplied it, without those whom the caller trusts. */
+  readonly untrustedAuthors: readonly string[];
+}
+
+/** The values of the kept files of variables, by the absolute path of the file and then by name. */
+export type KeptVariableFiles = ReadonlyMap<string, ReadonlyMap<string, ClusterValue>>;
+
+/** A value, and what it would be if the cluster had supplied no untrusted values. */
+export interface ComparedValue {
+  readonly value: string;
+  /** It is `undefined` for a variable that would not be set. */
+  readonly trustedValue: string | undefined;
+  /** The untrusted values that cause the difference. The list is empty if and only if the two values are equal. */
+  readonly changedBy: readonly UntrustedValue[];
+}
+
+export interface Variable extends ComparedValue {
+  readonly source: VariableSource;
+}
+
+export type VariableMap = ReadonlyMap<string, Variable>;
+export type Lookup = (name: string) => Variable | undefined;
 
 export interface VariableFile {
   /** The user has named it for this command, the project substitutes its variables, or it is the `env_file` of a service. */
@@ -21,23 +57,68 @@ export interface VariableUsage {
   readonly overridden: readonly string[];
 }
 
+export function trustedVariable(value: string, source: VariableSource): Variable {
+  return { value, trustedValue: value, changedBy: [], source };
+}
+
+export function shellVariables(environment: ReadonlyMap<string, string>): VariableMap {
+  return new Map(Array.from(environment, ([name, value]) => [name, trustedVariable(value, { kind: 'shell' })]));
+}
+
+/** @param origin Names the source in an error, after the name of a variable. */
+export function clusterVariables(
+  values: ReadonlyMap<string, ClusterValue>,
+  source: VariableSource,
+  origin: string,
+): VariableMap {
+  const variables = new Map<string, Variable>();
+  for (const [name, { value, untrustedAuthors: authors }] of values) {
+    const untrusted = { value, trustedValue: undefined, changedBy: [{ name, origin, authors }], source };
+    variables.set(name, authors.length === 0 ? trustedVariable(value, source) : untrusted);
+  }
+  return variables;
+}
+
+/**
+ * Applies the precedence between two sources of one variable. Without the untrusted values, the preferred source might not set the
+ * variable, and the fallback would apply. An untrusted value that equals its fallback therefore changes nothing.
+ */
+export function withFallback(preferred: Variable | undefined, fallback: Variable | undefined): Variable | undefined {
+  if (preferred === undefined) return fallback;
+  if (preferred.trustedValue !== undefined || fallback === undefined) return preferred;
+  const { trustedValue } = fallback;
+  return { ...preferred, trustedValue, changedBy: trustedValue === preferred.value ? [] : preferred.changedBy };
+}
+
+/** Applies `withFallback` to all variables of two sources. */
+export function withFallbacks(preferred: VariableMap, fallbacks: VariableMap): VariableMap {
+  const variables = new Map(fallbacks);
+  for (const [name, variable] of preferred)
+    variables.set(name, withFallback(variable, fallbacks.get(name)) ?? variable);
+  return variables;
+}
+
+export function valuesOf(variables: VariableMap): Map<string, string> {
+  return new Map(Array.from(variables, ([name, { value }]) => [name, value]));
+}
+
 /** Variables that report each lookup. */
-export class ObservedVariables extends Map<string, string> {
+export class ObservedVariables extends Map<string, Variable> {
   readonly #lookups: Map<string, boolean>;
 
-  constructor(values: Iterable<readonly [string, string]>, lookups: Map<string, boolean>) {
-    super(values);
+  constructor(variables: Iterable<readonly [string, Variable]>, lookups: Map<string, boolean>) {
+    super(variables);
     this.#lookups = lookups;
   }
 
-  override get(name: string): string | undefined {
-    const value = super.get(name);
-    if (!this.#lookups.get(name)) this.#lookups.set(name, Boolean(value));
-    return value;
+  override get(name: string): Variable | undefined {
+    const variable = super.get(name);
+    if (!this.#lookups.get(name)) this.#lookups.set(name, Boolean(variable?.value));
+    return variable;
   }
 
-  /** Returns a value without counting that as a use by the project. */
-  static peek(variables: ReadonlyMap<string, string>, name: string): string | undefined {
+  /** Returns a variable without counting that as a use by the project. */
+  static peek(variables: VariableMap, name: string): Variable | undefined {
     return Map.prototype.get.call(variables, name);
   }
 }

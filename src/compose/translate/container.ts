@@ -4,6 +4,7 @@ import { quote } from '../diagnostics.ts';
 import { resolvePath } from '../files.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { itemsOf, textOf } from '../load/tree.ts';
+import { requireTrustedTree } from '../load/trust.ts';
 import { compact, cut, unlessEmpty } from '../records.ts';
 import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
@@ -162,6 +163,7 @@ function translateSecurityOption(
 function translateSeccomp(profile: string, place: Place): Privileges {
   if (profile === 'unconfined') return { Seccomp: { Mode: 'unconfined' } };
   if (profile === 'builtin') return { Seccomp: { Mode: 'default' } };
+  requireTrustedTree(place.written, 'a file on this machine');
   const content = readContent(resolvePath(place.translation.directory, profile), MAX_SECCOMP_PROFILE_BYTES, place);
   if (content === undefined) return {};
   return {

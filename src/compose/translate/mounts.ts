@@ -2,6 +2,7 @@ import { hasRequiredData, localVolumeMounts, type Mount, parseSize } from '../..
 import { quote } from '../diagnostics.ts';
 import type { ComposeMount, ComposeService } from '../load/schema.ts';
 import { textOf } from '../load/tree.ts';
+import { requireTrustedTree } from '../load/trust.ts';
 import { compact, cut, mapValues, own, unlessEmpty } from '../records.ts';
 import type { Place } from './context.ts';
 import type { PayloadUse } from './payloads.ts';
@@ -58,6 +59,7 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
     else if (type === 'tmpfs') mounts.push({ place, mount: translateTmpfsVolume(volume, place) });
     else if (type !== 'bind') place.reject('unsupported', unsupportedTypes[type]);
     else if (source !== undefined) {
+      requireTrustedTree(place.written, 'the files that this machine uploads');
       const parts = relativeMounts.translate({ ...volume, source }, targets, hasUser, place);
       absolutePaths.push(...absoluteDataPath(volume, parts[0], place));
       for (const part of parts) {

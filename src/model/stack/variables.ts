@@ -29,8 +29,3 @@ export interface StackVariables extends Meta {
 export const stackVariablesId = (stack: string): string => `variables:${stack}`;
 
 export const stackVariablesKind: Kind<StackVariables> = { level: LEVEL_0_5, indexes: {} };
-
-/** Reports whether a variable selects the files or the name of a project. A client needs those before it can find the stack. */
-export function locatesProject(name: string): boolean {
-  return name.startsWith('COMPOSE_') && name !== 'COMPOSE_PROFILES';
-}

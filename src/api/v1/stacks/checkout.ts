@@ -8,6 +8,7 @@ import {
   baseRevision,
   controlError,
   findKeptPayload,
+  inputAuthors,
   inputRevision,
   inputStackOf,
   seriesName,
@@ -17,6 +18,7 @@ import {
   withoutVariables,
 } from '../../../control/index.ts';
 import {
+  type Author,
   type ConfigSpec,
   coversPath,
   dataNameOf,
@@ -40,19 +42,23 @@ import { storedVariables } from './variables.ts';
 /**
  * Describes the files of the running revision. The result has the values of variables, but no content of any other file.
  * A preview gets those of its stack.
+ *
+ * @param caller It is undefined for an administrator.
  */
 export async function describeCheckout(
   ports: ApiPorts,
   view: View,
   stack: string,
+  caller: Author | undefined,
   signal: AbortSignal,
 ): Promise<DeployedCheckout> {
   admitPreview(view, stack);
   const owner = inputStackOf(stack);
   const base = inputRevision(view, stack);
   const Variables = storedVariables(view, stack);
+  const OtherAuthors = otherAuthors(view, stack, caller);
   const HostPaths = hostPathsOf(view, stack);
-  if (base === undefined) return { Revision: 0, Variables, Payloads: [], Directories: [], HostPaths };
+  if (base === undefined) return { Revision: 0, Variables, OtherAuthors, Payloads: [], Directories: [], HostPaths };
   const { number, content } = base;
   const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, owner));
   // A branch may well be behind the commit of its stack.
@@ -70,10 +76,21 @@ export async function describeCheckout(
     ...(Record && { Record }),
     ...(Source && { Source }),
     Variables,
+    OtherAuthors,
     Payloads,
     Directories,
     HostPaths,
   };
+}
+
+/** Administrators are never recorded as authors, so the client trusts their values as it does the caller's own. */
+function otherAuthors(view: View, stack: string, caller: Author | undefined) {
+  const namesOf = (authors: readonly Author[]) =>
+    [...new Set(authors.map(({ Name }) => Name))].filter((name) => name !== caller?.Name);
+  const describe = (inputs: ReadonlyMap<string, readonly Author[]>) =>
+    Object.fromEntries(Array.from(inputs, ([key, authors]) => [key, namesOf(authors)]));
+  const { variables, files, directories } = inputAuthors(view, stack);
+  return { Variables: describe(variables), Files: describe(files), Directories: describe(directories) };
 }
 
 /** The records cover a stack that was removed, and the live services one that `docker stack deploy` has created. */

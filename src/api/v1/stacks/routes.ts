@@ -23,6 +23,7 @@ import {
 } from '../../../model/index.ts';
 import { assessStandbys, undoneJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
+import { authorOf } from '../../access/author-rules.ts';
 import { authorizeRollback } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
@@ -70,7 +71,15 @@ export function stackHandlers(ports: ApiPorts) {
       return json(describeRevisionChanges(view, stack, requireRecord(stack, exchange.param('number')), showsValues));
     },
     'GET /stacks/{name}/checkout': async (exchange) =>
-      json(await describeCheckout(ports, await viewOf(exchange), exchange.param('name'), exchange.signal)),
+      json(
+        await describeCheckout(
+          ports,
+          await viewOf(exchange),
+          exchange.param('name'),
+          authorOf(exchange),
+          exchange.signal,
+        ),
+      ),
     'GET /stacks/{name}/variables': async (exchange) =>
       json(listVariables(await viewOf(exchange), exchange.param('name'))),
     'POST /stacks/{name}/variables': (exchange, body) => updateVariables(ports, exchange, body).then(json),

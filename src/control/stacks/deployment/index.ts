@@ -14,6 +14,7 @@ export { manualChanges, onlyMoves, taskEffects } from './plan/change-effects.ts'
 export { checksBeforeColocation } from './plan/colocation.ts';
 export type { FoundVolume, VolumeInventory } from './plan/existing-volumes.ts';
 export type { AnonymousData, ImagePaths } from './plan/implicit-volumes.ts';
+export { inputAuthors } from './plan/input-authors.ts';
 export {
   type Caller,
   type PlanInputs,

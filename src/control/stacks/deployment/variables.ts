@@ -5,7 +5,6 @@ import {
   type CheckoutRecord,
   equalCanonical,
   isReservedForPreviews,
-  locatesProject,
   MAX_VARIABLES_BYTES,
   type RevisionContent,
   STACK_NAME,
@@ -101,10 +100,6 @@ function checkVariable(name: string, value: string | null, old: StackVariable | 
   // An invalid name may be a misplaced password, so the message does not repeat it.
   if (!VARIABLE_NAME.test(name))
     throw invalidStack('the name of a variable has up to 255 letters, digits, "_", "." and "-"');
-  if (locatesProject(name))
-    throw invalidStack(
-      `${name} cannot be stored, because it is needed to find the stack; set it in the shell or in .env`,
-    );
   if (value?.includes('\0')) throw invalidStack(`the value of ${name} has a null byte; use a secret for binary data`);
   if (value === null && old?.Value === undefined)
     throw invalidStack(`the stack has no variable ${name}; see "ruche env ls"`);
@@ -129,7 +124,7 @@ function deployedDotenv(base: RevisionContent | undefined): Map<string, string> 
 
 function dotenvVariables(base: RevisionContent | undefined, UpdatedAt: Timestamp): StackVariable[] {
   const Authors = recordedAuthors(base).get(variableFileKey(DOTENV)) ?? UNKNOWN_AUTHORS;
-  const storable = [...deployedDotenv(base)].filter(([name]) => VARIABLE_NAME.test(name) && !locatesProject(name));
+  const storable = [...deployedDotenv(base)].filter(([name]) => VARIABLE_NAME.test(name));
   return storable.map(([Name, Value]) => ({ Name, Value, Generation: 0, UpdatedAt, Authors }));
 }
 

@@ -18,6 +18,7 @@ import {
   type StackVariable,
   stackVariablesId,
 } from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
 import { payloadsOf } from '../../../services/rotated/index.ts';
 import { invalidStack } from '../revisions/errors.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
@@ -35,6 +36,25 @@ const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Pa
 /** Returns the authors of a revision's inputs by their keys. */
 export function recordedAuthors(content: RevisionContent | undefined): ReadonlyMap<string, readonly Author[]> {
   return new Map(content?.Inputs?.Groups.flatMap(({ Authors, Keys }) => Keys.map((key) => [key, Authors] as const)));
+}
+
+/** Returns the authors of what a client reads before it deploys a stack: stored variables by name, and kept files and directories by path. */
+export function inputAuthors(view: View, stack: string) {
+  const base = inputRevision(view, stack)?.content;
+  const recorded = recordedAuthors(base);
+  const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)))?.Internal.Variables ?? [];
+  const paths = Object.keys(base?.Checkout?.VariableFiles ?? {});
+  const authorsOf = (key: string) => recorded.get(key) ?? UNKNOWN_AUTHORS;
+  const directories = Array.from(
+    versionsByPath(specsOf(base)),
+    ([path, keys]) => [path, [...keys].flatMap(authorsOf)] as const,
+  );
+  return {
+    // The revision knows who has taken over a variable with `--trust`.
+    variables: new Map(stored.map((each) => [each.Name, recorded.get(variableKey(each)) ?? each.Authors])),
+    files: new Map(paths.map((path) => [path, authorsOf(variableFileKey(path))])),
+    directories: new Map(directories),
+  };
 }
 
 /**
