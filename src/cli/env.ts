@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { Command } from 'commander';
@@ -16,7 +17,7 @@ import { readFileOrStdin } from './input-files.ts';
 import { type ListFlags, quietOption } from './options.ts';
 import { alignColumns, printNote, printPlain, printResult } from './output.ts';
 import { requireStack, type StackFlag } from './project.ts';
-import { prompt, readSecret } from './prompt.ts';
+import { prompt } from './prompt.ts';
 
 type EnvFlags = ConnectionOptions & StackFlag;
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
@@ -39,7 +40,10 @@ export function registerEnv(program: Command): void {
   subcommand('set')
     .description('Set variables for the next deployment')
     .argument('<assignment...>', 'NAME=VALUE, or one NAME whose value comes from a prompt or the standard input')
-    .option('--generate', 'Give each NAME a random password, unless it already has a value')
+    .option(
+      '--generate',
+      'Give each NAME a random password, unless it already has a value, even if only in the running release',
+    )
     .action(async (assignments: readonly string[], flags: EnvFlags & { readonly generate?: true }) => {
       await update(
         await stackOf(flags),
@@ -97,18 +101,35 @@ async function readAssignments(assignments: readonly string[]): Promise<Update> 
   if (assignments.filter((assignment) => !hasValue(assignment)).length > 1) throw cliError('env-values-missing');
   const Variables = await Array.fromAsync(assignments, async (assignment) => {
     const [Name = ''] = assignment.split('=', 1);
-    return { Name, Value: hasValue(assignment) ? assignment.slice(Name.length + 1) : await readValue(Name) };
+    if (!hasValue(assignment)) return { Name, Value: await readValue(Name) };
+    return { Name, Value: requireText(Name, assignment.slice(Name.length + 1)) };
   });
   return { Variables };
+}
+
+/** Node.js replaces invalid UTF-8 in arguments with U+FFFD. A value that really has this character can come from a pipe. */
+function requireText(name: string, argument: string): string {
+  if (argument.includes('\uFFFD')) throw cliError('env-value-not-text', { name });
+  return argument;
 }
 
 async function readValue(name: string): Promise<string> {
   const value = await (process.stdin.isTTY
     ? prompt(`Value of ${name}: `, 'NAME=VALUE', { isHidden: true })
-    : readSecret('-'));
+    : readPipedValue(name));
   // A password manager that fails prints nothing into the pipe.
   if (value === '') throw cliError('env-value-empty', { name });
   return value;
+}
+
+/** The line break after a single line comes from `echo` or the like. A text of several lines, such as an SSH key, needs its last one. */
+async function readPipedValue(name: string): Promise<string> {
+  const content = await readFileOrStdin('-');
+  if (!isUtf8(content)) throw cliError('env-value-not-text', { name });
+  // The decoder drops the byte order mark that PowerShell can add to a pipe.
+  const text = new TextDecoder().decode(content);
+  const withoutLineBreak = text.replace(/\r?\n$/, '');
+  return withoutLineBreak.includes('\n') ? text : withoutLineBreak;
 }
 
 async function readVariableFile(file: string): Promise<Update> {

@@ -393,6 +393,11 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: () => 'write NAME=VALUE; only one variable can take its value from the standard input',
   },
+  'env-value-not-text': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `nothing was changed, because the value of ${name} is not UTF-8 text; encode it with base64, or use a secret with "file"`,
+  },
   'env-value-empty': {
     kind: 'invalid',
     message: ({ name }: { name: string }) =>

@@ -312,7 +312,9 @@ const variableUpdateSchema = Type.Object(
         { additionalProperties: false },
       ),
     ),
-    KeepExisting: optional(flag('With `true`, variables that have a value keep it.')),
+    KeepExisting: optional(
+      flag('With `true`, variables that have a value keep it, even if only the running release has it.'),
+    ),
   },
   { title: 'VariableUpdate', additionalProperties: false },
 );

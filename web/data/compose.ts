@@ -60,7 +60,7 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
   // The project can read nothing but the files of the draft, which the user has supplied for this stack.
   const stored = Object.entries(Values).map(([key, value]) => [key, { value, untrustedAuthors: [] }] as const);
   const project = loadProject({ ...request, name: located, storedVariables: new Map(stored) });
-  const Names = project.variableUsage.stored;
+  const { stored: Names, withValues: WithValues } = project.variableUsage;
   const variableNotes = Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`];
   const stack = translateProject(project, files);
   const built = stack.services.find(({ build }) => build !== undefined);
@@ -74,7 +74,7 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
     change: {
       name: stack.name,
       action: 'deploy',
-      body: { ...stackRequestOf(stack), Variables: { Generation, Names } },
+      body: { ...stackRequestOf(stack), Variables: { Generation, Names, WithValues } },
     },
     notes: [...linesOf('info'), ...variableNotes],
     warnings: linesOf('warning'),

@@ -29,12 +29,13 @@ export function Variables({ stack }: { stack: string }) {
   if (data === undefined) return <Loading error={error} />;
   const shared = { denied: denial.operate(stack), outlivesButton: true };
   const pending = data.filter(({ State }) => tones[State] === 'warn').map(({ Name }) => Name);
+  const storedNames = data.filter(({ State }) => State !== 'removed').map(({ Name }) => Name);
   return (
     <Card
       title="Variables"
       aside={
         <Action label="Add a variable" subject="" kind="primary" {...shared}>
-          <Add stack={stack} />
+          <Add stack={stack} storedNames={storedNames} />
         </Action>
       }
     >
@@ -157,15 +158,17 @@ function generatePassword(): string {
   return Array.from(random, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-function Add({ stack }: { stack: string }) {
+function Add({ stack, storedNames }: { stack: string; storedNames: readonly string[] }) {
   const [name, setName] = useState('');
   const [value, setValue] = useState('');
   const [password, setPassword] = useState<string>();
+  // A value that the user has typed may replace a default of the running release, but no stored value.
+  const KeepExisting = password !== undefined || storedNames.includes(name);
   return (
     <ConfirmUpdate
       verb="Add"
       stack={stack}
-      body={{ Variables: [{ Name: name, Value: password ?? value }], KeepExisting: true }}
+      body={{ Variables: [{ Name: name, Value: password ?? value }], KeepExisting }}
       command={`ruche env set ${quote(name || 'NAME')}${password ? ' --generate' : ''}`}
     >
       <Field label="Name" required value={name} onChange={(text) => setName(text.trim())} />

@@ -515,17 +515,66 @@ test('variables can precede the stack, stand for "env_file: .env", and stay unti
   expect([await remove(''), await remove('?forget-volumes=true')]).toEqual(['KEY\nRAW\nTOKEN\nURL\n', '']);
 });
 
+test('--generate replaces no value that the running release has, whatever its source', async () => {
+  const names = ['DEFAULT', 'FROM_SHELL', 'OPTION', 'REMOVED', 'NESTED', 'CONTENT', 'LITERAL', 'IN_FILE'];
+  const url = `\${DEFAULT:-a} $FROM_SHELL $OPTION $REMOVED $DERIVED \${EMPTY:-}`;
+  write('ci', {
+    'compose.yaml': `services: {web: {image: busybox, env_file: a.env, secrets: [key], environment: {URL: "${url}", LITERAL: b}}}
+secrets: {key: {environment: CONTENT}}`,
+    'once.env': `OPTION=c\nDERIVED=\${NESTED:-d}`,
+    'a.env': 'IN_FILE=e',
+  });
+  vi.stubEnv('FROM_SHELL', 'f');
+  vi.stubEnv('CONTENT', 'g');
+  await env('set', 'REMOVED=h');
+  await deploy('ci', '--env-file', join(root, 'ci/once.env'));
+  await env('rm', 'REMOVED');
+  const output = await env('set', '--generate', ...names, 'EMPTY', 'NEW');
+  for (const name of names) expect(output).toContain(`${name} was not stored, because the running release has a value`);
+  expect(output).not.toContain('no complete record');
+  expect(await env('ls', '-q')).toBe('EMPTY\nNEW\n');
+});
+
+test('--generate knows of the defaults of the services that a deployment has left out', async () => {
+  const compose = (value: string) => ({
+    'compose.yaml': `services: {web: {image: busybox}, db: {image: busybox, environment: {A: "${value}"}}}`,
+  });
+  write('ci', compose(`\${KEY:-first}`));
+  await deploy('ci');
+  write('ci', compose('$KEY'));
+  await deploy('ci', 'web');
+  expect(await env('set', '--generate', 'KEY')).toContain('KEY was not stored');
+});
+
+test('--generate warns if the running release has not recorded its variables', async () => {
+  await api.root('POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web', { Env: ['KEY=first'] }) }] });
+  await finish();
+  expect(await env('set', '--generate', 'KEY', 'NEW')).toMatch(/KEY was not stored.*may have a value for NEW/s);
+});
+
 test('a value can come from the standard input, and invalid input changes nothing', async () => {
-  const setFrom = (input: string) => {
+  const setFrom = (input: string | Buffer) => {
     const stdin = vi.spyOn(process, 'stdin', 'get').mockReturnValue(Readable.from([input]) as typeof process.stdin);
     return env('set', 'KEY').finally(() => stdin.mockRestore());
   };
+  const stored = async () => JSON.parse(await env('ls', '--show-values', '--json'));
+  for (const [input, Value] of Object.entries({
+    'one\n': 'one',
+    'dos\r\n': 'dos',
+    'a\nb': 'a\nb',
+    'a\r\nb\r\n': 'a\r\nb\r\n',
+  })) {
+    await setFrom(input);
+    expect(await stored()).toMatchObject([{ Value }]);
+  }
   await setFrom('two\nlines\n');
+  await expect(setFrom(Buffer.from([0x61, 0xff]))).rejects.toThrow('not UTF-8');
+  await expect(env('set', 'KEY=a\uFFFD')).rejects.toThrow('not UTF-8');
   await expect(setFrom('')).rejects.toThrow('the input is empty');
   await expect(setFrom('a\0b')).rejects.toThrow('null byte');
   await expect(env('set', 'KEY=1', 'a b=2')).rejects.toThrow('the name of a variable');
   await expect(env('set', ...Array.from({ length: 500 }, (_, at) => `V${at}=`))).rejects.toThrow('500 variables');
-  expect(JSON.parse(await env('ls', '--show-values', '--json'))).toMatchObject([{ Name: 'KEY', Value: 'two\nlines' }]);
+  expect(await stored()).toMatchObject([{ Name: 'KEY', Value: 'two\nlines\n' }]);
   await expect(
     api.root('POST', `${STACK}/deploy`, {
       Services: [{ Spec: stackService('site_web') }],

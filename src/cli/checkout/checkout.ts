@@ -47,6 +47,8 @@ export class Checkout {
   readonly keptPaths = new Set<string>();
   /** The names of the stored variables that the project uses. */
   readonly usedVariables = new Set<string>();
+  /** The names of the variables for which the project gets a value from any source. */
+  readonly variablesWithValues = new Set<string>();
   readonly notes = new Set<string>();
   /** The changes that need confirmation. */
   readonly risks = new Set<string>();
@@ -192,7 +194,11 @@ export class Checkout {
       BaseRevision: this.deployed.Revision,
       KeptPaths: [...this.keptPaths],
       KeptImages: this.#keptImages,
-      Variables: { Generation: this.deployed.Variables.Generation, Names: [...this.usedVariables] },
+      Variables: {
+        Generation: this.deployed.Variables.Generation,
+        Names: [...this.usedVariables],
+        WithValues: [...this.variablesWithValues],
+      },
       ...(this.#source && { Source: this.#source }),
       VerifiedVolumes: [...this.verifiedVolumes],
     };

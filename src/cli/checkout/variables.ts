@@ -56,6 +56,7 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
   keepReplacedDotenv(checkout, usage);
   compareSuppliedVariables(checkout, usage, shell);
   recordStoredVariables(checkout, usage);
+  for (const name of usage.withValues) checkout.variablesWithValues.add(name);
 }
 
 /** Returns the lines of a `.env` that no stored variable overrides. */

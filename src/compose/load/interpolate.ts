@@ -14,6 +14,8 @@ interface Resolver {
   unset(name: string, isNested: boolean): string;
   /** Returns the text for a reference with `?` to a variable that has no value. */
   required(name: string, advice: string): string;
+  /** Is called for each reference that produces text. */
+  produced?(name: string): void;
 }
 
 /** Substitutes the variables in all strings of a tree. Keys are left as they are. */
@@ -46,6 +48,7 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
     },
     unset: (name, isNested) => unsetVariable(name, isNested, at, scope),
     required: (name, advice) => fail(at, `the required variable ${name} has no value: ${advice}`, 'missing-variable'),
+    produced: (name) => scope.substituted.add(name),
   });
   const changedBy = [...new Set([...used.values()].flatMap((variable) => variable.changedBy))];
   if (changedBy.length === 0) return { value, trustedValue: value, changedBy };
@@ -84,6 +87,7 @@ function substitute(text: string, at: Location, scope: Scope, resolver: Resolver
       value = applyOperator(name, operator, () => substitute(operand, at, scope, resolver, depth + 1), resolver);
       reference.lastIndex = end + 1;
     }
+    if (name !== undefined && value !== '') resolver.produced?.(name);
     scope.budget.spend('values', 1, at);
     scope.budget.spend('bytes', value.length, at);
     result += text.slice(position, match.index) + value;

@@ -33,6 +33,7 @@ export class Reader {
   private readonly overridden = new Set<string>();
   /** The names that files of variables refer to. */
   private readonly references = new Set<string>();
+  private readonly substituted = new Set<string>();
   private usesAllStored = false;
 
   constructor(
@@ -57,10 +58,12 @@ export class Reader {
     const usesProjectName = lookups.delete('COMPOSE_PROJECT_NAME');
     const isRead = (name: string) => lookups.has(name) || this.references.has(name);
     const isUsed = (name: string) => this.usesAllStored || (isRead(name) && !this.overridden.has(name));
+    const found = [...lookups.keys()].filter((name) => lookups.get(name));
     return {
       files: this.variableFiles,
       lookups,
       usesProjectName,
+      withValues: [...new Set([...this.substituted, ...found])].sort(),
       stored: [...this.stored.keys()].filter(isUsed),
       overridden: [...this.overridden].filter(isRead),
     };
@@ -94,7 +97,7 @@ export class Reader {
   };
 
   scope(directory: string, variables: VariableMap): Scope {
-    return { directory, variables, budget: this.budget, note: this.note };
+    return { directory, variables, substituted: this.substituted, budget: this.budget, note: this.note };
   }
 
   /** Returns the location of a whole file. */

@@ -41,6 +41,8 @@ export interface Scope {
   /** The base of relative paths. */
   readonly directory: string;
   readonly variables: VariableMap;
+  /** Collects the names of the variables whose references have produced text, even if that was a default. */
+  readonly substituted: Set<string>;
   readonly budget: Budget;
   readonly note: (level: Note['level'], at: Location, message: string) => void;
 }

@@ -51,6 +51,8 @@ export interface VariableUsage {
   readonly lookups: ReadonlyMap<string, boolean>;
   /** Whether it has looked up `COMPOSE_PROJECT_NAME`, which is not among `lookups`. */
   readonly usesProjectName: boolean;
+  /** The sorted names of the variables for which the project got a value from any source, including a default in a reference. */
+  readonly withValues: readonly string[];
   /** The names of the stored variables whose values may have reached the project. */
   readonly stored: readonly string[];
   /** The names of the stored variables for which the shell or a named file has another value. */

@@ -72,7 +72,14 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   /** The names of the services that keep their built image from `BaseRevision`. */
   KeptImages: list(string()),
   /** The generation of the stack's variables that the client has read, and those that the project uses. It must still be current. */
-  Variables: pointer(struct('ruche.UsedVariables', { Generation: uint32(), Names: list(string()) })),
+  Variables: pointer(
+    struct('ruche.UsedVariables', {
+      Generation: uint32(),
+      Names: list(string()),
+      /** The names of all variables for which the project got a value, whether from the cluster, a file, the shell or a default. */
+      WithValues: pointer(list(string())),
+    }),
+  ),
   /** The users whose kept files and variables the caller accepts as their own. */
   TrustedUsers: list(string()),
   Source: pointer(revisionSourceSchema),

@@ -53,6 +53,8 @@ export interface RevisionInputs {
   readonly Groups: ReadonlyArray<{ readonly Authors: readonly Author[]; readonly Keys: readonly string[] }>;
   /** The generation of the stack's variables with which all services were deployed, or 0. */
   readonly VariablesGeneration: number;
+  /** The names of the variables that had a value, from any source. It is absent if a client or manager before version 0.6 was involved. */
+  readonly VariablesWithValues?: readonly string[];
 }
 
 /** Everything that a revision runs. It contains registry credentials and variables, so clients must not receive it as it is. */

@@ -18,7 +18,7 @@ import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { recordedAuthors, UNKNOWN_AUTHORS, variableFileKey, variableKey } from './plan/input-authors.ts';
 import { invalidStack } from './revisions/errors.ts';
-import { baseRevision } from './revisions/lookup.ts';
+import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
 
 const DOTENV = '.env';
 /** The names that a `.env` file can have. */
@@ -31,7 +31,7 @@ const MIN_RECOGNIZED_CHARACTERS = 6;
 export interface VariableChange {
   /** A `null` removes the variable. */
   readonly values: ReadonlyMap<string, string | null>;
-  /** Leaves the variables alone that already have a value. */
+  /** Leaves the variables alone that already have a value, either in the store or in the running release. */
   readonly keepsExisting: boolean;
   /** It is undefined for an administrator. */
   readonly author: Author | undefined;
@@ -61,18 +61,31 @@ export function decideVariableChange(view: View, stack: string, change: Variable
   // A later `.env` can supply further variables, including some whose removal has been deployed.
   const effective = [...ofDotenv, ...currentVariables(stored, base)];
   const before = new Map(effective.map((variable) => [variable.Name, variable]));
+  const running = runningVariables(view, stack, base);
   const changed: string[] = [];
+  const onlyRunning: string[] = [];
   for (const [Name, Value] of change.values) {
     const old = before.get(Name);
     checkVariable(Name, Value, old);
     if (change.keepsExisting && old?.Value) continue;
+    if (change.keepsExisting && running.names.has(Name)) {
+      onlyRunning.push(Name);
+      continue;
+    }
     const isStored = stored !== undefined && variables.get(Name) === old;
     if (isStored && old?.Value === Value && equalCanonical(old.Authors, Authors)) continue;
     variables.set(Name, { Name, ...(Value !== null && { Value }), Generation, UpdatedAt, Authors });
     changed.push(Name);
   }
-  if (changed.length === 0)
-    return { changed, imported: [], warnings: [], transaction: { preconditions: [], changes: [] } };
+  const warnings = onlyRunning.map(
+    (name) =>
+      `${name} was not stored, because the running release has a value for it, such as a default or one from a shell; to store or replace that value, run "ruche env set ${name}"`,
+  );
+  if (change.keepsExisting && changed.length > 0 && !running.isComplete)
+    warnings.push(
+      `the running release has no complete record of its variables, so it may have a value for ${formatList(changed)}; before you deploy, check with "ruche deploy --dry-run" that no password changes`,
+    );
+  if (changed.length === 0) return { changed, imported: [], warnings, transaction: { preconditions: [], changes: [] } };
 
   const Variables = withinLimits([...variables.values()]);
   const object: StackVariables = {
@@ -83,16 +96,32 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     Internal: { Revision: 0, Variables },
   };
   const copied = stored === undefined ? Variables.filter((variable) => variable.Generation === 0) : [];
+  const staleCopies = changed.flatMap((name) => staleCopyWarning(name, before.get(name)?.Value, variables, base) ?? []);
   return {
     changed,
     imported: copied.map(({ Name }) => Name),
-    warnings: changed.flatMap((name) => staleCopyWarning(name, before.get(name)?.Value, variables, base) ?? []),
+    warnings: [...warnings, ...staleCopies],
     transaction: {
       preconditions: [
         stored ? unchanged('stackVariables', stored) : { kind: 'absent', table: 'stackVariables', id: ID },
       ],
       changes: [{ kind: 'put', table: 'stackVariables', object, newVersion: true }],
     },
+  };
+}
+
+/**
+ * Returns the names for which the running release has a value. A release from version 0.5 or from `docker stack deploy` has not recorded
+ * them all, so a default or a value from a shell is then found only if a service has it under the same name.
+ */
+function runningVariables(view: View, stack: string, base: RevisionContent | undefined) {
+  const services = [...servicesOfStack(view, stack).values()];
+  const assignments = services.flatMap(({ Spec }) => Spec.TaskTemplate?.ContainerSpec?.Env ?? []);
+  const ofServices = assignments.flatMap((assignment) => /^([^=]+)=./s.exec(assignment)?.[1] ?? []);
+  const recorded = base?.Inputs?.VariablesWithValues;
+  return {
+    names: new Set([...ofServices, ...(recorded ?? base?.Checkout?.SuppliedVariables ?? [])]),
+    isComplete: recorded !== undefined || services.length === 0,
   };
 }
 

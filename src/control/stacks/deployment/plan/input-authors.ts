@@ -6,7 +6,9 @@
 import {
   type Author,
   equalCanonical,
+  hasFeatureLevel,
   imageReferenceOf,
+  LEVEL_0_6,
   type ProjectDirectory,
   payloadOf,
   pinDigest,
@@ -76,8 +78,21 @@ export function withAuthors(
   const { Groups, inherited } = new Attribution(proposed, base, request, user).run();
   // The services that a partial deployment leaves out still have the earlier values.
   const generation = kept?.size ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
-  const Inputs = { Groups, VariablesGeneration: generation ?? 0 };
+  const VariablesWithValues = variablesWithValues(proposed, request, base);
+  const Inputs = { Groups, VariablesGeneration: generation ?? 0, ...(VariablesWithValues && { VariablesWithValues }) };
   return { ...proposed, inherited, content: { ...content, Inputs } };
+}
+
+/** Returns `undefined` unless the names are known for all services, including those that a partial deployment leaves as they are. */
+function variablesWithValues(
+  { view, kept }: ProposedRevision,
+  request: StackRequest,
+  base: RevisionContent | undefined,
+) {
+  const ofRequest = request.Variables?.WithValues;
+  const ofKeptServices = kept?.size ? base?.Inputs?.VariablesWithValues : [];
+  if (ofRequest === undefined || ofKeptServices === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return undefined;
+  return [...new Set([...ofRequest, ...ofKeptServices])].sort();
 }
 
 class Attribution {
