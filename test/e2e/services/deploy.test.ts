@@ -17,7 +17,7 @@ version: "3.8"
 services:
   db:
     image: busybox
-    command: [sh, -c, 'trap "exit 0" TERM; test -f /data/id || hostname > /data/id; sleep 1000 & wait']
+    command: [sh, -c, 'trap "exit 0" TERM; test -f /data/id || cat /proc/sys/kernel/random/uuid > /data/id; sleep 1000 & wait']
     volumes: [data:/data]
     secrets: [token]
     healthcheck: {test: test -f /data/id, interval: 1s}
