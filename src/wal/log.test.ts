@@ -176,6 +176,15 @@ describe('corruption', () => {
     }
   });
 
+  test('rejects a log whose first entry is missing', async () => {
+    const disk = await diskWithRecords(1);
+    const { log } = await open(disk); // Each opening starts a new segment.
+    await log.append([record(2)]);
+    await log.close();
+    await disk.remove(segmentName(1));
+    await expect(open(disk)).rejects.toThrow('entries 1 to 1 are missing');
+  });
+
   test('detects a corrupt snapshot while reading it', async () => {
     const disk = await diskWithRecords(3);
     const { log } = await open(disk);

@@ -76,7 +76,9 @@ describe('an operator', () => {
     ],
     ['port:22', port(22)],
     ['port:2377', port(2377, 'host')],
+    ['port:4789', port(4789)],
     ['port:4790', port(4790)],
+    ['port:4791', port(4791)],
   ])('needs the privilege %s to create or update a service that uses it', async (privilege, body) => {
     await expectDenied(`(${privilege})`, 'POST', '/services/create', body);
     await expectDenied(`(${privilege})`, 'POST', await updatePath('/services/shop_web'), body);

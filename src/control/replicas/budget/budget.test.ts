@@ -6,6 +6,7 @@ import { StackWorld, service } from '../../../../test/support/control/stack-worl
 import type { ServiceSpec } from '../../../model/index.ts';
 import { planMove } from '../../data/operations/index.ts';
 import { budgetOverride } from '../../services/update/index.ts';
+import { AvailabilityBudget } from './budget.ts';
 
 const web = (version: number) => service('web', `web:${version}`, { after: { db: 'healthy' } });
 
@@ -150,6 +151,15 @@ test('an eviction does not commit if the node has returned since the decision', 
   world.setState(node, 'ready');
   world.apply(decided);
   expect(stopsWithin(world, 60)).toEqual([]);
+});
+
+test('a replica without a task counts against the budget', () => {
+  const { db, view } = new MemberWorld(1);
+  const scaledUp = { ...db, Spec: { ...db.Spec, Mode: { Replicated: { Replicas: 4 } } } };
+  expect(AvailabilityBudget.of(view, db)?.obstacle([2])).toBeUndefined();
+  expect(AvailabilityBudget.of(view, scaledUp)?.obstacle([2])).toBe(
+    'ruche.max-unavailable is 1, and a replica has no task',
+  );
 });
 
 test('a move is refused while another member is down', () => {
