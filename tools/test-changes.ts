@@ -18,11 +18,11 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
   // The end-to-end tests of faults use the simulator's check of linearizability.
   [/^test\/sim\/history\//, /^(unit|sim-.*|chaos|game-day)$/],
   [/^test\/sim\//, /^(unit|sim-.*)$/],
-  [/^packaging\/|^CHANGELOG\.md$/, /^(install|daemon|demos)$/],
+  [/^packaging\/|^CHANGELOG\.md$/, /^(unit|install|daemon|demos)$/],
   // Tests run the commands of the guides and the examples.
   [
     /^(docs|examples|site|skills)\/|^[^/]+\.md$/,
-    /^(demos|cluster|conformance|daemon|game-day|install|recipes|services)$/,
+    /^(unit|demos|cluster|conformance|daemon|game-day|install|recipes|services)$/,
   ],
   [/^bench\//, /^(unit|daemon|network)$/],
   [/^web\//, /^(unit|dashboard|demos|cluster|ingress|services)$/],

@@ -35,6 +35,14 @@ test('prefers the test of a promise to the other tests of its area', () => {
     expect(planGate(inputOf(estimates, { changedFiles: ['recipes/postgres/a'], seed })).others).toEqual([promise]);
 });
 
+test('prefers the simulation with three managers after a change to Raft', () => {
+  const estimates = { 'sim-lifecycle': 200, 'test/sim/overload.test.ts': 200, 'sim-three-managers': 200 };
+  for (const seed of 'abcdef') {
+    const plan = planGate(inputOf(estimates, { changedFiles: ['src/raft/election.ts'], seed }));
+    expect(plan.simulations).toEqual(['sim-three-managers']);
+  }
+});
+
 test('assigns a file to the area with the longest folder', () => {
   const changedFiles = ['src/control/network/ingress/loop.ts'];
   expect(planGate(inputOf(oneFits, { changedFiles })).relevant).toEqual([INGRESS]);

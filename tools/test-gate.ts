@@ -31,6 +31,9 @@ export const COSTLY_PROMISES: readonly string[] = [
   'test/e2e/install/disaster-recovery.test.ts',
 ];
 
+/** This suite needs most of the simulator's budget, so it fits only if it comes before the other simulations. */
+const MAIN_SIMULATION = 'sim-three-managers';
+
 export interface GateInput {
   /** All tests of the full tier. */
   readonly tests: readonly string[];
@@ -68,7 +71,7 @@ export function planGate(input: GateInput): GatePlan {
   const ofChangedAreas = testsOfAreas(changedFiles, candidates);
   const relevant = new Set([
     ...candidates.filter((test) => changedFiles.includes(test)),
-    ...ofChangedAreas.filter((test) => COSTLY_PROMISES.includes(test)),
+    ...ofChangedAreas.filter((test) => COSTLY_PROMISES.includes(test) || test === MAIN_SIMULATION),
     ...ofChangedAreas,
   ]);
   const ordered = [...new Set([...candidates.filter((test) => resumed.includes(test)), ...relevant, ...candidates])];

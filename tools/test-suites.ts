@@ -62,7 +62,7 @@ export function filesOmittedFromFastTier(changedFiles: readonly string[]): strin
 
 /** Returns the unit files that are marked as slow, or have a test with the option `gateOnly`. */
 export function slowUnitFiles(): string[] {
-  return unitFilesWhere((text) => text.startsWith(SLOW_MARKER) || /\bgateOnly,/.test(text));
+  return unitFilesWhere((text) => text.startsWith(SLOW_MARKER) || /\bgateOnly\b/.test(text));
 }
 
 /** Returns the files of the suite `unit`, which are the unit tests that the fast tier omits or shortens. */

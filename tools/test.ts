@@ -142,8 +142,11 @@ process.exitCode = results.failures.length === 0 ? 0 : 1;
 async function interrupt(): Promise<void> {
   if (isInterrupted) return;
   isInterrupted = true;
+  // The steps that are killed now would be reported as failures too.
+  const earlierFailures = results.failures;
   for (const group of runningSteps) killNow(-group);
   await removeRun(workDirectory);
+  for (const failure of earlierFailures) process.stdout.write(`\nFAILED ${failure}\n`);
   process.stderr.write('\nThe test run was interrupted.\n');
   process.exit(EXIT_INTERRUPTED);
 }
