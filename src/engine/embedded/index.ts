@@ -10,6 +10,7 @@
  * - The engine is independent of services, stores and other engines. It gets images through `ImageSource`.
  */
 export type { Builder } from './build/builder.ts';
+export { linkMountIds } from './containers/cadvisor.ts';
 export { stopForHostShutdown } from './containers/host-shutdown.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { Launcher } from './host/launcher.ts';

@@ -125,6 +125,33 @@ describe('docker commit and docker diff', requiresDockerd, () => {
   });
 
   test.each([
+    ['no /etc', []],
+    ['its own files', [{ name: 'etc/', kind: 'directory', mode: 0o750, gid: 7 }, 'etc/mtab', '.dockerenv']],
+  ] as const)("give a container Docker's files, which are no change, if its image has %s", async (title, members) => {
+    const name = title.replaceAll(/\W+/g, '-');
+    const busybox = await exportOf(fixture.daemon.socket, await docker('create', 'busybox'));
+    const own = members.map((each) => (typeof each === 'string' ? member(each) : each));
+    const layers = [busybox, buildArchive([member('.wh.etc')]), buildArchive(own)];
+    const { archive } = dockerSaveArchive([`${name}:latest`], layers, { config: { Env: ['PATH=/bin'] } });
+    const script = 'stat -c %s:%a /.dockerenv; readlink /etc/mtab; stat -c %u:%g:%a /etc';
+    const result = await compare(async (socket) => {
+      await cli(socket, ['load'], archive);
+      const output = await cli(socket, ['run', '--name', name, '--network', 'none', name, 'sh', '-c', script]);
+      const size = await cli(socket, ['container', 'inspect', '--size', '-f', '{{.SizeRw}}', name]);
+      return { output, size, changes: await changesOf(socket, name) };
+    });
+    expect(result).toEqual({ output: expect.stringContaining('0:755\n/proc/mounts'), size: '0', changes: [] });
+  });
+
+  test("cAdvisor's file exists from the creation of a container until its removal", async () => {
+    const id = await docker('create', 'busybox');
+    const path = `${await docker('info', '-f', '{{.DockerRootDir}}/image/{{.Driver}}')}/layerdb/mounts/${id}/mount-id`;
+    expect(await readFile(path, 'utf8')).toBe(id);
+    await docker('rm', id);
+    await expect(readFile(path)).rejects.toThrow('ENOENT');
+  });
+
+  test.each([
     [['-a', 'Ann <ann@example.com>', '-m', 'A message']],
     [['-c', 'CMD ["echo", "new"]', '-c', 'ENV A=$A-2 C=3', '-c', 'LABEL b=2', '-c', 'EXPOSE 53/udp', '-c', 'USER 7']],
     [['-c', 'ENTRYPOINT ["echo"]']],

@@ -6,6 +6,7 @@ import { pauseContainer, unpauseContainer } from '../containers/stop.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { toRawName } from '../rootfs/descriptors.ts';
+import { INIT_FILES } from '../rootfs/init-files.ts';
 import { imageMount } from '../rootfs/overlay.ts';
 import { STAGED_LAYERS } from '../user-namespace/stage.ts';
 import { dataOf } from './copy.ts';
@@ -41,7 +42,8 @@ export async function* readChanges(
     { kind: 'bind', source: upper, target: LAYER_ROOTS.writable, readOnly: true },
   ];
   const confined = { ...root, jail: { ...root.jail, mounts, workingDirectory } };
-  const roots = { ...LAYER_ROOTS, mountPoints: mountPoints.map(toRawName) };
+  const ignored = record.isBuildStep ? [] : INIT_FILES;
+  const roots = { ...LAYER_ROOTS, mountPoints: mountPoints.map(toRawName), ignored };
   yield* dataOf(runArchiveHelper(confined, { kind: 'changes', format, roots }, { signal }));
   if (container.isRemoved || container.record.state.kind === 'removing')
     throw embeddedError('container-removed-meanwhile', { name: record.name });

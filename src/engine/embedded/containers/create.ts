@@ -10,6 +10,7 @@ import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import { logSettings } from '../logs/settings.ts';
+import { initFileSteps } from '../rootfs/init-files.ts';
 import { networkOwnerOf } from '../spec/endpoints.ts';
 import { inspectEnvironment, mergeEnvironment } from '../spec/environment.ts';
 import { mountRequests, validateRecursiveReadOnly } from '../spec/mounts.ts';
@@ -18,6 +19,7 @@ import { resolveUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { imageAccounts } from './accounts.ts';
 import { bundleFileSteps } from './bundle-files.ts';
+import { mountIdStep } from './cadvisor.ts';
 import { Container } from './container.ts';
 import { checkHostAccess } from './host-access.ts';
 import { inheritedMounts, resolveMounts } from './mounts.ts';
@@ -142,8 +144,13 @@ async function createBundle(
     ...(userNamespace && { hasUserNamespace, optOutTargets: userNamespace.optOutTargets }),
     state: { kind: 'created' },
   };
+  const targets = mounts.map(({ target }) => target);
+  // BuildKit gives the steps of a build none of these files.
+  const initFiles = record.isBuildStep ? [] : await initFileSteps(join(bundle, 'upper'), image.layers, targets);
   await context.files.perform([
     ...steps,
+    ...initFiles,
+    mountIdStep(bundle, record.id),
     ...(await bundleFileSteps(context, created)),
     context.journal.writeStep(created),
   ]);

@@ -5,7 +5,9 @@ import type { ContainerId } from '../../../model/index.ts';
 import { identify, isAlive, readIfExists, replaceFile } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { readHealth } from '../health/saved-health.ts';
+import { pathExists } from '../host/path-exists.ts';
 import { bundleFileSteps } from './bundle-files.ts';
+import { mountIdStep } from './cadvisor.ts';
 import { Container } from './container.ts';
 import { recordExit, wasOomKilled } from './exit.ts';
 import type { ContainerRecord } from './record.ts';
@@ -69,6 +71,9 @@ async function recoverContainer(context: EngineContext, record: ContainerRecord,
   else if (container.isSaved) await context.exits.remove(record.id);
   // The bundle files were not synced. The host's memory, kernel or DNS servers may also have changed.
   if (isNewBoot) await context.files.perform(await bundleFileSteps(context, container.record));
+  // A container from version 0.5 lacks this file.
+  const mountId = mountIdStep(container.bundle, record.id);
+  if (!(await pathExists(mountId.path))) await context.files.perform([mountId]);
 }
 
 /**

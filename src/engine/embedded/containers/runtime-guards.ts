@@ -1,12 +1,13 @@
 // runc trusts a container's /dev while it sets the container up, but an image or a volume can choose what is there.
-import { lstat, mkdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readHostLink } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import { layerLinks } from '../../mount-targets/layer-links.ts';
 import { isFromVolume, isKernelPath, resolveMountTargets } from '../../mount-targets/resolve.ts';
 import { embeddedError } from '../errors.ts';
-import { ignoreMissing, pathExists } from '../host/path-exists.ts';
+import { pathExists } from '../host/path-exists.ts';
+import { findTopmost } from '../rootfs/init-files.ts';
 import { findMissingMount, inspectProcMounts } from '../security/proc-mounts.ts';
 import type { ContainerRecord } from './record.ts';
 
@@ -17,20 +18,10 @@ import type { ContainerRecord } from './record.ts';
  */
 export async function ensureDevDirectory(bundle: string, layers: readonly string[]): Promise<void> {
   const upper = join(bundle, 'upper');
-  if (!(await hasUnsafeDev([upper, ...layers]))) return;
+  const dev = await findTopmost([upper, ...layers], 'dev');
+  if (dev === undefined || dev.isDirectory()) return;
   await rm(join(upper, 'dev'), { force: true });
   await mkdir(join(upper, 'dev'), { mode: 0o755 });
-}
-
-/** Reports whether the layers, topmost first, have a symlink or another file in place of the directory /dev. */
-async function hasUnsafeDev(layers: readonly string[]): Promise<boolean> {
-  for (const layer of layers) {
-    const stats = await ignoreMissing(lstat(join(layer, 'dev')));
-    if (stats === undefined) continue;
-    const isWhiteout = stats.isCharacterDevice() && stats.rdev === 0;
-    return !stats.isDirectory() && !isWhiteout;
-  }
-  return false;
 }
 
 /**

@@ -52,6 +52,13 @@ async function replace({ path, text, syncDirectory }: FileStep & { readonly kind
   if (syncDirectory) await syncAndClose(fs.openSync(dirname(path), 'r'));
 }
 
+function makeDirectory({ path, mode, owner }: FileStep & { readonly kind: 'directory' }): void {
+  fs.mkdirSync(path, { mode });
+  if (owner === undefined) return;
+  fs.chownSync(path, owner.uid, owner.gid);
+  fs.chmodSync(path, mode);
+}
+
 function renameIfExists(path: string, to: string): void {
   try {
     fs.renameSync(path, to);
@@ -63,7 +70,7 @@ function renameIfExists(path: string, to: string): void {
 async function perform(step: FileStep): Promise<void> {
   switch (step.kind) {
     case 'directory':
-      return fs.mkdirSync(step.path, { mode: step.mode });
+      return makeDirectory(step);
     case 'link':
       return fs.symlinkSync(step.target, step.path);
     case 'file':

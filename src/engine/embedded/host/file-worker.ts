@@ -1,4 +1,5 @@
 import { messageOf } from '../../../base/index.ts';
+import type { FileOwner } from '../../../model/index.ts';
 import { HelperSupervisor, osError, startHelperThread } from '../../../os/index.ts';
 
 /** The thread takes 7 MB, which a node needs only while its containers change. */
@@ -6,7 +7,8 @@ const IDLE_MS = 30_000;
 
 /** One file system operation. The steps of a request run in order, and the first failure ends the request. */
 export type FileStep =
-  | { readonly kind: 'directory'; readonly path: string; readonly mode: number }
+  /** Creates a directory. With `owner`, it also gets exactly that mode, whatever the umask is. */
+  | { readonly kind: 'directory'; readonly path: string; readonly mode: number; readonly owner?: FileOwner }
   | { readonly kind: 'link'; readonly path: string; readonly target: string }
   /** Writes a file without syncing it. */
   | { readonly kind: 'file'; readonly path: string; readonly text: string; readonly mode: number }

@@ -3,7 +3,12 @@ import { createEmbeddedBackend } from '../../../api/docker/engine/index.ts';
 import { type ApiEvent, engineVersion, serverVersion } from '../../../api/index.ts';
 import { wallTime } from '../../../base/index.ts';
 import { toBuffers } from '../../../distribution/index.ts';
-import { createEmbeddedEngine, type EmbeddedEngine, stopForHostShutdown } from '../../../engine/embedded/index.ts';
+import {
+  createEmbeddedEngine,
+  type EmbeddedEngine,
+  linkMountIds,
+  stopForHostShutdown,
+} from '../../../engine/embedded/index.ts';
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
@@ -71,6 +76,10 @@ export async function openEmbedded(
     },
   });
   opened.engine = engine;
+  // A node with a full disk must still start.
+  await linkMountIds(stateDirectory, join(stateDirectory, 'engine')).catch((cause: unknown) =>
+    log.warn({ cause }, 'failed to create the directory in which cAdvisor looks for containers'),
+  );
   await images.collectGarbage();
   const builder = await engine.openBuilder(images, join(stateDirectory, 'build'), buildLimits(configuration));
   const { network, containers, configNetworks } = await networking.promise;

@@ -42,6 +42,7 @@ class Comparison {
   readonly #image: FileTree;
   readonly #writable: FileTree;
   readonly #mountPoints: readonly string[];
+  readonly #ignored: readonly string[];
   readonly #onChange: (change: Change) => Promise<void> | void;
   /** The ancestors of the current file that are reported only once something in them has changed, from the root down. */
   readonly #unreported: Change[] = [];
@@ -51,6 +52,7 @@ class Comparison {
     this.#image = new FileTree(roots.image);
     this.#writable = new FileTree(roots.writable);
     this.#mountPoints = [...MOUNT_POINTS, ...(roots.mountPoints ?? [])];
+    this.#ignored = roots.ignored ?? [];
     this.#onChange = onChange;
   }
 
@@ -71,6 +73,7 @@ class Comparison {
   async #compare(parents: Directories, name: string): Promise<void> {
     reportProgress();
     const parent = parents.container;
+    if (this.#ignored.includes(parent.childPath(name))) return;
     using entry = this.#container.open(parent, name);
     using imageEntry = parents.image && this.#image.open(parents.image, name);
     using written = parents.writable && this.#writable.open(parents.writable, name);

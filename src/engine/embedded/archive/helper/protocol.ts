@@ -65,6 +65,8 @@ export interface LayerRoots {
   readonly writable: string;
   /** Paths in the container that the runtime may have added to the writable layer, apart from those of every container. */
   readonly mountPoints?: readonly string[];
+  /** Paths of the files that the engine has put into the writable layer. They are never a change. */
+  readonly ignored?: readonly string[];
 }
 
 export type Operation =
