@@ -221,8 +221,12 @@ export interface TaskFile {
 export interface TaskFiles {
   /** Returns the host path of the file at `index` in the task's file list. */
   pathOf(taskId: TaskId, index: number): string;
-  /** Replaces the task's files. On failure, rejects with a `RucheError` and leaves no files for the task. */
-  write(taskId: TaskId, files: readonly TaskFile[]): Promise<void>;
+  /**
+   * Replaces the task's files. On failure, rejects with a `RucheError` and leaves no files for the task.
+   *
+   * @param isWritable Whether the task can write to any of them.
+   */
+  write(taskId: TaskId, files: readonly TaskFile[], isWritable?: boolean): Promise<void>;
   /** Returns whether all of the task's files were written and have not been emptied since. */
   isComplete(taskId: TaskId): Promise<boolean>;
   /** Truncates the files but keeps them, because engines need a stopped container's mount sources for `docker cp`. */

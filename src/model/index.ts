@@ -478,6 +478,9 @@ export {
   MAX_EXPOSED_PORTS,
   PRIVATE_FILES_LABEL,
   privateFilePaths,
+  taskFilesCapacity,
+  WRITABLE_FILES_LABEL,
+  writableFilePaths,
 } from './project/container-labels.ts';
 export {
   type ConflictResolution,

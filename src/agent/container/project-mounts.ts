@@ -19,6 +19,8 @@ export interface MountRequest {
   /** All mounts of the task. */
   readonly mounts: readonly Mount[];
   readonly fileSets: readonly ProjectFileSet[];
+  /** The targets of the single files that the task may change. */
+  readonly writablePaths: readonly string[];
 }
 
 /** Provides the directories of Compose projects on this node. See docs/decisions/90-project-directories.md. */

@@ -1,6 +1,6 @@
 import { type Clock, isRetryable, messageOf } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
-import { cleanPath, type Mount, type TaskId } from '../../model/index.ts';
+import { cleanPath, type Mount, type TaskId, writableFilePaths } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog, TaskFile, TaskFiles } from '../dependencies.ts';
 import type { PayloadCache } from '../session/payload-cache.ts';
@@ -28,15 +28,23 @@ export async function prepareTaskFiles(
   signal: AbortSignal,
 ): Promise<ContainerCreate> {
   const { files, clock } = options;
+  const writablePaths = writableFilePaths(create.Labels);
+  const isWritable = ({ path }: { readonly path: string }) => writablePaths.includes(path);
   const limit = { what: `writing the secrets and configs of task ${taskId}`, timeoutMs: FILES_TIMEOUT_MS, signal };
   await withDeadline(clock, limit, async (inner) => {
     if (await files.isComplete(taskId)) return;
     // If the step was canceled, the task's files may already have been removed, and files written now would leak.
     inner.throwIfAborted();
-    await files.write(taskId, renderFiles(options, taskId, { ...plan, environment: create.Env ?? [] }));
+    const contents = renderFiles(options, taskId, { ...plan, environment: create.Env ?? [] });
+    await files.write(taskId, contents, plan.files.some(isWritable));
   });
   const mounts = plan.files.map(
-    ({ path }, index): Mount => ({ Type: 'bind', Source: files.pathOf(taskId, index), Target: path, ReadOnly: true }),
+    (file, index): Mount => ({
+      Type: 'bind',
+      Source: files.pathOf(taskId, index),
+      Target: file.path,
+      ReadOnly: !isWritable(file),
+    }),
   );
   // As in Docker Swarm, a file replaces any mount at the same path.
   const paths = new Set(plan.files.map(({ path }) => path));

@@ -23,6 +23,7 @@ import {
   TASK_ID_LABEL,
   type TaskId,
   type TaskTemplate,
+  writableFilePaths,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
@@ -264,11 +265,13 @@ export class StepRunner {
     if (projectMounts === undefined || !hasProjectFiles) return use(plan);
     const image = images.engineReference(await this.#exactImage(template, signal));
     const user = await projectMounts.userOf(image, plan.create.User, signal);
-    const request = { step, taskId: target.task.ID, user, fileSets, mounts: plan.create.HostConfig?.Mounts ?? [] };
+    const mounts = plan.create.HostConfig?.Mounts ?? [];
+    const writablePaths = writableFilePaths(plan.create.Labels);
+    const request = { step, taskId: target.task.ID, user, fileSets, mounts, writablePaths };
     const hasUserNamespace = template.Spec.ContainerSpec?.UserNamespace === 'private';
     const readable = withReadablePrivateFiles(hasUserNamespace ? withMappableOwners(plan, request) : plan, user);
     if (fileSets.length === 0) return use(readable);
-    return projectMounts.provide(request, signal, (mounts) => use(withProjectMounts(readable, request, mounts)));
+    return projectMounts.provide(request, signal, (provided) => use(withProjectMounts(readable, request, provided)));
   }
 
   async #createPlanned(target: StepTarget, plan: ContainerPlan, signal: AbortSignal): Promise<ContainerInfo> {

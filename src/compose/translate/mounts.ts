@@ -13,7 +13,7 @@ import {
   rejectFormerProjectPath,
   warnAboutKeptHostPath,
 } from './project-paths.ts';
-import type { DirectoryMount, RelativeMounts } from './relative-mounts.ts';
+import type { DirectoryMount, RelativeMounts, SingleFile } from './relative-mounts.ts';
 import type { AbsoluteDataPath, StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';
 
@@ -44,6 +44,7 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
   const { volumes = [], tmpfs = [], secrets = [], configs = [] } = service;
   const mounts: PlacedMount[] = [];
   const files: PayloadUse[] = [];
+  const singleFiles: SingleFile[] = [];
   const hasUser = !/^(0|root)(:|$)/.test(String(service.user ?? 0));
   const absolutePaths: AbsoluteDataPath[] = [];
   const targets = new Set([
@@ -62,7 +63,8 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
       requireTrustedTree(place.written, 'the files that this machine uploads');
       const parts = relativeMounts.translate({ ...volume, source }, targets, hasUser, place);
       absolutePaths.push(...absoluteDataPath(volume, parts[0], place));
-      for (const part of parts) {
+      for (const { singleFile, ...part } of parts) {
+        if (singleFile !== undefined) singleFiles.push(singleFile);
         if ('file' in part) files.push(part);
         else mounts.push({ ...part, place, ...(part.directory.kind === 'data' && { volumeKind: 'managed' }) });
       }
@@ -77,7 +79,7 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
     const place = servicePlace.key('tmpfs', index);
     mounts.push({ place, mount: translateTmpfs(entry, place) });
   }
-  return { mounts, files, absolutePaths };
+  return { mounts, files, singleFiles, absolutePaths };
 }
 
 /** @param translated What the mount has become, without the mounts of the volumes below it. */

@@ -111,3 +111,18 @@ test('an absolute data path is recorded, and does not become a host path in anot
   expect(() => translate('/ci/shop', '/shop/data:/a', ['/shop/data'])).toThrow('write it as a relative path');
   expect(() => translate('/ci/shop', '/shop/data:/a:rprivate', ['/shop/data'])).not.toThrow();
 });
+
+test.each([
+  ['./site.conf:/etc//site.conf', 'a', '/etc/site.conf', 'notice'],
+  ['./state:/state', '', '/state', 'warning'],
+  ['./site.conf:/site.conf:ro', 'a', '', undefined],
+  ['./db.sqlite3:/app/data', 'a', '', 'warning'],
+  ['./certificates:/acme.json', '', '', 'warning'],
+])('the single file in %s is writable unless it is read-only or looks like data', (mount, content, paths, level) => {
+  const [source = ''] = mount.slice('./'.length).split(':');
+  const compose = `services: {app: {image: a, volumes: ["${mount}"]}}`;
+  const request = requestOf({ files: { [source]: content, 'compose.yaml': compose } });
+  const { services, notes } = translateProject(loadProject(request), request.files, new Set());
+  expect(services[0]?.spec.TaskTemplate?.ContainerSpec?.Labels?.['ruche-writable-files']).toBe(paths);
+  expect(notes.find(({ message }) => /mount its directory/i.test(message))?.level).toBe(level);
+});

@@ -15,6 +15,19 @@ const MAX_PATH_CHARACTERS_IN_NAME = 60;
 /** Compose creates a directory for any missing source. With such a name, the user has forgotten to create a file. */
 const FILE_NAME =
   /(\.(cfg|cnf|conf|crt|env|hjson|ini|js|json|key|pem|php|properties|py|sh|sql|sqlite3?|toml|txt|xml|ya?ml)|\/Caddyfile)$/;
+/** An application keeps its data in a file with such a name. `acme.json` has Traefik's certificates. */
+const DATA_FILE_NAME = /(\.(db3?|sqlite3?|s3db|duckdb|bolt|rdb|aof)|\/acme\.json)$/i;
+
+/** A single file of the project, which arrives as a secret, as a config, or in a volume of its own. */
+export interface SingleFile {
+  /** The normalized path in the container. */
+  readonly path: string;
+  /** Whether the task may change its copy. */
+  readonly isWritable: boolean;
+}
+
+/** What a part of a relative bind mount becomes. */
+export type TranslatedMount = (DirectoryMount | PayloadUse) & { readonly singleFile?: SingleFile };
 
 /** A volume mount in the place of a bind mount. */
 export interface DirectoryMount {
@@ -51,13 +64,8 @@ export class RelativeMounts {
    * @param otherTargets The paths at which the service mounts something.
    * @param hasUser Whether the service names a user other than root.
    */
-  translate(
-    bind: ComposeMount,
-    otherTargets: ReadonlySet<string>,
-    hasUser: boolean,
-    place: Place,
-  ): Array<DirectoryMount | PayloadUse> {
-    const { source = '', target, read_only } = bind;
+  translate(bind: ComposeMount, otherTargets: ReadonlySet<string>, hasUser: boolean, place: Place): TranslatedMount[] {
+    const { source = '', target } = bind;
     place.spend('values', this.#roots.size + otherTargets.size);
     const displayed = this.#displayPath(source);
     const info = this.#translation.files.stat(source);
@@ -99,11 +107,11 @@ export class RelativeMounts {
     const fitsPayload = info.sizeBytes > 0 && info.sizeBytes <= maxPayloadBytes[kindOf(info)];
     const travels = `The file ${displayed} travels with the stack${fitsPayload ? ` as a ${kindOf(info)}` : ''}`;
     place.note(`${travels}.`);
-    if (!read_only)
-      place.notice('A mounted file is read-only. If the service writes to it, mount its directory instead.');
-    return [
-      fitsPayload ? this.#mountPayload(bind, info, hasUser, place) : this.#mountContent(bind, baseName(source), place),
-    ];
+    const singleFile = { path: cleanPath(target), isWritable: decideWritable(bind, info, place) };
+    const translated = fitsPayload
+      ? this.#mountPayload(bind, info, hasUser, place)
+      : this.#mountContent(bind, baseName(source), place);
+    return [{ ...translated, singleFile }];
   }
 
   #mountData(bind: ComposeMount, root: string, place: Place): DirectoryMount {
@@ -165,6 +173,26 @@ export class RelativeMounts {
     const relative = relativePath(this.#translation.directory, path);
     return /^\.\.?(\/|$)/.test(relative) ? relative : `./${relative}`;
   }
+}
+
+/**
+ * Decides whether a task may change its copy of a single file, and tells the user what happens to the changes.
+ *
+ * Many entrypoints give their whole data directory to their user, and exit if that fails for a file of settings in it. The kernel
+ * allows that only on a writable mount. The copy is not stored as data, though, so a database must stay read-only: an error on its
+ * first write is better than an empty database after the next release.
+ */
+function decideWritable({ source = '', target, read_only }: ComposeMount, info: FileInfo, place: Place): boolean {
+  if (read_only) return false;
+  if (DATA_FILE_NAME.test(source) || DATA_FILE_NAME.test(target)) {
+    place.warn('This file is read-only, because data in a single file would be lost. Mount its directory instead.');
+    return false;
+  }
+  const message = 'Changes to a mounted file are not kept. If the service writes to it, mount its directory instead.';
+  // Users mount an empty file so that the application fills it.
+  if (info.sizeBytes === 0) place.warn(message);
+  else place.notice(message);
+  return true;
 }
 
 function writableDirectories({ model, root, files }: Translation): Set<string> {

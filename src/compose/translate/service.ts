@@ -12,6 +12,7 @@ import {
   type ServiceSpec,
   type TaskSpec,
   unsharedData,
+  WRITABLE_FILES_LABEL,
 } from '../../model/index.ts';
 import { baseName } from '../files.ts';
 import type { ComposeBuild, ComposeService } from '../load/schema.ts';
@@ -33,7 +34,7 @@ import {
   translateRollouts,
 } from './policies.ts';
 import { translatePorts } from './ports.ts';
-import type { RelativeMounts } from './relative-mounts.ts';
+import type { RelativeMounts, SingleFile } from './relative-mounts.ts';
 import type { StackBuild, StackDependency, StackService } from './stack.ts';
 import { validateSpec } from './validate.ts';
 
@@ -77,7 +78,7 @@ export function translateService(
   const image = service.image ?? `${parentStackOf(stackName) ?? stackName}-${key}`.toLowerCase();
   reportUntranslatedKeys(service, place);
 
-  const { mounts, files, absolutePaths } = translateMounts(service, relativeMounts, place);
+  const { mounts, files, singleFiles, absolutePaths } = translateMounts(service, relativeMounts, place);
   const Mounts = mounts.map(({ mount }) => mount);
   const Networks = translateAttachments(key, service, linkAliases, place);
   const options = new ContainerOptions(service.labels);
@@ -91,6 +92,7 @@ export function translateService(
       Labels: {
         ...(hasSocketUser && discoveryLabels(key, service, Networks, place)),
         ...privateFilesLabel(files),
+        ...writableFilesLabel(singleFiles),
         ...container.Labels,
       },
       ...(Mounts.length > 0 && { Mounts }),
@@ -163,6 +165,11 @@ export function translateService(
 function privateFilesLabel(files: readonly PayloadUse[]): Record<string, string> {
   const paths = files.filter(({ file }) => (file.Mode & 0o004) === 0).map(({ file }) => cleanPath(file.Name));
   return paths.length === 0 ? {} : { [PRIVATE_FILES_LABEL]: paths.sort().join('\n') };
+}
+
+function writableFilesLabel(files: readonly SingleFile[]): Record<string, string> {
+  const paths = files.filter(({ isWritable }) => isWritable).map(({ path }) => path);
+  return files.length === 0 ? {} : { [WRITABLE_FILES_LABEL]: paths.sort().join('\n') };
 }
 
 /** Adds `latest` to an image that has neither a tag nor a digest, as the docker CLI does. */

@@ -15,6 +15,16 @@ export const EXPOSED_PORTS_LABEL = 'ruche-exposed-ports';
 export const MAX_EXPOSED_PORTS = 100;
 /** The paths of the private files that the task's user must be able to read, one on each line. */
 export const PRIVATE_FILES_LABEL = 'ruche-private-files';
+/**
+ * The paths of the single files that the project mounts without `:ro`, one on each line. The label is empty if all of them are
+ * read-only, and missing in a service from version 0.5.
+ */
+export const WRITABLE_FILES_LABEL = 'ruche-writable-files';
+
+/** How much the writable files of one task can grow in the node's memory, in bytes. That is plenty for settings. */
+const WRITABLE_FILES_HEADROOM_BYTES = 16 * 1024 ** 2;
+/** A file in memory takes whole pages, which have at most this size. */
+const MAX_PAGE_BYTES = 64 * 1024;
 
 export const DERIVED_CONTAINER_LABELS: readonly string[] = [
   COMPOSE_PROJECT_LABEL,
@@ -38,6 +48,17 @@ export function containerAliasOf(labels: Labels | undefined): string | undefined
 /** Returns the absolute paths in the container of the private files that a project mounts one by one. */
 export function privateFilePaths(labels: Labels | undefined): string[] {
   return labels?.[PRIVATE_FILES_LABEL]?.split('\n') ?? [];
+}
+
+/** Returns the absolute paths in the container of the single files whose copies a task may change. */
+export function writableFilePaths(labels: Labels | undefined): string[] {
+  const paths = labels?.[WRITABLE_FILES_LABEL];
+  return paths ? paths.split('\n') : [];
+}
+
+/** Returns the size in bytes of a tmpfs for the secrets and configs of one task, which may write to some of them. */
+export function taskFilesCapacity(fileSizes: readonly number[]): number {
+  return fileSizes.reduce((sum, sizeBytes) => sum + sizeBytes + MAX_PAGE_BYTES, WRITABLE_FILES_HEADROOM_BYTES);
 }
 
 /** Returns the `ExposedPorts` of a container with these labels. They are only a description, and open nothing. */

@@ -3,7 +3,7 @@ import { mkdir, readdir, rmdir, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { TaskFile, TaskFiles } from '../../agent/index.ts';
 import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
-import type { TaskId } from '../../model/index.ts';
+import { type TaskId, taskFilesCapacity } from '../../model/index.ts';
 import { execOutput } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 
@@ -47,15 +47,18 @@ export class TmpfsFiles implements TaskFiles {
     return join(this.#directory, taskId, String(entry));
   }
 
-  write(taskId: TaskId, files: readonly TaskFile[]): Promise<void> {
+  write(taskId: TaskId, files: readonly TaskFile[], isWritable = false): Promise<void> {
     return this.#mutex.run(async () => {
       const folder = join(this.#directory, taskId);
       await this.#claimDirectory();
       this.#tasks.add(taskId);
       try {
         await this.#ensureTmpfs();
-        rmSync(folder, { recursive: true, force: true });
+        await removeFolder(folder);
         await mkdir(folder, { mode: 0o700 });
+        // A task that filled the shared tmpfs would keep all others from starting. A daemon that could not mount that one cannot mount this.
+        if (isWritable && (await isMountPoint(this.#directory)))
+          await mountTmpfs(folder, taskFilesCapacity(files.map(({ bytes }) => bytes.length)));
         for (const [entry, file] of files.entries()) writeOwned(this.pathOf(taskId, entry), file);
         writeFileSync(this.pathOf(taskId, COMPLETE_MARKER), '');
       } catch (cause) {
@@ -110,7 +113,7 @@ export class TmpfsFiles implements TaskFiles {
     // Mounting now would hide the other tasks' files.
     if ((this.#tasks.size > 1 || (await isMountPoint(directory))) && (await isInMemory(directory))) return;
     try {
-      await run('mount', '-t', 'tmpfs', '-o', `mode=0700,nosuid,nodev,size=${MEMORY_SHARE}`, 'tmpfs', directory);
+      await mountTmpfs(directory, MEMORY_SHARE);
     } catch (cause) {
       if (await isInMemory(directory)) return;
       throw nodeError('payloads-require-tmpfs', {
@@ -124,13 +127,23 @@ export class TmpfsFiles implements TaskFiles {
   async #remove(tasks: readonly TaskId[]): Promise<void> {
     const directory = this.#directory;
     for (const taskId of tasks) {
-      rmSync(join(directory, taskId), { recursive: true, force: true });
+      await removeFolder(join(directory, taskId));
       this.#tasks.delete(taskId);
     }
     if (this.#tasks.size > 0 || !isPrivateDirectory(directory)) return;
     if (await isMountPoint(directory)) await run('umount', '--lazy', directory);
     await rmdir(directory);
   }
+}
+
+/** @param size In bytes, or a percentage of the host's memory. */
+async function mountTmpfs(directory: string, size: number | string): Promise<void> {
+  await run('mount', '-t', 'tmpfs', '-o', `mode=0700,nosuid,nodev,size=${size}`, 'tmpfs', directory);
+}
+
+async function removeFolder(folder: string): Promise<void> {
+  if (existsSync(folder) && (await isMountPoint(folder))) await run('umount', '--lazy', folder);
+  rmSync(folder, { recursive: true, force: true });
 }
 
 /** Checks that the directory is private to this user. In `/dev/shm`, another user could have created it first. */

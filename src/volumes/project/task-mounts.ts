@@ -85,14 +85,18 @@ export class TaskMounts implements ProjectMounts {
     }
   }
 
-  #resolve({ taskId, user, fileSets }: MountRequest, mount: Mount, index: number): ResolvedMount | undefined {
+  #resolve(request: MountRequest, mount: Mount, index: number): ResolvedMount | undefined {
+    const { taskId, user, fileSets, writablePaths } = request;
     const files = fileSets.find(({ directory }) => directory.Volume === mount.Source);
     if (files === undefined || mount.Type !== 'volume') return undefined;
     const { Target = '', VolumeOptions: { Labels = {}, Subpath = '' } = {} } = mount;
     const isContent = files.directory.Kind === 'content';
-    const key = hash('sha256', JSON.stringify([files.stack, versionOf(files), user.uid, user.gid])).slice(0, 32);
+    // An empty or large single file is content too. Its writers get a volume of their own, so that readers see the file as it was sent.
+    const isWritableFile = isContent && Subpath !== '' && writablePaths.includes(cleanPath(Target));
+    const identity = [files.stack, versionOf(files), user.uid, user.gid, ...(isWritableFile ? ['writable'] : [])];
+    const key = hash('sha256', JSON.stringify(identity)).slice(0, 32);
     const volume = isContent ? { Name: `ruche-files-${key}`, Labels: {} } : { Name: files.directory.Volume, Labels };
-    const common = { Target, ReadOnly: isContent || mount.ReadOnly === true };
+    const common = { Target, ReadOnly: isContent ? !isWritableFile : mount.ReadOnly === true };
     const subpath = cleanPath(`/${Subpath}`).slice(1);
     if (subpath === '') {
       const VolumeOptions = { NoCopy: true, Labels: volume.Labels };

@@ -1,4 +1,4 @@
-import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
+import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -39,6 +39,17 @@ test("writes none of a task's files when the tmpfs is full, and keeps the files 
   await succeed('mount', ['-o', 'remount,size=16k', directory]);
   await expect(files.write(other, [file('b'), file('c'.repeat(100_000))])).rejects.toThrow('no space left');
   expect(await readdir(directory)).toEqual([one]);
+});
+
+test('a task that writes to its files cannot fill the space of the others', async () => {
+  const files = await TmpfsFiles.open(directory);
+  await files.write(one, [file('a')], true);
+  await expect(writeFile(files.pathOf(one, 0), Buffer.alloc(32 * 1024 ** 2))).rejects.toThrow('no space left');
+  await files.write(other, [file('b')]);
+  await files.empty(one);
+  await files.write(one, [file('c')], true);
+  await files.remove(one);
+  expect(await readdir(directory)).toEqual([other]);
 });
 
 test.each([

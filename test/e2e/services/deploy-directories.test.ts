@@ -165,6 +165,26 @@ describe.each([
     await expect.poll(pauses).toContain(`${stack}_web`);
   });
 
+  test('an entrypoint can change a single file without ":ro", and finds the files that Docker adds', async () => {
+    const name = `${stack}-files`;
+    write(`${name}/settings`, 'a\n');
+    write(`${name}/key`, 'b\n', 0o600);
+    write(`${name}/empty`, '');
+    write(`${name}/large`, Buffer.alloc(2 * 1024 ** 2));
+    write(`${name}/app.db`, 'rows');
+    const mounts = ['settings', 'key', 'empty', 'large'].map((file) => `./${file}:/own/${file}`);
+    const fixed = ['./settings:/fixed/settings:ro', './large:/fixed/large:ro', './app.db:/fixed/app.db'];
+    const server = service(host, [...mounts, ...fixed], { user: '0' });
+    expect(await exitsWith(0, deployStack(name, { server }))).toContain('data in a single file would be lost');
+
+    const shell = (script: string) => inside(host, `${name}_server`, script);
+    expect(await shell('chown -R 999:998 /own; chmod 640 /own/*; stat -c %u:%g:%a /own/* | uniq')).toBe('999:998:640');
+    expect(await shell('echo c >> /own/settings; cat /own/settings /fixed/settings')).toBe('a c a');
+    expect(await shell('stat -c %u /fixed/* | uniq; chown 999 /fixed/* 2>&1 | grep -c Read-only')).toBe('0 3');
+    expect(await shell('stat -c %s:%a /.dockerenv; readlink /etc/mtab')).toBe('0:755 /proc/mounts');
+    await exitsWith(0, ruche(`stack rm ${name} --yes`));
+  });
+
   test('a link in a volume cannot lead a mount to the host', async () => {
     await app(`mv /data/public /data/moved; ln -s ${root} /data/public`);
     await docker('node1', 'service', 'update', '--detach', '--force', `${stack}_web`);

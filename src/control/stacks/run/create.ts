@@ -17,6 +17,7 @@ import {
   STACK_LABEL,
   stackId,
   taskNetworks,
+  WRITABLE_FILES_LABEL,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
@@ -128,7 +129,7 @@ function runContainer(origin: ContainerSpec, request: RunRequest): ContainerSpec
     // A `ruche.container.*` label takes effect only if it was authorized, which `EnabledLabels` records. The other ones
     // are not copied, because creating the run would enable them.
     Labels: {
-      ...pick(origin.Labels, (label) => label === STACK_LABEL || label === PRIVATE_FILES_LABEL),
+      ...pick(origin.Labels, (label) => [STACK_LABEL, PRIVATE_FILES_LABEL, WRITABLE_FILES_LABEL].includes(label)),
       ...pick(enabledLabels(origin), (label) => isContainerOption(label) || label === PROJECT_DIRECTORIES_LABEL),
     },
     Env: mergeEnvironment(origin.Env ?? [], request.env),

@@ -3,6 +3,7 @@ import * as fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
+import { taskFilesCapacity } from '../../../model/index.ts';
 import {
   attachMountSync,
   changeMountSync,
@@ -68,11 +69,13 @@ export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => 
     mounts.set(bind.path, mount);
   }
   fs.mkdirSync(STAGED_ROOT, { recursive: true });
+  const copied = plan.binds.filter(({ owners }) => owners === 'copied');
+  const sizeBytes = taskFilesCapacity(copied.map((bind) => statCopied(bind).size));
   return await inNewNamespaces(plan.network, () => {
-    mountSync('tmpfs', STAGE, ['nosuid', 'nodev'], 'mode=711');
+    mountSync('tmpfs', STAGE, ['nosuid', 'nodev'], `mode=711,size=${sizeBytes}`);
     fs.mkdirSync(join(STAGED_LAYERS, 'l'), { recursive: true, mode: 0o700 });
     for (const [path, mount] of mounts) attach(mount, path);
-    for (const bind of plan.binds) if (bind.owners === 'copied') mountCopy(bind);
+    for (const bind of copied) mountCopy(bind);
     mountKernelFileSystems();
     mountProc();
     for (const [name, value] of Object.entries(plan.sysctls)) writeSysctl(name, value);
@@ -114,10 +117,14 @@ function attach(mount: number, path: string): void {
   attachMountSync(mount, path);
 }
 
+function statCopied(bind: StagedBind): fs.Stats {
+  return fs.statSync(bind.source, { throwIfNoEntry: false }) ?? rejectBind(bind, 'no such file or directory');
+}
+
 /** Both the source and the stage are in memory. */
 function mountCopy(bind: StagedBind): void {
   const { source, path } = bind;
-  const stats = fs.statSync(source, { throwIfNoEntry: false }) ?? rejectBind(bind, 'no such file or directory');
+  const stats = statCopied(bind);
   const reason = describeUnmappedId([stats.uid, stats.gid]);
   if (reason !== undefined) rejectBind(bind, reason);
   fs.copyFileSync(source, path);
@@ -126,7 +133,7 @@ function mountCopy(bind: StagedBind): void {
   using descriptors = new DisposableStack();
   const copy = descriptors.adopt(fs.openSync(path, O_PATH), fs.closeSync);
   const mount = descriptors.adopt(cloneMountSync(copy, false), fs.closeSync);
-  changeMountSync(mount, { isRecursive: false, isReadOnly: true });
+  changeMountSync(mount, { isRecursive: false, isReadOnly: bind.readOnly !== 'no' });
   attachMountSync(mount, path);
 }
 

@@ -6,10 +6,10 @@ import {
   type RevisionService,
   type Service,
   type ServiceSpec,
+  WRITABLE_FILES_LABEL,
 } from '../../../../model/index.ts';
 
 const labelsOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Labels ?? {};
-const isDerived = ([label]: readonly [string, string]) => DERIVED_CONTAINER_LABELS.includes(label);
 
 /** Reports whether a deployment gives a stack its first service with the API socket. */
 export function addsSocketUser(live: Iterable<Service>, requested: readonly RevisionService[]): boolean {
@@ -24,9 +24,8 @@ export function addsSocketUser(live: Iterable<Service>, requested: readonly Revi
  * @param needsNames Whether a new service may look for the containers by their `container_name`, which cannot wait.
  */
 export function withLiveDerivedLabels(spec: ServiceSpec, live: ServiceSpec, needsNames: boolean): ServiceSpec {
-  // If both specs have the labels, a difference comes from the file, such as from `expose`.
-  const areBothLabeled = [spec, live].every((each) => COMPOSE_SERVICE_LABEL in labelsOf(each));
-  if (areBothLabeled || (needsNames && CONTAINER_NAME_LABEL in labelsOf(spec))) return spec;
+  const deferred = deferrableLabels(spec, live, needsNames);
+  const isDerived = ([label]: readonly [string, string]) => deferred.includes(label);
   if (![spec, live].some((each) => Object.entries(labelsOf(each)).some(isDerived))) return spec;
   const written = Object.entries(labelsOf(spec)).filter((entry) => !isDerived(entry));
   const Labels = Object.fromEntries([...written, ...Object.entries(labelsOf(live)).filter(isDerived)]);
@@ -34,4 +33,13 @@ export function withLiveDerivedLabels(spec: ServiceSpec, live: ServiceSpec, need
     ...spec,
     TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Labels } },
   };
+}
+
+/** If both specs have a kind of label, a difference comes from the file, such as from `expose` or `:ro`, and must take effect. */
+function deferrableLabels(spec: ServiceSpec, live: ServiceSpec, needsNames: boolean): string[] {
+  const isInBoth = (label: string) => label in labelsOf(spec) && label in labelsOf(live);
+  const followsFile = isInBoth(COMPOSE_SERVICE_LABEL) || (needsNames && CONTAINER_NAME_LABEL in labelsOf(spec));
+  const labels = followsFile ? [] : [...DERIVED_CONTAINER_LABELS];
+  if (!(WRITABLE_FILES_LABEL in labelsOf(live))) labels.push(WRITABLE_FILES_LABEL);
+  return labels;
 }
