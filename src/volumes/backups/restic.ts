@@ -27,6 +27,7 @@ import { volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import {
   backupOptions,
+  filtersOfSplitSeries,
   parseSnapshot,
   type ResticSnapshot,
   RUCHE_TAG,
@@ -255,7 +256,11 @@ export class Restic {
     await forget(ofCluster, '--group-by=host,paths,tags', ...policy);
     // The snapshots of the state form one series, although their tags name different images.
     await forget(`${ofCluster},${tagOf('kind', 'cluster')}`, '--group-by=host', ...policy);
-    const remaining = await this.listOrigins(access, clusterId, signal);
+    const snapshots = await this.#query<ResticSnapshot>(access, ['snapshots'], signal);
+    const own = snapshots.filter(({ tags }) => tags?.includes(tagOf('cluster', clusterId)));
+    for (const filter of filtersOfSplitSeries(own)) await forget(...filter, '--group-by=host,paths', ...policy);
+    // Only backups of volumes have expired since the query, and no image depends on those.
+    const remaining = own.flatMap((snapshot) => parseSnapshot(snapshot, 0) ?? []);
     const needed = new Set(remaining.flatMap(({ NeededImages = [] }) => NeededImages));
     const unused = remaining.filter(({ Image }) => Image && !images.has(Image) && !needed.has(shortImageId(Image)));
     if (unused.length > 0) await forget('--', ...unused.map(({ ID }) => ID));

@@ -58,6 +58,31 @@ export interface ResticSnapshot {
   readonly tags?: readonly string[];
 }
 
+/**
+ * Returns restic's filters for each series that the tag `replicas` has split. That tag appears with the upgrade from version 0.5, and
+ * changes with the replicas that write to a volume. Retention must ignore it, or the backups from before each change would stay forever.
+ *
+ * A filter also matches snapshots that have further tags, such as those after a reset. Those must not displace the older backups, so a
+ * series is left alone while its filter would match any.
+ */
+export function filtersOfSplitSeries(snapshots: readonly ResticSnapshot[]): string[][] {
+  const isReplicasTag = (tag: string) => tag.startsWith('replicas=');
+  const seriesTags = ({ tags = [] }: ResticSnapshot) => tags.filter((tag) => !isReplicasTag(tag)).sort();
+  const filters: string[][] = [];
+  for (const ofFile of Map.groupBy(snapshots, ({ hostname, paths }) => JSON.stringify([hostname, paths])).values()) {
+    for (const series of Map.groupBy(ofFile, (snapshot) => seriesTags(snapshot).join()).values()) {
+      const [first] = series;
+      const isSplit = new Set(series.map(({ tags }) => tags?.find(isReplicasTag))).size > 1;
+      if (first === undefined || !isSplit) continue;
+      const tags = seriesTags(first);
+      const matched = ofFile.filter((snapshot) => tags.every((tag) => snapshot.tags?.includes(tag)));
+      if (matched.length > series.length) continue;
+      filters.push([`--host=${first.hostname}`, `--path=${first.paths[0]}`, `--tag=${tags.join(',')}`]);
+    }
+  }
+  return filters;
+}
+
 /** Returns `undefined` for a snapshot of a kind that this version does not know. */
 export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): BackupSnapshot | undefined {
   const tags = new URLSearchParams((snapshot.tags ?? []).join('&'));
