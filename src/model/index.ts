@@ -882,6 +882,7 @@ export {
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
 export {
+  COMPOSE_HOSTNAME_ADVICE,
   formatReplicaHostnames,
   GENERATED_HOSTNAME_LENGTH,
   isGeneratedHostname,

@@ -35,3 +35,6 @@ export function parseReplicaHostnames(text: string): ReplicaHostname[] {
     return isValid ? { Replica, Hostname, Repository } : [];
   });
 }
+
+/** Data from elsewhere does not say under which hostname it was written. */
+export const COMPOSE_HOSTNAME_ADVICE = `If a server files this data under its hostname, as RabbitMQ does, set the service's "hostname" to that of the old container: docker inspect -f '{{.Config.Hostname}}' CONTAINER`;

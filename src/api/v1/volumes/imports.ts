@@ -13,7 +13,7 @@ import {
   UPLOAD_LEASE_MS,
   uploadRenewal,
 } from '../../../control/index.ts';
-import { newId, STACK_NAME, type VolumeOperation } from '../../../model/index.ts';
+import { COMPOSE_HOSTNAME_ADVICE, newId, STACK_NAME, type VolumeOperation } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { authorizeImport, authorizeOperation } from '../../access/backup-rules.ts';
 import { apiError } from '../../errors.ts';
@@ -50,9 +50,6 @@ function decide(view: View, { queryParams: query, identity }: Exchange<'name' | 
   const node = reference ? findObject(view, 'node', reference) : undefined;
   return authorizeOperation(view, identity?.permissions, planImport(view, { name, node, stack }));
 }
-
-/** An archive does not say under which hostname its files were written. */
-const COMPOSE_HOSTNAME_ADVICE = `If a server files this data under its hostname, as RabbitMQ does, set the service's "hostname" to that of the old container: docker inspect -f '{{.Config.Hostname}}' CONTAINER`;
 
 async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node' | 'stack'>): Promise<TransferPlan> {
   const view = await consistentView(ports.swarm, exchange.signal);

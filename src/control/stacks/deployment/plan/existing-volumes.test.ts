@@ -16,7 +16,25 @@ test.each([
   world.volumeInputs = { images: new Map(), anonymous: [], inventory };
   const warnings = world
     .start(Services)
-    .warnings.filter(({ code }) => code === 'setting')
+    .warnings.filter(({ code, message }) => code === 'setting' && !message.includes('exists already'))
     .map(({ message }) => message);
   expect(warnings).toEqual(warns ? [expect.stringContaining(`${nameOf('node', down)} did not respond`)] : []);
+});
+
+test.each([
+  ['of Compose', {}, undefined, true],
+  ['of Compose for a service with a hostname', { Hostname: 'queue' }, undefined, false],
+  ['of the stack itself', {}, 'shop', false],
+])('gives advice on the hostname only if needed when it adopts a volume %s', (_title, keys, Stack, advises) => {
+  const world = new StackWorld();
+  const VolumeOptions = { Labels: { 'com.docker.stack.namespace': 'shop' } };
+  const container = {
+    ...keys,
+    Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions }],
+  } as const;
+  const Services = [service('queue', 'queue:1', { container, Labels: { 'ruche.volume.affinity': 'require' } })];
+  const volumes = [{ NodeID: world.addNode().ID, Name: 'shop_data', ...(Stack && { Stack }) }];
+  world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
+  const { warnings } = world.start(Services);
+  expect(warnings.some(({ message }) => message.includes('set the service\'s "hostname"'))).toBe(advises);
 });

@@ -2,6 +2,7 @@
 
 import { formatList } from '../../../../base/index.ts';
 import {
+  COMPOSE_HOSTNAME_ADVICE,
   describeVolumes,
   desiredReplicas,
   isHostPath,
@@ -133,6 +134,7 @@ export function withExistingVolumes(
       findings.push(finding(severity, 'setting', proposed.stack, ambiguity));
       continue;
     }
+    findings.push(...warningsAbout(proposed.stack, { setting: adviseOnHostname(view, lookup, copies) }));
     for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, context))) {
       view.add(transaction);
       preparations.push(transaction);
@@ -165,6 +167,19 @@ function describeUncheckedNodes(
   return [
     `${spec.Name}: the ${describeVolumes([mount.name])} starts empty, but ${formatList(candidates)} did not respond and may have data there; if so, wait for that node, or name it in the service label ruche.volume.nodes`,
   ];
+}
+
+/** Ruche cannot know under which hostname a container of Compose has written the data that a service adopts. */
+function adviseOnHostname(
+  view: View,
+  { spec, mount, isDeployed }: VolumeLookup,
+  copies: readonly FoundVolume[],
+): string[] {
+  if (isDeployed || !mount.isWritable || spec.TaskTemplate?.ContainerSpec?.Hostname) return [];
+  const isFromElsewhere = ({ NodeID, Name, Stack, IsEmpty }: FoundVolume) =>
+    Stack === undefined && !IsEmpty && findVolumeRecord(view, NodeID, Name) === undefined;
+  if (!copies.some(isFromElsewhere)) return [];
+  return [`${spec.Name}: the ${describeVolumes([mount.name])} exists already. ${COMPOSE_HOSTNAME_ADVICE}`];
 }
 
 function describeAmbiguity(
