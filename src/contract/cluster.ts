@@ -228,7 +228,7 @@ export const explanationSchema = named('Explanation', {
   Service: optional(serviceSummary),
   Task: optional(taskSummary),
   Image: optional(text("The service's image, and what its tag is pinned to.")),
-  UserNamespace: optional(text('Why tasks of the service run without user namespaces, if they do.')),
+  UserNamespace: optional(text('Why tasks of the service run without user namespaces, or what those may break.')),
   Probes: optional(list(Type.Object({ Result: text(), Count: integer('The number of tasks with this result.') }))),
   Members: optional(
     list(

@@ -136,6 +136,10 @@ const deploymentStatusSchema = named('DeploymentStatus', {
   ),
   FailureLog: optional(list(text(), 'The last lines of the task that failed the newest revision.')),
   FailureLogError: optional(text('Why those lines could not be read.')),
+  FailureHint: optional(text('Advice, if the failure suggests that the user namespace of the task was its cause.')),
+  Warnings: optional(
+    list(text(), 'What the nodes have noticed about the services that the newest revision has changed.'),
+  ),
   URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
   Standbys: optional(list(standbySummarySchema, 'The standbys of the newest revision, once it has succeeded.')),
   UndoneJobs: optional(

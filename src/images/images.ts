@@ -351,11 +351,13 @@ export class Images {
   #toResolvedImage(id: Digest): ResolvedImage {
     const config = this.#content.config(id);
     const { digests } = imageNames(this.#content.state, id);
+    const caveatPaths = config.diffIds.toReversed().flatMap((diffId) => this.#content.layer(diffId).caveatPaths ?? []);
     return {
       id,
       repoDigests: digests.map(digestName),
       config: config.run,
       layers: this.#content.lowerDirectories(config),
+      ...(caveatPaths.length > 0 && { caveatPaths }),
     };
   }
 

@@ -38,6 +38,7 @@ export { integer, list, parseDocument, struct, text, textMap } from './documents
 export { hostPlatform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
 export { imageError, invalidArchive } from './errors.ts';
 export { type Images, openImages } from './images.ts';
+export { caveatOfFile } from './layers/caveats.ts';
 export { decompress } from './layers/decompress.ts';
 export { writeArchive } from './operations/archive-writer.ts';
 export type { BuildStore } from './operations/build-store.ts';

@@ -30,6 +30,8 @@ export interface ResolvedImage {
   readonly config: ImageRunConfig;
   /** Absolute paths of the immutable, unpacked layers, topmost first. Whiteouts are 0:0 devices, as in overlayfs. */
   readonly layers: readonly string[];
+  /** Paths at which a layer has a file that may not work in a user namespace, topmost layer first. */
+  readonly caveatPaths?: readonly string[];
 }
 
 /** The local image that has a certain name. The times are in RFC 3339 format, and undefined if they are unknown. */

@@ -788,6 +788,7 @@ export {
   type StackVariables,
   stackVariablesId,
 } from './stack/variables.ts';
+export { describeCaveat, MAX_CAVEAT_PATH, type UserNamespaceCaveat } from './task/caveats.ts';
 export { commandFailure, withoutCommandOutput } from './task/command-output.ts';
 export {
   closedPortProblem,

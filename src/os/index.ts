@@ -104,4 +104,10 @@ export { type FilterInstruction, NativeSocket, type SocketOptions } from './sysc
 export { Terminal } from './syscalls/terminal.ts';
 export { openInNetwork, readAttribute, readGenerations } from './syscalls/thread.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';
-export { createUserNamespace, findUserNamespaceObstacle, ID_MAPPING } from './user-namespaces.ts';
+export {
+  createUserNamespace,
+  findUserNamespaceObstacle,
+  ID_MAPPING,
+  NAMESPACE_RLIMITS,
+  type NamespaceQuota,
+} from './user-namespaces.ts';

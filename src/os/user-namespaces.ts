@@ -7,8 +7,24 @@ import { dirname } from 'node:path';
 import { describeExit, spawn, waitForExit } from './exec.ts';
 import { readIfExists, undefinedIfNotFound } from './processes.ts';
 
-/** The user and group IDs of containers on the host. The range ends at 2³¹, because some programs treat IDs as signed. */
-export const ID_MAPPING = { containerID: 0, hostID: 2 ** 30, size: 2 ** 30 } as const;
+/**
+ * The user and group IDs of containers on the host. The range covers the large IDs of Active Directory, which end up in images and
+ * volumes. Only those exceed 2³¹ on the host, where some programs print them as negative numbers.
+ */
+export const ID_MAPPING = { containerID: 0, hostID: 2 ** 30, size: 3_000_000_000 } as const;
+
+/** The users that own the namespaces. An owner has all capabilities in its namespace, so no container can have one of these IDs. */
+const OWNER_IDS = { first: 4_100_000_000, count: 100_000_000 } as const;
+
+/** The resource limits that the kernel also applies to a user namespace as a whole, with the values of the process that created it. */
+export const NAMESPACE_RLIMITS = ['memlock', 'msgqueue', 'nproc', 'sigpending'] as const;
+
+export interface NamespaceQuota {
+  /** Any natural number. Namespaces with different ones almost certainly get different owners. */
+  readonly key: number;
+  /** Each is a number or `unlimited`. The default is the limit of this process. */
+  readonly rlimits: Readonly<Partial<Record<(typeof NAMESPACE_RLIMITS)[number], string>>>;
+}
 
 const MAX_STDERR_BYTES = 2000;
 
@@ -69,9 +85,18 @@ async function fileSystemOf(path: string): Promise<number> {
   return stats?.type ?? (await fileSystemOf(dirname(path)));
 }
 
-/** Returns the descriptor of a new user namespace with `ID_MAPPING`. A child creates it, because a process with threads cannot. */
-export async function createUserNamespace(): Promise<number> {
-  const child = spawn('unshare', ['--user', 'cat'], { stdio: 'pipe' });
+/**
+ * Returns the descriptor of a new user namespace with `ID_MAPPING`. A child creates it, because a process with threads cannot.
+ *
+ * The kernel charges the inotify instances and watches, message queues, pending signals and locked shared memory of a namespace to the
+ * user who created it. If that were root, one container could use up the quotas of all others and of the node's own services. The child
+ * therefore runs as a user that exists only for this namespace.
+ *
+ * @param quota Without it, root creates the namespace.
+ */
+export async function createUserNamespace(quota: NamespaceQuota | undefined): Promise<number> {
+  const [program = '', ...args] = [...(quota === undefined ? [] : ownerCommand(quota)), 'unshare', '--user', 'cat'];
+  const child = spawn(program, args, { stdio: 'pipe' });
   const exited = waitForExit(child, MAX_STDERR_BYTES).then(describeExit);
   try {
     // The echo shows that the child is in the namespace.
@@ -87,4 +112,13 @@ export async function createUserNamespace(): Promise<number> {
   } finally {
     child.stdin?.end();
   }
+}
+
+/** Returns the start of a command line that runs the rest as the owner of a namespace, with its limits. */
+function ownerCommand({ key, rlimits }: NamespaceQuota): string[] {
+  const owner = OWNER_IDS.first + (key % OWNER_IDS.count);
+  // Debian and Ubuntu can forbid new user namespaces to a process without this capability.
+  const asOwner = ['setpriv', `--reuid=${owner}`, '--inh-caps=+sys_admin', '--ambient-caps=+sys_admin'];
+  const limits = Object.entries(rlimits).map(([name, value]) => `--${name}=${value}`);
+  return limits.length === 0 ? asOwner : ['prlimit', ...limits, ...asOwner];
 }

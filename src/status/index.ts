@@ -27,7 +27,7 @@ export { describeNoLeader } from './no-leader.ts';
 export { rebalancedServices } from './rebalance.ts';
 export { describeRecoveries } from './recovery.ts';
 export { describeLogin, registryLogins } from './registries.ts';
-export { explainUserNamespace } from './runtime-warnings.ts';
+export { explainUserNamespace, userNamespaceCaveats } from './runtime-warnings.ts';
 export { budgetProblems } from './services/budget.ts';
 export { describeImage, imageProblems } from './services/image-problems.ts';
 export { primaryProblems } from './services/primary.ts';

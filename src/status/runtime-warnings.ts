@@ -1,6 +1,7 @@
 import { formatList } from '../base/index.ts';
 import { visibleView } from '../control/index.ts';
 import {
+  describeCaveat,
   findHostUserOption,
   hasUserNamespace,
   type Node,
@@ -103,7 +104,14 @@ function serviceWarnings(view: View, nodes: readonly Node[]): string[] {
   });
 }
 
-/** Explains why some of these tasks of a service have no user namespaces. Returns `undefined` if all have them. */
+/** Describes what the user namespaces of some tasks may break without an error, once for each kind. */
+export function userNamespaceCaveats(tasks: readonly Task[]): string[] {
+  const reported = tasks.flatMap(({ Status }) => Status.ContainerStatus?.UserNamespaceCaveats ?? []);
+  const byKind = new Map(reported.map((caveat) => [caveat.Kind, caveat]));
+  return [...byKind.values()].flatMap((caveat) => describeCaveat(caveat) ?? []);
+}
+
+/** Explains why some of these tasks of a service have no user namespaces, or what those may break. Returns `undefined` if all is well. */
 export function explainUserNamespace(
   view: View,
   { ID, Spec: spec }: Service,
@@ -122,7 +130,9 @@ export function explainUserNamespace(
   }
   if (tasks.some((task) => !asksForUserNamespace(view, task)))
     gaps.push('in the tasks that an update has not replaced yet');
-  return gaps.length === 0 ? undefined : `off ${gaps.join(', and ')}`;
+  if (gaps.length > 0) return `off ${gaps.join(', and ')}`;
+  const caveats = userNamespaceCaveats(tasks);
+  return caveats.length === 0 ? undefined : `on, but ${caveats.join('. Also, ')}`;
 }
 
 /** Returns a phrase such as `on node1, because ...` for each reason for which nodes lack user namespaces. */

@@ -3,7 +3,7 @@ import { PRIVATE_FILES_LABEL } from '../../model/index.ts';
 import { type MountRequest, withMappableOwners } from './project-mounts.ts';
 import type { ContainerPlan } from './spec.ts';
 
-const LARGE = 1_516_583_083;
+const LARGE = 4_294_967_294;
 
 test("the task's user replaces the IDs of a project's private files that a user namespace lacks", () => {
   const owners = [

@@ -5,6 +5,7 @@ import {
   type ContainerStatus,
   type PortConfig,
   type Timestamp,
+  type UserNamespaceCaveat,
   zeroTimestamp,
 } from '../../model/index.ts';
 import { reportedPorts } from '../container/host-ports.ts';
@@ -17,6 +18,7 @@ export interface ContainerInfo extends HealthInfo {
   readonly phase: 'created' | 'running' | 'exited';
   /** The `sha256:…` ID of the image. Absent until the container has been inspected. */
   readonly imageId?: string;
+  readonly caveats?: readonly UserNamespaceCaveat[];
   readonly pid: number;
   readonly exitCode: number;
   /** The engine's error message for the exit, or an empty string if there is none. */
@@ -38,6 +40,7 @@ export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   return {
     id: inspect.Id,
     ...(imageId === undefined ? {} : { imageId }),
+    ...(inspect.UserNamespaceCaveats && { caveats: inspect.UserNamespaceCaveats }),
     phase: phaseOf(inspect),
     pid: State.Pid,
     exitCode: State.ExitCode,
@@ -76,7 +79,12 @@ export function mergeContainerInfo(cached: ContainerInfo | undefined, observed: 
 /** Builds the `ContainerStatus` of a task for the Docker API. A task without a container has an empty ID. */
 export function containerStatus(info: ContainerInfo | undefined): ContainerStatus {
   if (info === undefined) return { ContainerID: '' as ContainerId, PID: 0, ExitCode: 0 };
-  return { ContainerID: info.id, PID: info.pid, ExitCode: info.exitCode };
+  return {
+    ContainerID: info.id,
+    PID: info.pid,
+    ExitCode: info.exitCode,
+    ...(info.caveats && { UserNamespaceCaveats: info.caveats }),
+  };
 }
 
 /** The namespace comes from the engine, not from `/proc/PID`, because a container can move its process to another one. */

@@ -9,7 +9,7 @@ import {
   type StandbySummary,
   v1,
 } from '../../contract/index.ts';
-import { isInProgress, userNamespaceHint } from '../../model/index.ts';
+import { isInProgress } from '../../model/index.ts';
 import { redirectNotices } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
@@ -157,12 +157,14 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
     const undone = (status.UndoneJobs ?? []).map((message) =>
       paint('red', printable(`The release may be incomplete: ${message}`)),
     );
-    return [result, ...describeUrls(status), ...copies, ...notes, ...undone];
+    const warnings = (status.Warnings ?? []).map((message) => paint('yellow', printable(`Warning: ${message}.`)));
+    return [result, ...describeUrls(status), ...copies, ...notes, ...warnings, ...undone];
   }
   const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [
     paint('red', printable(`Revision ${number} of ${name} failed: ${describeFailure(revision)}`)),
     ...describeLog(status),
+    ...(status.FailureHint === undefined ? [] : [printable(status.FailureHint)]),
     ...(State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`] : []),
     ...notes,
     ...(remains ? [printable(`To investigate, run: ruche explain ${Failure.Service}`)] : []),
@@ -198,7 +200,5 @@ function describeLog({ Revision, FailureLog, FailureLogError }: DeploymentStatus
   if (FailureLog === undefined) return [];
   if (FailureLog.length === 0) return ['The failed task wrote nothing to its log.'];
   const lines = FailureLog.map((line) => `  ${paint('dim', '|')} ${printable(line)}`);
-  const hint = userNamespaceHint(FailureLog);
-  if (hint !== undefined) lines.push(hint);
   return ['', printable(`Last log lines of ${Revision.Failure?.Service}:`), ...lines, ''];
 }

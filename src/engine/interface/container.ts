@@ -1,4 +1,4 @@
-import type { ContainerId, Healthcheck, Integer, Mount } from '../../model/index.ts';
+import type { ContainerId, Healthcheck, Integer, Mount, UserNamespaceCaveat } from '../../model/index.ts';
 
 /**
  * The configuration of a new container, in the shape of the Engine API's `POST /containers/create` body. Both engines
@@ -111,6 +111,8 @@ export interface ContainerInspect {
   /** The file that receives the container's output. It is empty if there is none. */
   readonly LogPath?: string;
   readonly Image: string;
+  /** Only the embedded engine has this field, and only for a container with a user namespace. */
+  readonly UserNamespaceCaveats?: readonly UserNamespaceCaveat[];
   readonly State: ContainerState;
   readonly Config: {
     readonly Labels?: Readonly<Record<string, string>>;

@@ -2,6 +2,7 @@ import { imageError } from '../errors.ts';
 import { END_OF_ARCHIVE, encodeHeader, padding } from '../tar/encode.ts';
 import { BARE_HEADER, type TarHeader } from '../tar/header.ts';
 import { readTar, type TarEntry } from '../tar/reader.ts';
+import { CaveatCollector } from './caveats.ts';
 import { LayerTree, type Placement, unsafeEntryError, WHITEOUT_PREFIX } from './layer-tree.ts';
 import { type LayerLimits, MAX_PATH_BYTES, MAX_XATTR_NAME_BYTES, MAX_XATTR_VALUE_BYTES } from './limits.ts';
 
@@ -18,6 +19,8 @@ export interface LayerInfo {
   sizeBytes: number;
   /** Whether the layer root is opaque, which hides all lower layers. */
   isOpaque: boolean;
+  /** Some of the files that may not work in a user namespace. It is absent if there are none. */
+  caveatPaths?: readonly string[];
 }
 
 /**
@@ -58,6 +61,7 @@ class LayerRewriter {
   readonly #info: LayerInfo;
   readonly #tree = new LayerTree();
   readonly #opaque = new Set<string>();
+  readonly #caveats = new CaveatCollector();
 
   constructor(limits: LayerLimits, info: LayerInfo) {
     this.#limits = limits;
@@ -68,8 +72,12 @@ class LayerRewriter {
     for await (const entry of readTar(source)) {
       this.#count(entry.header);
       const header = this.#rewrite(entry.header);
-      if (header !== undefined) yield* emit(header, entry);
+      if (header === undefined) continue;
+      this.#caveats.add(header);
+      yield* emit(header, entry);
     }
+    const { paths } = this.#caveats;
+    if (paths.length > 0) this.#info.caveatPaths = paths;
     // Written last, because a directory entry that follows its opaque marker would otherwise clear the attribute.
     for (const path of this.#opaque) yield encodeHeader(this.#opaqueHeader(path));
     yield END_OF_ARCHIVE;

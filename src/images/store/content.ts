@@ -219,7 +219,7 @@ export class ContentStore {
   async #commitLayer(
     from: string,
     source: LayerSource,
-    { diffId, sizeBytes, isOpaque, compression }: UnpackedLayer,
+    { diffId, sizeBytes, isOpaque, compression, caveatPaths }: UnpackedLayer,
   ): Promise<void> {
     await this.metadata.update(async (state) => {
       if (state.layers.has(diffId)) return state;
@@ -228,7 +228,14 @@ export class ContentStore {
       // The directory may be left over from a failed metadata write. Nothing references it.
       await removeTree(path);
       await rename(from, path);
-      const record: LayerRecord = { directory, sizeBytes, hidesBelow: isOpaque, blob: source.blob, compression };
+      const record: LayerRecord = {
+        directory,
+        sizeBytes,
+        hidesBelow: isOpaque,
+        blob: source.blob,
+        compression,
+        ...(caveatPaths && { caveatPaths }),
+      };
       return { ...state, nextLayer: state.nextLayer + 1, layers: new Map([...state.layers, [diffId, record]]) };
     });
   }

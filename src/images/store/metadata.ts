@@ -23,6 +23,8 @@ export interface LayerRecord {
   /** Digest of the original layer archive, which may be compressed. */
   readonly blob: Digest;
   readonly compression: Compression;
+  /** See `LayerInfo`. A layer that version 0.5 has unpacked has none. */
+  readonly caveatPaths?: readonly string[];
 }
 
 export interface ImageRecord {
@@ -165,6 +167,7 @@ function decodeLayer(value: unknown): LayerRecord {
     hidesBelow,
     blob: digest(layer.blob),
     compression: decodeCompression(text(layer.compression)),
+    ...(Array.isArray(layer.caveatPaths) && { caveatPaths: layer.caveatPaths.map(text) }),
   };
 }
 

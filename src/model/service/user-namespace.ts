@@ -103,8 +103,11 @@ function capabilityHint(action: string, capability: string): string {
 
 const RAW_SOCKET_HINT = capabilityHint('open raw sockets', 'NET_RAW');
 const LARGE_ID_HINT =
-  'A task in a user namespace cannot use user or group IDs of 1073741824 or more, or change the files that have them. ' +
+  'A task in a user namespace cannot use user or group IDs of 3000000000 or more, or change the files that have them. ' +
   'If that is the cause, use smaller IDs, or set "userns_mode: host".';
+const GENERAL_HINT =
+  'A task in a user namespace may not do some things that Docker allows, such as changing a device file. ' +
+  'If the program works under Docker, set "userns_mode: host".';
 
 /** What programs print when their user namespace is in the way. Each pattern of an entry must match some line. */
 const KNOWN_ERRORS = [
@@ -112,7 +115,10 @@ const KNOWN_ERRORS = [
     patterns: [/ping6?: permission denied \(are you root\?\)/],
     hint: capabilityHint('open the raw socket that this ping needs (those of Alpine and iputils need none)', 'NET_RAW'),
   },
-  { patterns: [/permission denied \(are you root\?\)|socket.*operation not permitted/i], hint: RAW_SOCKET_HINT },
+  {
+    patterns: [/permission denied \(are you root\?\)|socket.*(operation not permitted|must run as root)/i],
+    hint: RAW_SOCKET_HINT,
+  },
   // Python prints the call and its error on different lines.
   { patterns: [/SOCK_RAW|_socket\.socket\.__init__/, /PermissionError: \[Errno 1\]/], hint: RAW_SOCKET_HINT },
   { patterns: [/mknod.*operation not permitted/i], hint: capabilityHint('create device files', 'MKNOD') },
@@ -122,6 +128,8 @@ const KNOWN_ERRORS = [
     patterns: [/(chown|chgrp|ownership|set(res|re|e)?[ug]id|setgroups|failed switching to).*invalid argument/i],
     hint: LARGE_ID_HINT,
   },
+  // The first entry that matches is used, so this one must be last.
+  { patterns: [/operation not permitted|\bEPERM\b/i], hint: GENERAL_HINT },
 ];
 
 /** Returns advice if the output of a failed task suggests that its user namespace was the cause. */

@@ -6,6 +6,7 @@ import type { NetworkAttachment } from '../network/network.ts';
 import type { GenericResource, PortConfig } from '../service/service-spec.ts';
 import { parseInstant } from '../timestamp.ts';
 import type { ExpectedVolume } from '../volume/volume-record.ts';
+import type { UserNamespaceCaveat } from './caveats.ts';
 import type { TaskErrorReason, TaskReason } from './reasons.ts';
 import { type DesiredState, isTerminal, type TaskState } from './states.ts';
 
@@ -20,6 +21,8 @@ export interface ContainerStatus {
   readonly ImageID?: string;
   /** Set if the node could not pull such a tag and used its local copy. The API reports it as the task's error. */
   readonly ImageWarning?: string;
+  /** The files of the image that do not work in the task's user namespace. Like `ImageID`, it needs no feature level. */
+  readonly UserNamespaceCaveats?: readonly UserNamespaceCaveat[];
 }
 
 export type ProbeKind = 'Readiness' | 'Liveness' | 'Primary';

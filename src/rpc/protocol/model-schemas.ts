@@ -11,6 +11,7 @@ import {
   isDevicePath,
   isTunnelPublicKey,
   MAX_BUSY_TASKS,
+  MAX_CAVEAT_PATH,
   MAX_CDI_NAMES,
   MAX_CONDITION_MESSAGE,
   MAX_FAILING,
@@ -47,6 +48,7 @@ import {
   type TaskStatus,
   type TaskTemplate,
   taskStateOrder,
+  type UserNamespaceCaveat,
 } from '../../model/index.ts';
 import {
   amount,
@@ -74,6 +76,8 @@ const MAX_PORT = 65_535;
 const MAX_RANGES = 1024;
 /** A node reports at most 100 port conflicts. */
 const MAX_PORT_CONFLICTS = 1024;
+/** A node reports one file of each kind, and a later version may know more kinds. */
+const MAX_CAVEATS = 8;
 /** The length of a timestamp with nanoseconds and an offset. */
 const MAX_TIMESTAMP_CHARACTERS = 35;
 
@@ -134,6 +138,10 @@ const probeOrigin = object({
   Scheme: oneOf('http', 'https'),
 });
 const portCheckStatus = object({ ...probeResult, Open: routePorts, Closed: routePorts }, { CannotRun: oneOf(true) });
+const caveat = object({
+  Kind: identifier<UserNamespaceCaveat['Kind']>(),
+  Path: { ...displayLine, maxLength: MAX_CAVEAT_PATH },
+});
 
 export const taskStatus = typed<TaskStatus>(
   object(
@@ -144,7 +152,13 @@ export const taskStatus = typed<TaskStatus>(
       ErrReason: identifier<TaskErrorReason>(),
       ContainerStatus: object(
         { ContainerID: containerId },
-        { PID: integer, ExitCode: integer, ImageID: imageDigest, ImageWarning: displayLine },
+        {
+          PID: integer,
+          ExitCode: integer,
+          ImageID: imageDigest,
+          ImageWarning: displayLine,
+          UserNamespaceCaveats: list(caveat, MAX_CAVEATS),
+        },
       ),
       PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
       IsFailing: oneOf(true),

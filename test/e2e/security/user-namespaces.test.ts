@@ -1,10 +1,10 @@
 // Tasks run in user namespaces by default, and everything that touches their files still sees the owners that they see.
-import { existsSync } from 'node:fs';
+import { closeSync, existsSync, watch } from 'node:fs';
 import { chown, mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ID_MAPPING } from '../../../src/os/index.ts';
+import { createUserNamespace, ID_MAPPING } from '../../../src/os/index.ts';
 import { commandsOn } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
@@ -14,7 +14,10 @@ const CREATE = 'service create -qd --no-resolve-image --stop-signal KILL --resta
 const UNPROTECTED = '--container-label ruche.container.security-opt=systempaths=unconfined';
 const WRITE_MARKER = 'echo 777 >/proc/sys/net/core/somaxconn; cat /proc/sys/net/core/somaxconn';
 /** An account from Active Directory can have such an ID. */
-const LARGE_ID = 1_516_583_083;
+const DOMAIN_ID = 1_516_583_083;
+/** NFS and macOS give this ID to `nobody`. It is too large for a user namespace. */
+const LARGE_ID = 4_294_967_294;
+const PERL = '/usr/bin/perl';
 const NGINX = '/usr/sbin/nginx';
 const PING = '/usr/bin/ping';
 /** Gives a task the programs of this machine. */
@@ -67,7 +70,7 @@ afterAll(async () => {
 test('root in a task is not root on the node, and a command joins all namespaces of the task', async () => {
   const pid = await pidOf(app);
   expect(await ownerOf(`/proc/${pid}`)).toBe(`${ID_MAPPING.hostID}:${ID_MAPPING.hostID}`);
-  expect(await shell(app, 'id -u; xargs </proc/self/uid_map')).toBe('0\n0 1073741824 1073741824');
+  expect(await shell(app, 'id -u; xargs </proc/self/uid_map')).toBe('0\n0 1073741824 3000000000');
   for (const type of ['user', 'net', 'ipc', 'uts', 'mnt', 'pid']) {
     const namespace = await readlink(`/proc/${pid}/ns/${type}`);
     expect(namespace).not.toBe(await readlink(`/proc/${fixture.daemon.pid}/ns/${type}`));
@@ -208,8 +211,7 @@ test.each(['running', 'stopped'])('cp, export, diff and commit keep the owners o
 });
 
 test('a command gets a hint if it uses an ID that is too large', async () => {
-  await expect(ruche(`exec -n app chown ${LARGE_ID} /data`)).rejects.toThrow('IDs of 1073741824 or more');
-  await expect(docker(`exec -u ${LARGE_ID} ${app} true`)).rejects.toThrow(`ID ${LARGE_ID} is too large`);
+  await expect(ruche(`exec -n app chown ${LARGE_ID} /data`)).rejects.toThrow('IDs of 3000000000 or more');
 });
 
 test("the private files of a client whose IDs are too large belong to the task's user", async () => {
@@ -223,6 +225,85 @@ test("the private files of a client whose IDs are too large belong to the task's
   await ruche(`deploy --yes --pull never -f ${project}/compose.yaml`);
   const task = await docker('ps -qf name=project_reader');
   expect(await shell(task, 'stat -c %u:%g:%a /key /conf/key; cat /key')).toBe('0:0:600\n0:0:600\nhidden');
+});
+
+test(
+  'a task that uses up its inotify instances leaves those of other tasks and of the node',
+  skipUnless(existsSync(PERL), `requires ${PERL}`),
+  async () => {
+    const inotifyInit = process.arch === 'arm64' ? 26 : 294;
+    const exhaust = `${PERL} -e '$| = 1; $n++ while syscall(${inotifyInit}, 0) >= 0; print $n + 0, "\\n"; sleep shift'`;
+    const greedy = await start('greedy', PROGRAMS, `exec ${exhaust} 999`);
+    const count = await waitFor(
+      'the task has all instances',
+      async () => (await docker(`logs ${greedy}`)) || undefined,
+    );
+    expect(Number(count)).toBeGreaterThan(0);
+    expect(await shell(await start('modest', PROGRAMS), `${exhaust} 0`)).toBe(count);
+    expect(() => watch(directory).close()).not.toThrow();
+    await docker('service rm greedy modest');
+  },
+);
+
+test('a task can have its own limits on the resources that its namespace counts', async () => {
+  const task = await start('limited', '--ulimit msgqueue=4096:8192 --ulimit nproc=50 --ulimit sigpending=70');
+  expect(await shell(task, 'ulimit -q; ulimit -u; ulimit -i')).toBe('4096\n50\n70');
+});
+
+test(
+  'a namespace as a whole has the limits that were requested for it',
+  skipUnless(existsSync(PERL), `requires ${PERL}`),
+  async () => {
+    const namespace = await createUserNamespace({ key: process.pid, rlimits: { nproc: '5', memlock: '0' } });
+    onTestFinished(() => closeSync(namespace));
+    const countProcesses = '$n = 1; while ($n < 20 && defined($pid = fork)) { $pid or sleep 2, exit; $n++ } print $n';
+    const enter = `--user=/proc/${process.pid}/fd/${namespace}`;
+    expect(await succeed('nsenter', [enter, PERL, '-e', countProcesses])).toBe('5');
+  },
+);
+
+/** Deploys a project whose only service is built from these instructions. */
+async function deployBuilt(name: string, instructions: string, keys: object = {}): Promise<string> {
+  const project = join(directory, name);
+  await mkdir(project, { recursive: true });
+  await writeFile(join(project, 'Dockerfile'), `FROM busybox\n${instructions}`);
+  const deploy = { update_config: { monitor: '1s' } };
+  const app = {
+    build: { context: '.', network: 'none' },
+    command: 'sleep 999',
+    stop_signal: 'SIGKILL',
+    deploy,
+    ...keys,
+  };
+  await writeFile(join(project, 'compose.yaml'), JSON.stringify({ services: { app }, volumes: { data: {} } }));
+  return await ruche(`deploy --yes --pull never --builder cluster -f ${project}/compose.yaml`);
+}
+
+test('root can change the files of an account from Active Directory, in an image and in a volume', async () => {
+  const instructions = `RUN mkdir -m 700 /data /own && chown ${DOMAIN_ID}:${DOMAIN_ID} /data /own`;
+  expect(await deployBuilt('domain', instructions, { volumes: ['data:/data'] })).not.toContain('user namespace');
+  const task = await docker('ps -qf name=domain_app');
+  await shell(task, 'touch /data/root /own/root');
+  await docker(`exec -u ${DOMAIN_ID} ${task} touch /data/user /own/user`);
+  const volume = await docker('volume inspect -f {{.Mountpoint}} domain_data');
+  expect([await ownerOf(`${volume}/root`), await ownerOf(`${volume}/user`)]).toEqual(['0:0', `${DOMAIN_ID}:0`]);
+});
+
+test('a deployment names the files that would fail without an error, until the user has followed its advice', async () => {
+  const instructions = `RUN mkdir /data && chown ${LARGE_ID} /data && touch /fping && chmod +x /fping`;
+  const first = await deployBuilt('silent', instructions);
+  expect(first).toMatch(/silent_app: \/fping cannot open raw sockets.*NET_RAW/);
+  expect(first).toMatch(/silent_app: \/data has a user or group ID.*userns_mode: host/);
+  expect(await ruche('explain silent_app')).toMatch(/User namespace: on, but .*fping/);
+
+  const second = await deployBuilt('silent', `${instructions}\nRUN chown 70 /data`);
+  expect([second.includes('/fping cannot'), second.includes('/data has')]).toEqual([true, false]);
+  expect(await deployBuilt('silent', instructions, { cap_add: ['NET_RAW'] })).not.toMatch(/\/fping cannot|\/data has/);
+});
+
+test('a failed deployment names the way out of any operation that is not permitted', async () => {
+  const keys = { command: 'chmod 666 /dev/null', restart: 'always' };
+  await expect(deployBuilt('denied', '', keys)).rejects.toThrow(/Operation not permitted.*userns_mode: host/s);
 });
 
 test('the next daemon adopts a task with its namespaces', async () => {

@@ -10,6 +10,7 @@ import {
   adviseMembers,
   awaitsCheck,
   contentOf,
+  isDirty,
   latestRecord,
   matchesRevision,
   servicesOfStack,
@@ -19,6 +20,7 @@ import {
 } from '../../../control/index.ts';
 import {
   type Deployment,
+  hasUserNamespace,
   isJob,
   isTerminal,
   pinDigest,
@@ -28,8 +30,9 @@ import {
   type StoredStack,
   stackId,
   taskStartPeriodMs,
+  userNamespaceHint,
 } from '../../../model/index.ts';
-import { urlStatuses } from '../../../status/index.ts';
+import { urlStatuses, userNamespaceCaveats } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { ingressEnvironment } from '../ingress/operations.ts';
 import { compareFields } from './fields.ts';
@@ -122,6 +125,8 @@ export function describeDeployment(view: View, stack: StoredStack, record: Revis
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
     ...(advice && { Advice: { Message: advice.message, StartPeriodSeconds: Math.ceil(advice.startPeriodMs / 1_000) } }),
     ...describeFailureLog(deployment),
+    ...(deployment !== undefined && describeFailureHint(view, stack, record)),
+    ...(deployment !== undefined && record.State === 'succeeded' && describeWarnings(view, deployment)),
     ...(deployment !== undefined && record.State === 'succeeded'
       ? urlStatuses(view, servicesOfStack(view, stack.Spec.Name).values(), ingressEnvironment())
       : { URLs: [] }),
@@ -135,6 +140,33 @@ function describeFailureLog(
   if (log?.State === 'read') return { FailureLog: [...log.Lines] };
   if (log?.State === 'unavailable') return { FailureLogError: log.Reason };
   return log !== undefined && deployment?.Phase === 'ended' ? { FailureLogError: 'it was not read in time' } : {};
+}
+
+/** The message of the failure counts too, because it has the output of a failed health check. */
+function describeFailureHint(
+  view: View,
+  stack: StoredStack,
+  record: RevisionRecord,
+): Pick<DeploymentStatus, 'FailureHint'> {
+  const { Failure } = record;
+  if (Failure?.Service === undefined) return {};
+  const failed = contentOf(view, stack, record.Number).Services.find(({ Spec }) => Spec.Name === Failure.Service);
+  if (failed === undefined || !hasUserNamespace(failed.Spec)) return {};
+  const { FailureLog = [] } = describeFailureLog(stack.Deployment);
+  const FailureHint = userNamespaceHint([Failure.Message, ...FailureLog]);
+  return FailureHint === undefined ? {} : { FailureHint };
+}
+
+/** Only a node has the files of an image from a registry, so a plan cannot have these warnings. */
+function describeWarnings(view: View, { Services }: Deployment): Pick<DeploymentStatus, 'Warnings'> {
+  const changed = Services.filter(({ Action }) => Action !== 'none');
+  const Warnings = changed.flatMap(({ Name }) => {
+    const [service] = view.byName('service', Name);
+    if (service === undefined) return [];
+    const tasks = [...view.tasksOfService(service.ID)].filter((task) => !isDirty(view, service, task));
+    return userNamespaceCaveats(tasks).map((caveat) => `${Name}: ${caveat}`);
+  });
+  return Warnings.length === 0 ? {} : { Warnings };
 }
 
 function describeRecord({ Notes = [], Snapshots: _internal, ...record }: RevisionRecord): RevisionInfo {

@@ -3,9 +3,10 @@ import { basename, normalize } from 'node:path/posix';
 import { assert } from '../../../base/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { timestamp } from '../../../model/index.ts';
-import { ID_MAPPING, type TaskOutput } from '../../../os/index.ts';
+import type { TaskOutput } from '../../../os/index.ts';
 import type { PathStat, UnpackOptions } from '../../interface/local.ts';
 import type { Container } from '../containers/container.ts';
+import { mappedIdCount } from '../containers/record.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { toRawName } from '../rootfs/descriptors.ts';
@@ -78,7 +79,7 @@ export async function writePath(
   const hasUser = Boolean(create.User || image.config.User);
   const owner = chownToContainerUser && hasUser ? { owner: { uid: user.uid, gid: user.gid } } : {};
   // `docker cp` sends the IDs of the client's account, which can be too large for a user namespace.
-  const limit = hasUserNamespace ? { idLimit: ID_MAPPING.size } : {};
+  const limit = hasUserNamespace ? { idLimit: mappedIdCount(container.record) } : {};
   const operation = { kind: 'write', path: parsePath(path).path, noOverwriteDirNonDir, ...owner, ...limit } as const;
   await Array.fromAsync(accessFiles(context, container, 'full', operation, { input: decompress(source) }));
   context.events.emit(container.record, 'extract-to-dir');

@@ -76,7 +76,14 @@ export async function runtimeConfig(
     if (isSecretFile(context, source)) return 'copied';
     return source === plan.initPath ? 'unmapped' : 'idmapped';
   };
-  return withUserNamespace(config, { bundle, layerCount: image.layers.length, ownersOf });
+  const mayChangeLimits = host.capabilities.has('CAP_SYS_RESOURCE');
+  return withUserNamespace(config, {
+    id: record.id,
+    mayChangeLimits,
+    bundle,
+    layerCount: image.layers.length,
+    ownersOf,
+  });
 }
 
 export function workingDirectory(create: ContainerCreate, image: ImageRunConfig): string {

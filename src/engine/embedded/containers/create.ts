@@ -3,7 +3,7 @@ import { wallTime } from '../../../base/index.ts';
 import type { ImageRunConfig, ResolvedImage } from '../../../images/index.ts';
 import { imageError } from '../../../images/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
-import { parseSignal } from '../../../os/index.ts';
+import { ID_MAPPING, parseSignal } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { CreateOptions } from '../../interface/engine.ts';
 import type { EngineContext } from '../context.ts';
@@ -16,6 +16,7 @@ import { inspectEnvironment, mergeEnvironment } from '../spec/environment.ts';
 import { mountRequests, validateRecursiveReadOnly } from '../spec/mounts.ts';
 import { rejectUnsupported } from '../spec/unsupported.ts';
 import { resolveUser } from '../spec/user.ts';
+import { findCaveats } from '../user-namespace/caveats.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { imageAccounts } from './accounts.ts';
 import { bundleFileSteps } from './bundle-files.ts';
@@ -141,7 +142,7 @@ async function createBundle(
     ...(options.addresses === undefined ? {} : { addresses: options.addresses }),
     ...(options.networks === undefined ? {} : { networks: options.networks }),
     ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
-    ...(userNamespace && { hasUserNamespace, optOutTargets: userNamespace.optOutTargets }),
+    ...(userNamespace && { hasUserNamespace, idCount: ID_MAPPING.size, optOutTargets: userNamespace.optOutTargets }),
     state: { kind: 'created' },
   };
   const targets = mounts.map(({ target }) => target);
@@ -183,7 +184,9 @@ export async function createContainer(
     context.containers.reserveName(name, id);
     validateRequest(context, create, image);
     const record = await newRecord(context, id, name, checkHostAccess(context, create), image);
-    container = new Container({ ...record, ...(buildStep && { isBuildStep: true }) }, context.journal);
+    const caveats = options.userNamespace === undefined ? [] : await findCaveats(image);
+    const details = { ...(buildStep && { isBuildStep: true as const }), ...(caveats.length > 0 && { caveats }) };
+    container = new Container({ ...record, ...details }, context.journal);
     const created = await createBundle(context, container, options, mounts);
     context.containers.add(new Container(created, context.journal));
     context.events.emit(created, 'create');

@@ -242,6 +242,7 @@ export function toContainerInspect(
       Name: 'overlay2',
     },
     Mounts: mountPoints(record),
+    ...(record.hasUserNamespace && record.caveats && { UserNamespaceCaveats: record.caveats }),
     Config: toContainerConfig(record),
     NetworkSettings: {
       Bridge: '',

@@ -1,5 +1,5 @@
 import type { ImageRunConfig } from '../../../images/index.ts';
-import { type ContainerId, containerAliasOf, TASK_ID_LABEL } from '../../../model/index.ts';
+import { type ContainerId, containerAliasOf, TASK_ID_LABEL, type UserNamespaceCaveat } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import type { OciHooks } from '../../interface/engine.ts';
@@ -35,6 +35,10 @@ export interface ContainerRecord {
   readonly networkNamespace?: string;
   /** It is `false` if the container has asked for one in vain, and absent if it has not asked. */
   readonly hasUserNamespace?: boolean;
+  /** The number of IDs in that namespace. Read it with `mappedIdCount`. */
+  readonly idCount?: number;
+  /** The files of the image that do not work in that namespace. */
+  readonly caveats?: readonly UserNamespaceCaveat[];
   /** See `CreateOptions.userNamespace`. */
   readonly optOutTargets?: readonly string[];
   /** The one of these for which the container has given up its user namespace. */
@@ -65,6 +69,11 @@ export interface ContainerRecord {
   /** Set if the container runs a step of a build, which also removes it. Its image is not in the image store. */
   readonly isBuildStep?: true;
   readonly state: ContainerPhase;
+}
+
+/** Returns how many user and group IDs a container's user namespace has. Version 0.5 mapped fewer, and did not record that. */
+export function mappedIdCount({ idCount }: ContainerRecord): number {
+  return idCount ?? 2 ** 30;
 }
 
 export function isTaskContainer(record: ContainerRecord): boolean {

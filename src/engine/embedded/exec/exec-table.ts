@@ -8,6 +8,7 @@ import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../interfac
 import { readAccounts } from '../containers/accounts.ts';
 import { workingDirectory } from '../containers/bundle-files.ts';
 import type { Container } from '../containers/container.ts';
+import { mappedIdCount } from '../containers/record.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { resolveProcessPrivileges } from '../security/plan.ts';
@@ -291,7 +292,8 @@ export class ExecTable {
     const user = create.User
       ? resolveUser(create.User, groups, await readAccounts([join(bundle, 'upper'), ...record.image.layers]))
       : record.user;
-    const reason = record.hasUserNamespace && describeUnmappedId([user.uid, user.gid, ...user.additionalGids]);
+    const ids = [user.uid, user.gid, ...user.additionalGids];
+    const reason = record.hasUserNamespace && describeUnmappedId(ids, mappedIdCount(record));
     if (reason) throw embeddedError('container-option-invalid', { reason });
     const tty = create.Tty === true;
     const defaults = { hostname: record.hostname, tty, home: user.home };

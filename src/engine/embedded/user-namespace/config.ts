@@ -1,18 +1,26 @@
 import { assert } from '../../../base/index.ts';
-import { ID_MAPPING } from '../../../os/index.ts';
+import { ID_MAPPING, NAMESPACE_RLIMITS, type NamespaceQuota } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
-import type { OciConfig, OciMount } from '../spec/oci.ts';
+import { UNLIMITED } from '../security/rlimits.ts';
+import type { OciConfig, OciMount, OciRlimit } from '../spec/oci.ts';
 import {
   describeUnmappedId,
   INHERITED_NAMESPACES,
   STAGE,
   STAGED_ROOT,
+  STAGED_USER_NAMESPACE,
   type StagedBind,
   type StagePlan,
   toHostId,
 } from './stage.ts';
 
+/** Older kernels accept no larger group ID in `ping_group_range`. */
+const MAX_PING_GROUP = 2 ** 31 - 1;
+
 interface Sources extends Pick<StagePlan, 'bundle' | 'layerCount'> {
+  readonly id: string;
+  /** Whether the daemon has `CAP_SYS_RESOURCE`, which it can lack if the node is itself a container. */
+  readonly mayChangeLimits: boolean;
   readonly ownersOf: (source: string) => StagedBind['owners'];
 }
 
@@ -23,7 +31,7 @@ interface Sources extends Pick<StagePlan, 'bundle' | 'layerCount'> {
  */
 export function withUserNamespace(
   ordinary: OciConfig,
-  { ownersOf, ...location }: Sources,
+  { id, mayChangeLimits, ownersOf, ...location }: Sources,
 ): { readonly config: OciConfig; readonly stage: StagePlan } {
   const { linux, root, hostname } = ordinary;
   const { uid, gid, additionalGids } = ordinary.process.user;
@@ -45,7 +53,13 @@ export function withUserNamespace(
     binds.push({ source, path, destination, isRecursive, readOnly: readOnlyMode(options), owners: ownersOf(source) });
     return bindFromStage(path, destination);
   });
-  const namespaces = [{ type: 'user' }, ...linux.namespaces.filter(({ type }) => !(type in INHERITED_NAMESPACES))];
+  const namespaces = [
+    { type: 'user', path: STAGED_USER_NAMESPACE },
+    ...linux.namespaces.filter(({ type }) => !(type in INHERITED_NAMESPACES)),
+  ];
+  const { rlimits } = ordinary.process;
+  // runc sets the limits from outside the namespace. Without the capability, only the owner of the namespace may do that.
+  const quota = mayChangeLimits || rlimits.length === 0 ? quotaOf(id, rlimits) : undefined;
   const sysctls = { ...withHostGroups(linux.sysctl), 'kernel.hostname': hostname };
   return {
     config: {
@@ -55,8 +69,23 @@ export function withUserNamespace(
       mounts,
       linux: { ...linux, namespaces, sysctl: {}, uidMappings: [ID_MAPPING], gidMappings: [ID_MAPPING] },
     },
-    stage: { ...location, network: namespaceOf('network')?.path, sysctls, binds },
+    stage: {
+      ...location,
+      network: namespaceOf('network')?.path,
+      sysctls,
+      binds,
+      quota,
+    },
   };
+}
+
+/** A container's ID is random, so its start serves as the key. Without the container's limits, the daemon's would cap its `ulimits`. */
+function quotaOf(id: string, rlimits: readonly OciRlimit[]): NamespaceQuota {
+  const entries = NAMESPACE_RLIMITS.flatMap((name) => {
+    const hard = rlimits.findLast(({ type }) => type === `RLIMIT_${name.toUpperCase()}`)?.hard;
+    return hard === undefined ? [] : [[name, hard === UNLIMITED ? 'unlimited' : String(hard)]];
+  });
+  return { key: Number.parseInt(id.slice(0, 12), 16), rlimits: Object.fromEntries(entries) };
 }
 
 /** The mount inherits the flags of its source. The kernel locks them, so runc must not try to set any. */
@@ -71,7 +100,7 @@ function readOnlyMode(options: readonly string[]): StagedBind['readOnly'] {
 
 /** The host's root writes the sysctls, so the one that contains group IDs needs those of the host. */
 function withHostGroups(sysctls: StagePlan['sysctls']): StagePlan['sysctls'] {
-  const shift = (id: string) => String(toHostId(Math.min(Number(id), ID_MAPPING.size - 1)));
+  const shift = (id: string) => String(Math.min(toHostId(Number(id)), MAX_PING_GROUP));
   return Object.fromEntries(
     Object.entries(sysctls).map(([name, value]) => [
       name,

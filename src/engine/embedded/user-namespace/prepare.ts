@@ -22,6 +22,7 @@ import {
   STAGE,
   STAGED_LAYERS,
   STAGED_ROOT,
+  STAGED_USER_NAMESPACE,
   type StagedBind,
   type StagePlan,
   toHostId,
@@ -40,32 +41,22 @@ export class StageError extends Error {
   }
 }
 
-/** The kernel takes only the mapping from this namespace, so one serves all mounts. No container runs in it. */
-let mappingNamespace: Promise<number> | undefined;
-
-function openMappingNamespace(): Promise<number> {
-  mappingNamespace ??= createUserNamespace().catch((error: unknown) => {
-    mappingNamespace = undefined;
-    throw error;
-  });
-  return mappingNamespace;
-}
-
 /**
  * Prepares the namespaces and mounts of a container, and calls `startMonitor` in them. It must create its process synchronously.
  *
  * @throws {StageError} If a mount or a sysctl is not possible.
  */
 export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => Promise<Result>): Promise<Result> {
-  const idMap = await openMappingNamespace();
   using descriptors = new DisposableStack();
+  const userNamespace = descriptors.adopt(await createUserNamespace(plan.quota), fs.closeSync);
   const mounts = new Map<string, number>();
+  mounts.set(STAGED_USER_NAMESPACE, descriptors.adopt(cloneMountSync(userNamespace, false), fs.closeSync));
   for (const bind of [...layerBinds(plan), ...plan.binds]) {
     if (bind.owners === 'copied') continue;
     // Only this lookup can hang on a file server, so it must not block the starts of other containers.
     await using source = await open(bind.source, O_PATH).catch((cause: unknown) => rejectBind(bind, messageOf(cause)));
     const mount = descriptors.adopt(cloneMountSync(source.fd, bind.isRecursive), fs.closeSync);
-    configureMount(mount, bind, idMap);
+    configureMount(mount, bind, userNamespace);
     mounts.set(bind.path, mount);
   }
   fs.mkdirSync(STAGED_ROOT, { recursive: true });

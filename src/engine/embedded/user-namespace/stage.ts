@@ -1,5 +1,5 @@
 // The stage holds the mounts from which runc builds a container with a user namespace. See docs/design/user-namespaces.md.
-import { ID_MAPPING } from '../../../os/index.ts';
+import { ID_MAPPING, type NamespaceQuota } from '../../../os/index.ts';
 
 /**
  * runc sets the container up as its root, who cannot enter the state directory. On the host, this directory has no files. Each monitor
@@ -10,6 +10,8 @@ export const STAGE = '/run/ruche-stage';
 export const STAGED_ROOT = `${STAGE}/root`;
 /** Has idmapped mounts of the layers in `l`, and of the bundle in `bundle`. Only the host's root can enter it. */
 export const STAGED_LAYERS = `${STAGE}/layers`;
+/** The container's user namespace, which runc joins. */
+export const STAGED_USER_NAMESPACE = `${STAGE}/user-namespace`;
 
 /** The container inherits these namespaces, so that they belong to the host's root. The names are options of nsenter. */
 export const INHERITED_NAMESPACES = { network: '--net', ipc: '--ipc', uts: '--uts' } as const;
@@ -37,16 +39,18 @@ export interface StagePlan {
   readonly network: string | undefined;
   readonly sysctls: Readonly<Record<string, string>>;
   readonly binds: readonly StagedBind[];
+  /** It is absent if the container has to share the quotas of the host's root. */
+  readonly quota: NamespaceQuota | undefined;
 }
 
 export const OPT_OUT_HINT =
   'run the service without a user namespace: set "userns_mode: host", or the container label ruche.container.userns=host';
 
 /** Returns why a user or group ID cannot be used in a user namespace, if it cannot. */
-export function describeUnmappedId(ids: readonly number[]): string | undefined {
-  const id = ids.find((each) => each >= ID_MAPPING.size);
+export function describeUnmappedId(ids: readonly number[], idCount: number = ID_MAPPING.size): string | undefined {
+  const id = ids.find((each) => each >= idCount);
   if (id === undefined) return undefined;
-  return `the user or group ID ${id} is too large; use one below ${ID_MAPPING.size}, or ${OPT_OUT_HINT}`;
+  return `the user or group ID ${id} is too large; use one below ${idCount}, or ${OPT_OUT_HINT}`;
 }
 
 /** Converts a user or group ID of a container to that on the host. */
