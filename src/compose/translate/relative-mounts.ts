@@ -188,7 +188,7 @@ function decideWritable({ source = '', target, read_only }: ComposeMount, info: 
     place.warn('This file is read-only, because data in a single file would be lost. Mount its directory instead.');
     return false;
   }
-  const message = 'Changes to a mounted file are not kept. If the service writes to it, mount its directory instead.';
+  const message = 'Changes to a mounted file are lost with its task. To keep them, mount its directory instead.';
   // Users mount an empty file so that the application fills it.
   if (info.sizeBytes === 0) place.warn(message);
   else place.notice(message);
