@@ -118,7 +118,8 @@ function testCopy(kind: EngineKind): void {
       await daemon.dockerOk(['import', '-', 'capable'], { input });
       await dockerOk('create', '--name', 'capable', 'capable', 'true');
       await dockerOk('export', '-o', hostPath('capable.tar'), 'capable');
-      const [ping] = await readMembers(inChunks(await readFile(hostPath('capable.tar'))));
+      const members = await readMembers(inChunks(await readFile(hostPath('capable.tar'))));
+      const ping = members.find(({ header }) => header.name === 'ping');
       expect(ping?.header.xattrs).toEqual(xattrs);
     });
 
