@@ -314,6 +314,17 @@ const clusterVolumesSchema = Type.Object(
 );
 export type ClusterVolumes = Type.Static<typeof clusterVolumesSchema>;
 
+const branchSchema = Type.Object({
+  Generation: integer('The generation that it has started.'),
+  At: time('When it replaced the data.'),
+  From: Type.Optional(
+    Type.Object(
+      { Time: time(), Generation: Type.Optional(integer()) },
+      { description: 'The earlier state that it has returned to. It is absent for data from elsewhere.' },
+    ),
+  ),
+});
+
 const volumeRecordsSchema = Type.Array(
   Type.Object(
     {
@@ -324,6 +335,7 @@ const volumeRecordsSchema = Type.Array(
       Stack: Type.Optional(Type.String()),
       CreatedAt: time('When the cluster first recorded the data.'),
       Generation: Type.Integer({ description: 'Each move or restore raises it.' }),
+      Branches: Type.Optional(list(branchSchema, 'The last restores, imports and failovers, oldest first.')),
       IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
       Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
       IsReplicated: Type.Optional(flag('Whether its service keeps the same data in each replica.')),

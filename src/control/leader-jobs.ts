@@ -1,3 +1,4 @@
+import type { NodeId } from '../model/index.ts';
 import { credentialRefreshJob } from './cluster/image-catalog/index.ts';
 import type { RunCredentialHelper } from './cluster/image-catalog/registry-logins.ts';
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
@@ -53,6 +54,8 @@ export interface VolumeIo {
   readonly sendHolders: SendHolders;
   readonly reviewCopies: ReviewCopies;
   readonly standby: StandbyIo;
+  /** Any manager does this when a node asks for it. See `StandbyRunner.proveAncestry`. */
+  readonly proveAncestry: (nodeId: NodeId, signal: AbortSignal) => Promise<boolean>;
   readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
   readonly previews: PreviewVolumeIo;
 }

@@ -872,6 +872,7 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
+export { type Branch, type SavedState, withBranch } from './volume/branches.ts';
 export { type CopyReview, TRASH_MS } from './volume/copy.ts';
 export {
   isLocalSnapshotId,
@@ -892,6 +893,7 @@ export {
   type ReplicaHostname,
 } from './volume/replica-hostname.ts';
 export {
+  type AncestryPosition,
   copyHolderOf,
   type FailoverDecision,
   findCompleteCopy,
@@ -940,11 +942,13 @@ export {
   type ExpectedVolume,
   expectedVolumeOf,
   IMPLICIT_VOLUME_LABEL,
+  MAX_ADOPTED_GENERATION,
   type VolumeCheck,
   type VolumeClaim,
   type VolumeOrigin,
   type VolumeRecord,
   type VolumeRelease,
+  volumeProblems,
   volumeRecordName,
 } from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';

@@ -23,6 +23,7 @@ export { rootAuthorizer } from './identity/peer-authorization.ts';
 export { openPeers } from './identity/peers.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
 export { AgentTransport } from './lifecycle/agent-transport.ts';
+export { serveAncestryProof, withAncestryProof } from './lifecycle/ancestry.ts';
 export { awaitHandover, readHandover } from './lifecycle/handover.ts';
 export { joinAt } from './lifecycle/join.ts';
 export { KnownManagers } from './lifecycle/known-managers.ts';

@@ -209,6 +209,7 @@ export async function openNodeVolumes(
       },
       checks: transport,
       standby: runner,
+      proveAncestry: (...request) => runner.proveAncestry(...request),
       retire: (...request) => transport.retire(...request),
       previews: transport,
       reviewCopies: (nodeId, signal) => reviewCopies(options, nodeId, signal),

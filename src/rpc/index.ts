@@ -42,6 +42,7 @@ export {
   networkDetach,
   networkFind,
   networksSync,
+  nodeAncestry,
   nodeDuplicate,
   nodeHandover,
   nodeRole,

@@ -110,6 +110,9 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
 function describeGroup(view: View, failoverGroup: FailoverGroup, now: Instant): Finding | undefined {
   const [record] = failoverGroup.records;
   if (record === undefined) return undefined;
+  // The warning about the volume says how to choose between its copies.
+  const hasDiverged = failoverGroup.records.some(({ Problem }) => Problem === 'diverged');
+  if (hasDiverged && view.get('node', record.NodeID)?.Status.State === 'ready') return undefined;
   const group = findStandbyGroup(view, record);
   const writer = group && mainWriterOf(group);
   if (group === undefined || writer === undefined) return describeUnsyncedGroup(view, failoverGroup, record);

@@ -57,6 +57,12 @@ function volumeRemedies(view: View, id: string): Remedy[] {
   if (isLeftBehind(record) && !isOnRemovedNode)
     return [command(`ruche volume reset ${quote(record.Name)} --to ${hostnameOfData(view, record)}`)];
   const restores = isHostPath(record.Name) ? [] : [remedyOfVolume('list-snapshots', record)];
+  const standby = view.get('node', copyHolderOf(record) ?? record.Standby?.NodeID ?? '');
+  if (record.Problem === 'diverged') {
+    const promotions: Remedy[] =
+      standby === undefined ? [] : [{ Kind: 'switch-to-standby', Replica: record.Name, Node: nameOf('node', standby) }];
+    return [...promotions, remedyOfVolume('reset-volume', record), ...restores];
+  }
   // The warning about the failover has the remedy that uses the standby's copy.
   if (view.get('node', copyHolderOf(record) ?? '') !== undefined) return restores;
   // With any other problem, the data still exists somewhere.

@@ -27,12 +27,14 @@ import type { LocalSnapshot } from './pool/retention.ts';
 import { newSnapshotId, type SnapshotStore, type WhilePaused } from './pool/snapshot-store.ts';
 import type { VolumePool } from './pool/volume-pool.ts';
 import type { ProjectVolumes } from './project/project-volumes.ts';
+import { nextAncestry } from './standby/ancestry.ts';
 import { serveLease } from './streams.ts';
 import type { OperationStream, SnapshotRequest, Staging } from './transport/operations.ts';
 
 /** After this long, the writers resume and the snapshot fails. */
 const MAX_PAUSE_MS = 10_000;
 const ATTEMPTS = 3;
+const TIMELINE_BYTES = 8;
 /** A container has started or stopped at the wrong moment, so the next attempt is likely to succeed. */
 const RACE_ERRORS: readonly string[] = ['volume-writers-changed', 'container-not-running', 'container-not-found'];
 /** It outlasts the interval of the schedule. A volume that gets no more attempts is then no longer a problem. */
@@ -63,10 +65,12 @@ interface OpenCopy extends Disposable {
 export class SnapshotHost {
   readonly #options: SnapshotHostOptions;
   readonly #store: SnapshotStore;
+  readonly #timeline: string;
 
   constructor(options: SnapshotHostOptions) {
     this.#options = options;
     this.#store = options.engines.pool.snapshots;
+    this.#timeline = Buffer.from(options.random.bytes(TIMELINE_BYTES)).toString('hex');
   }
 
   /** Runs a manager's request. They are documented in `transport/transport.ts`. */
@@ -213,7 +217,10 @@ export class SnapshotHost {
     const { host, clock, random } = this.#options;
     const names = members.map(({ volume }) => volume.Name);
     const snapshots = members.map(({ volume, hasUntracked: _saved, ...origin }) => {
-      return { ...origin, id: newSnapshotId(random), volume: volume.Name, reason, holds: initialHolds(reason) };
+      const { recordId, generation } = origin;
+      const ancestry = generation && nextAncestry(this.#store.list(), { recordId, generation }, this.#timeline);
+      const identity = { id: newSnapshotId(random), volume: volume.Name, ...(ancestry && { ancestry }) };
+      return { ...origin, ...identity, reason, holds: initialHolds(reason) };
     });
     const whilePaused: WhilePaused = async (work) => {
       // A snapshot waits until all dirty data is written, and the tasks need not be paused for most of that.
@@ -282,6 +289,7 @@ async function readProjectState(subvolume: string | undefined): Promise<Buffer> 
 }
 
 function toReport(snapshot: LocalSnapshot): ReportedSnapshot {
-  const { subvolume: _path, holds: _holds, isFormerStandby: _former, trashStart: _start, ...reported } = snapshot;
+  const { subvolume: _path, holds: _holds, isFormerStandby: _former, trashStart: _start, ...rest } = snapshot;
+  const { ancestry: _ancestry, ...reported } = rest;
   return reported;
 }

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { generateScenario } from './plan/index.ts';
 import type { Plan, ScenarioEvent } from './plan/plan.ts';
 import { runScenario } from './run.ts';
@@ -10,7 +10,13 @@ import {
   lossOfPrimary,
   lossWithOldCopy,
   READY_MS,
+  returnWithOlderDisk,
 } from './workload/failovers.ts';
+
+/** If a move of the set-up fails, or is refused because the previous one is slow, the wrong worker has the data. */
+function hasLostMove(counts: ReadonlyMap<string, number>): boolean {
+  return counts.has('branch operation from node failed') || counts.has('branch move requested during an operation');
+}
 
 /** Runs a plan under all invariants, with the first seed whose set-up succeeds, and expects these numbers of promotions. */
 async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handovers = 0, drains = 0 }): Promise<void> {
@@ -18,14 +24,16 @@ async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handover
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
     expect(failure).toBeUndefined();
     if (!counts.has('branch move through the standby')) return false;
-    const promotions = ['automatic', 'manual'].map((kind) => counts.get(`branch ${kind} failover`) ?? 0);
-    // If a move of the set-up fails, or is refused because the previous one is slow, the wrong worker has the data.
-    const hasLostMove =
-      counts.has('branch operation from node failed') || counts.has('branch move requested during an operation');
-    if (hasLostMove && promotions.join() !== [automatic, manual].join()) return false;
-    expect(promotions).toEqual([automatic, manual]);
-    expect(counts.get('branch move from a host that is shutting down') ?? 0).toBe(handovers);
-    expect(counts.get('branch drained task ran through the first pass') ?? 0).toBe(drains);
+    const branches = [
+      'automatic failover',
+      'manual failover',
+      'move from a host that is shutting down',
+      'drained task ran through the first pass',
+    ];
+    const actual = branches.map((branch) => counts.get(`branch ${branch}`) ?? 0);
+    const expected = [automatic, manual, handovers, drains];
+    if (hasLostMove(counts) && actual.join() !== expected.join()) return false;
+    expect(actual).toEqual(expected);
     return true;
   });
 }
@@ -94,4 +102,31 @@ test('only a user promotes a copy that is far behind', async () => {
 
 test('only a user promotes the copy of a service without a lease', async () => {
   await expectFailovers(afterSetUp([lossOfPrimary('partition'), promoteAfter(70_000)], false), { manual: 1 });
+});
+
+describe('a primary that returns with an older disk', () => {
+  async function expectChoice(events: readonly ScenarioEvent[], choice: string): Promise<void> {
+    await searchSeeds('the user chooses a copy', async (seed) => {
+      const plan = afterSetUp([...returnWithOlderDisk, ...events]);
+      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+      expect(failure).toBeUndefined();
+      if (hasLostMove(counts)) return false;
+      expect(counts.has('branch automatic failover')).toBe(false);
+      return counts.has(choice);
+    });
+  }
+
+  test('starts no task, and does not fail over, until a user chooses the standby', async () => {
+    await expectChoice([lossOfPrimary('powerLoss', 70_000, 60_000), promoteAfter(150_000)], 'branch manual failover');
+  });
+
+  test('continues if a user chooses its data', async () => {
+    const reset: ScenarioEvent = { atMs: READY_MS + 100_000, data: { kind: 'reset', host: '', slot: 1 } };
+    await expectChoice([reset], 'branch lost volume reset');
+  });
+
+  test('starts its task while the standby is silent, but never overwrites that copy', async () => {
+    const silence = faultAfter(25_000, { kind: 'partition', node: 'worker2', forMs: 40_000 });
+    await expectChoice([silence, promoteAfter(150_000)], 'branch diverged copy chosen');
+  });
 });

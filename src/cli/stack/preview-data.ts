@@ -25,7 +25,10 @@ export interface DataSource {
   readonly isReplicated: boolean;
 }
 
-type SourceRecord = Pick<VolumeRecordInfo, 'ID' | 'Name' | 'IsReplicated'>;
+type SourceRecord = Pick<VolumeRecordInfo, 'ID' | 'Name' | 'IsReplicated' | 'Branches'>;
+
+/** A preview gets the present data, whatever the clock of the client says. */
+const END_OF_TIME = '9999-01-01T00:00:00Z';
 
 const unavailable = (reason: string) => cliError('preview-data-unavailable', { reason: printable(reason) });
 
@@ -111,7 +114,7 @@ export function chooseSources(
 ): DataSource[] {
   const timeOf = ({ Local, Time }: BackupSnapshot) => Date.parse(Local?.UnchangedUntil ?? Time);
   const oldestFirst = snapshots
-    .filter(({ Stack, Local }) => Stack === preview.parent && isInHistory(Local))
+    .filter((snapshot) => snapshot.Stack === preview.parent && isInHistory(snapshot, records, END_OF_TIME))
     .sort((a, b) => timeOf(a) - timeOf(b));
   return volumes.flatMap((volume) => {
     const originals = records.filter(({ Name }) => nameInPreview(preview, Name) === volume);

@@ -93,6 +93,20 @@ test('--at takes the newest instant that has all volumes, and never a later one'
   expect(() => idsAt('1')).toThrow('volume wal has no local snapshot from that time, so name one volume, such as data');
 });
 
+test('--at uses the trash to undo a restore, but skips what that restore had discarded', () => {
+  const minute = (count: number) => `2030-01-01T00:${count}:00Z`;
+  const local = (ID: string, count: number, trash = {}): BackupSnapshot => ({
+    ...snapshot(ID, minute(count), 'data'),
+    VolumeIDs: ['record'],
+    Local: { Reason: 'automatic', UnchangedUntil: '', ExpiresAt: '', Generation: 1, ...trash },
+  });
+  const history = [local('good', 10), local('mistake', 20, { TrashedAt: minute(31) })];
+  const Branches = [{ Generation: 2, At: minute(30), From: { Time: minute(10), Generation: 1 } }];
+  const idAt = (count: number) =>
+    selectLocalAt(history, [{ ID: 'record', Name: 'data', Branches }], minute(count), 'db')[0]?.ID;
+  expect([25, 35].map(idAt)).toEqual(['mistake', 'good']);
+});
+
 test('an ID selects one snapshot, even if a standby has kept it too', () => {
   const copies = [snapshot('s11', '1', 'data'), snapshot('s11', '1', 'data', 'node2')];
   expect(selectSnapshots(copies, 's1', 'db')).toEqual([copies[0]]);

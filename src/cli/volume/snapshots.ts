@@ -111,28 +111,28 @@ async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Pr
   if (unchangedUntil !== undefined && Date.parse(at) - Date.parse(unchangedUntil) <= CLOSE_ENOUGH_MS) return local;
 
   const saved = await trySavedSnapshotsOf(daemon, name);
-  const earlier = saved.matching.filter(({ Time }) => Time <= at);
+  const earlier = saved.matching.filter((snapshot) => isInHistory(snapshot, records, at));
   if (earlier.some(({ Time }) => unchangedUntil === undefined || Time > unchangedUntil))
     return selectSnapshots(earlier, 'latest', name, saved.isReplicated);
   if (local.length > 0) return local;
   throw usageError(
-    `there is no snapshot of ${name} from ${formatUtcTime(at)} or earlier; to list them, run: ${advice}`,
+    `there is no snapshot of the data that ${name} had at ${formatUtcTime(at)}; to list them, run: ${advice}`,
   );
 }
 
 /**
- * Returns the newest local snapshots at or before a time that show all of some volumes at one instant. It returns none if the history
- * starts later.
+ * Returns the newest local snapshots at or before a time that show all of some volumes at one instant. It skips those whose writes
+ * had been discarded by then, and it returns none if the history starts later.
  *
  * @param snapshots The snapshots of the volumes, oldest first.
  */
 export function selectLocalAt(
   snapshots: readonly BackupSnapshot[],
-  volumes: ReadonlyArray<Pick<VolumeRecordInfo, 'ID' | 'Name'>>,
+  volumes: ReadonlyArray<Pick<VolumeRecordInfo, 'ID' | 'Name' | 'Branches'>>,
   at: string,
   name: string,
 ): BackupSnapshot[] {
-  const earlier = snapshots.filter(({ Time, Local }) => Time <= at && isInHistory(Local));
+  const earlier = snapshots.filter((snapshot) => isInHistory(snapshot, volumes, at));
   if (earlier.length === 0) return [];
   const instants = [...Map.groupBy(earlier, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
   const complete = instants.findLast((taken) =>

@@ -3,7 +3,8 @@ import type { Instant } from '../../base/index.ts';
 import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
-import type { InternalMeta, Meta } from '../meta.ts';
+import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import { type Branch, isAncestorAt } from '../volume/branches.ts';
 import type { SnapshotReason } from '../volume/local-snapshot.ts';
 import type { ReplicaHostname } from '../volume/replica-hostname.ts';
 
@@ -173,7 +174,23 @@ export interface BackupSnapshot {
   };
 }
 
-/** Reports whether a snapshot shows its volume at its time, so that a time can select it. Any other needs its ID. */
-export function isInHistory(local: BackupSnapshot['Local']): boolean {
-  return local?.Reason !== 'superseded' && !local?.IsStandbyCopy && local?.TrashedAt === undefined;
+/**
+ * Reports whether a time may select a snapshot: the data that was live then must descend from it. Any other snapshot
+ * needs its ID.
+ *
+ * @param records The volume records that exist.
+ */
+export function isInHistory(
+  { Time, Local, VolumeIDs = [] }: BackupSnapshot,
+  records: ReadonlyArray<{ readonly ID: string; readonly Branches?: readonly Branch[] | undefined }>,
+  time: Timestamp,
+): boolean {
+  // A volume stops changing some time before a node retires or removes it.
+  const showsItsTime = Local?.Reason !== 'superseded' && Local?.Reason !== 'removed';
+  if (!showsItsTime || Local?.IsStandbyCopy) return false;
+
+  const owners = records.filter(({ ID }) => VolumeIDs.includes(ID));
+  if (owners.length === 0) return Local?.TrashedAt === undefined && Date.parse(Time) <= Date.parse(time);
+  const state = { Time, ...(Local?.Generation !== undefined && { Generation: Local.Generation }) };
+  return owners.every(({ Branches = [] }) => isAncestorAt(Branches, state, time));
 }

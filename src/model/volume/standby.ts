@@ -50,11 +50,21 @@ export interface StandbyVolume {
   readonly generation: number;
 }
 
+/** The place of a snapshot in the ancestry of its generation. See `volumes/standby/ancestry.ts`. */
+export interface AncestryPosition {
+  /** A random ID of the daemon's process that has taken the snapshot. */
+  readonly timeline: string;
+  /** The snapshots of a generation are numbered from 1, across all timelines. */
+  readonly count: number;
+}
+
 /** What a standby has stored about one volume at the end of a sync. */
 export interface StandbyEntry {
   readonly recordId: string;
   readonly snapshotId: string;
   readonly generation: number;
+  /** It is absent if version 0.5 has taken the snapshot, or has led the sync. */
+  readonly position?: AncestryPosition;
   /** The number that the standby has given to the sync. Entries with the same number show one instant. */
   readonly sequence: number;
   /** A store time. The snapshot has every write from before it. */

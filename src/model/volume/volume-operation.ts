@@ -7,6 +7,7 @@ import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../wording/index.ts';
+import type { SavedState } from './branches.ts';
 import type { ReplicaHostname } from './replica-hostname.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
@@ -96,6 +97,10 @@ export interface VolumeOperation extends Meta {
       readonly RecordID?: string;
       /** The hostnames that the restored snapshot has recorded. */
       readonly Hostnames?: readonly ReplicaHostname[];
+      /** The state of the volume's own history that a restore returns to. */
+      readonly SavedState?: SavedState;
+      /** The highest generation that the nodes have of a record that no longer exists. */
+      readonly LastGeneration?: number;
     }>;
     /** The keys of the slots whose tasks stop for the swap. */
     readonly HeldSlots: readonly string[];

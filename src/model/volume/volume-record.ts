@@ -7,6 +7,7 @@ import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes } from '../wording/index.ts';
+import type { Branch } from './branches.ts';
 import { formatReplicaHostnames, type ReplicaHostname } from './replica-hostname.ts';
 import type { StandbyAssignment } from './standby.ts';
 
@@ -21,8 +22,15 @@ export const volumeStates = ['new', 'unmarked', 'marked'] as const;
 export type VolumeState = (typeof volumeStates)[number];
 
 /** Why a node does not have the data of a record. See `describeVolumeProblem`. */
-export const volumeProblems = ['missing', 'replaced', 'superseded'] as const;
+export const volumeProblems = ['missing', 'replaced', 'superseded', 'diverged'] as const;
 export type VolumeProblem = (typeof volumeProblems)[number];
+
+/**
+ * The highest generation that a record takes over from a node. It is half of the largest value that is valid in a
+ * response, so later moves and restores can still raise a forged generation. Otherwise, every response of the volume's
+ * next node would be invalid, and none of that node's volumes would be checked.
+ */
+export const MAX_ADOPTED_GENERATION = 2 ** 30;
 
 /** A replica that writes to a volume. */
 export interface VolumeClaim {
@@ -66,6 +74,8 @@ export interface VolumeRecord extends Meta {
   readonly Stack?: string;
   /** It starts at 1, and each move or restore raises it. */
   readonly Generation: number;
+  /** The restores, imports and failovers that have discarded writes, oldest first. */
+  readonly Branches?: readonly Branch[] | undefined;
   readonly State: VolumeState;
   readonly Claims: readonly VolumeClaim[];
   readonly Released?: VolumeRelease | undefined;
@@ -125,7 +135,10 @@ export function checkedVolumeOf(record: VolumeRecord): ExpectedVolume {
 /** What a node has found in place of an expected volume. */
 export interface VolumeCheck {
   readonly problem?: VolumeProblem;
-  /** The generation on the node. It is ahead of the record's after an older state of the cluster has been restored. */
+  /**
+   * The generation on the node, or that of the standby's copy if the volume has diverged from it. It is ahead of the
+   * record's after an older state of the cluster has been restored.
+   */
   readonly generation?: number;
   readonly isPooled?: true;
 }
@@ -151,6 +164,8 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
       return `${volume} on ${node} is not the one that had the data; restore it, or accept it as it is: ${reset}`;
     case 'superseded':
       return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "ruche volume rm", or choose the copy to use: ${reset} --to NODE`;
+    case 'diverged':
+      return `${volume} on ${node} lacks writes that its standby has, as after its disk was restored from an image; to choose the copy that continues, see: ruche status`;
     default:
       return unreachable(problem);
   }
@@ -161,8 +176,10 @@ export const volumeRecordKind: Kind<
   'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
   level: LEVEL_0_5,
-  features: ({ Hostnames }) =>
-    Hostnames === undefined ? [] : [{ name: 'the hostname of a replica', level: LEVEL_0_6 }],
+  features: ({ Hostnames, Branches }) => [
+    ...(Hostnames === undefined ? [] : [{ name: 'the hostname of a replica', level: LEVEL_0_6 } as const]),
+    ...(Branches === undefined ? [] : [{ name: "the branches of a volume's history", level: LEVEL_0_6 } as const]),
+  ],
   nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
   indexes: {
     volume: ({ Name }) => Name,

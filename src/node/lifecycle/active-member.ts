@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream';
 import {
   type Agent,
   agentError,
+  type CheckVolume,
   createAgent,
   type ProbeCounts,
   type SessionClusterInfo,
@@ -30,6 +31,7 @@ import { NamespaceProber } from '../runtime/prober/namespace-prober.ts';
 import type { UsageExchange } from '../usage/exchange.ts';
 import type { UsageReading } from '../usage/sampler.ts';
 import { taskUsageReader } from '../usage/task-usage.ts';
+import { requestAncestryProof, withAncestryProof } from './ancestry.ts';
 import { type AcceptTunnel, openApiTunnel, openViewerTunnel, serveApiTunnels } from './api-tunnels.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { requestRenewal } from './certificate-requests.ts';
@@ -251,7 +253,7 @@ export class ActiveMember {
           });
         },
         projectMounts: context.projectMounts,
-        checkVolume: context.checkVolume,
+        checkVolume: active.#volumeCheck(),
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
         fetchImage: async (reference, signal, onProgress) => {
@@ -442,6 +444,14 @@ export class ActiveMember {
     signal.throwIfAborted();
     if (this.#isRemoved) throw nodeError('node-removed');
     if (outcome === 'timeout') throw nodeError('join-timeout');
+  }
+
+  #volumeCheck(): CheckVolume | undefined {
+    const { checkVolume, clock, log, leaderIo } = this.#options.context;
+    const requestProof = (signal: AbortSignal) =>
+      requestAncestryProof(this.#connections, leaderIo?.volumes, this.#member.nodeId, signal);
+    const hasConnected = () => this.#hasConnected;
+    return checkVolume && withAncestryProof(checkVolume, { clock, log, hasConnected, requestProof });
   }
 
   /** Tells the managers that the host is shutting down, and waits until its standbys have taken over. It never rejects. */

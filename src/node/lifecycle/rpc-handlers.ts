@@ -1,4 +1,3 @@
-import type { Clock, Random } from '../../base/index.ts';
 import { Attachments, type Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
@@ -11,12 +10,15 @@ import {
   networkDetach,
   networkFind,
   networksSync,
+  nodeAncestry,
   nodeHandover,
   nodeRole,
   type Peers,
   serveAgentStreams,
 } from '../../rpc/index.ts';
 import { storeError } from '../../store/index.ts';
+import type { MemberContext } from '../member-context.ts';
+import { serveAncestryProof } from './ancestry.ts';
 import { readHandover } from './handover.ts';
 import { handleResign, isManagerNow } from './role-requests.ts';
 import { serveTaskLogs } from './task-logs.ts';
@@ -24,7 +26,7 @@ import { serveTaskLogs } from './task-logs.ts';
 /** Registers the RPC handlers for other nodes and joining hosts. They reject requests until the manager runs. */
 export function registerManagerHandlers(
   peers: Peers,
-  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  { clock, random, leaderIo }: Pick<MemberContext, 'clock' | 'random' | 'leaderIo'>,
   manager: () => Manager | undefined,
 ): void {
   serveAgentStreams(
@@ -91,6 +93,10 @@ export function registerManagerHandlers(
   peers.handleCall(nodeHandover, (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);
     return readHandover(local, nodeId, signal);
+  });
+  peers.handleCall(nodeAncestry, (_request, { from, signal }) => {
+    const { local, nodeId } = requireManager(from.nodeId);
+    return serveAncestryProof(local, leaderIo?.volumes, nodeId, signal);
   });
   peers.handleCall(managerResign, async (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);

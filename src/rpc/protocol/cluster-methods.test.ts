@@ -15,6 +15,7 @@ test('each method has the expected channel and allowed callers', () => {
     'manager.resign control: manager worker expired',
     'node.role control: manager worker expired',
     'node.handover control: manager worker',
+    'node.ancestry control: manager worker',
     'node.duplicate control: manager',
     'usage.query control: manager',
     'networks.sync control: manager',

@@ -294,6 +294,18 @@ export const nodeHandover = callMethod({
   timeoutMs: 3_000,
 });
 
+/** Has a manager compare the caller's volumes with the copies on their standbys. The response says whether all of those have responded. */
+export const nodeAncestry = callMethod({
+  name: 'node.ancestry',
+  callers: ['manager', 'worker'],
+  channel: 'control',
+  maxConcurrent: 1,
+  request: nothing,
+  response: packed(object({ isComplete: bool })),
+  // A task waits for the response.
+  timeoutMs: 5_000,
+});
+
 const networksChange = object({ index: count, networks: list(networkId) });
 /** Identifies the state of some networks at a Raft log index. */
 export type NetworksChange = Static<typeof networksChange>;
@@ -392,6 +404,7 @@ export const clusterMethods: readonly Method[] = [
   managerResign,
   nodeRole,
   nodeHandover,
+  nodeAncestry,
   nodeDuplicate,
   usageQuery,
   networksSync,

@@ -16,6 +16,8 @@ export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Genera
   readonly IsRetired?: true;
   /** The generation that a superseded volume contains. `Generation` is then that of its successor. */
   readonly DataGeneration?: number;
+  /** It is set if the volume does not descend from the copy on its standby, to the generation of that copy. */
+  readonly DivergedFrom?: number;
   /** It is set if the volume is in the trash. The ID and the generation are those of the data, and can be unknown. */
   readonly Trash?: TrashEntry;
 }
@@ -61,6 +63,17 @@ function updatedMark(expected: ExpectedVolume, Fingerprint: string, known: Volum
   return { ID, Name, Generation, IsRequired, Fingerprint, ...(Hostnames && { Hostnames }) };
 }
 
+/** A record whose generation has risen above that of the standby's copy has left the divergence behind. */
+function findDivergence(
+  mark: VolumeMark | undefined,
+  fingerprint: string,
+  expected: ExpectedVolume,
+): VolumeCheck | undefined {
+  if (mark?.Fingerprint !== fingerprint || mark.ID !== expected.ID) return undefined;
+  const { DivergedFrom = 0 } = mark;
+  return DivergedFrom >= expected.Generation ? { problem: 'diverged', generation: DivergedFrom } : undefined;
+}
+
 /** The I/O of `VolumeMarks`. A write is durable when it resolves. */
 export interface MarkStorage {
   read(name: string): Promise<VolumeMark | undefined>;
@@ -97,10 +110,22 @@ export class VolumeMarks {
       if (Fingerprint === undefined) return { problem: expectsRetired ? 'superseded' : 'missing' };
       if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
       if (State === 'new') return {};
+      const divergence = findDivergence(mark, Fingerprint, expected);
+      if (divergence !== undefined) return divergence;
       if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };
       const current = updatedMark(expected, Fingerprint, isKnown ? mark : undefined);
       if (!equalCanonical(current, mark)) await this.#storage.write(current);
       return { generation: current.Generation };
+    }, signal);
+  }
+
+  /** Stores the result of a proof of ancestry, unless the mark has changed since. `undefined` means that the proof has succeeded. */
+  setDivergence(mark: VolumeMark, copyGeneration: number | undefined, signal: AbortSignal): Promise<void> {
+    const { DivergedFrom: _earlier, ...rest } = mark;
+    return this.#lock.run(async () => {
+      const current = await this.#storage.read(mark.Name);
+      if (!equalCanonical(current, mark)) return;
+      await this.#storage.write({ ...rest, ...(copyGeneration !== undefined && { DivergedFrom: copyGeneration }) });
     }, signal);
   }
 

@@ -2,12 +2,14 @@
  * Decides which local snapshots a history no longer needs. Whether they may be deleted is up to `decideDeletion`. All
  * times are wall times in milliseconds.
  */
-import { type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
+import { type AncestryPosition, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
 import type { TrashStart } from '../host/marks.ts';
 
 export interface LocalSnapshot extends ReportedSnapshot {
   /** The path of the subvolume of which it was taken. */
   readonly subvolume: string;
+  /** A snapshot has this if version 0.6 has taken it on this node. See `standby/ancestry.ts`. */
+  readonly ancestry?: readonly AncestryPosition[];
   /** It was received, and the node has stopped being the standby of its volume. */
   readonly isFormerStandby?: true;
   readonly trashStart?: TrashStart;

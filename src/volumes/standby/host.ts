@@ -73,8 +73,10 @@ export class StandbyHost {
       case 'standby-take': {
         for (const name of request.stoppedVolumes ?? []) await this.#options.host.requireStopped(name, signal);
         const take = () => this.#options.snapshots.take(request.snapshots, 'automatic', signal);
-        return await this.#ledger.take(request.volumes, request.offeredIds, take, signal);
+        return await this.#ledger.take(request, take, signal);
       }
+      case 'standby-prove':
+        return void (await this.#ledger.prove(request, signal));
       case 'standby-send':
         return yield* this.#send(request.id, request.parentId, signal);
       case 'standby-receive': {

@@ -1,6 +1,8 @@
 import { Semaphore } from '../../base/index.ts';
 import {
+  describeVolumeProblem,
   isStandbyHolder,
+  MAX_ADOPTED_GENERATION,
   type StandbyEntry,
   type StandbyInventory,
   type StandbyVolume,
@@ -9,7 +11,14 @@ import {
 import { refused } from '../errors.ts';
 import type { VolumeMarks } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
-import type { CommitRequest, CommitResponse, SyncSnapshot } from '../transport/operations.ts';
+import type {
+  CommitRequest,
+  CommitResponse,
+  ProofRequest,
+  SyncSnapshot,
+  TakeRequest,
+} from '../transport/operations.ts';
+import { checkDescent, type Descent } from './ancestry.ts';
 
 /** The snapshot of the last sync and one of an interrupted sync are enough. The others help after an exchange of roles. */
 const MAX_OFFERED_SNAPSHOTS = 4;
@@ -61,16 +70,40 @@ export class StandbyLedger {
   }
 
   /**
+   * Runs on the primary. It compares its volumes with the copies of their standby, and stores the result in their marks.
+   * No task starts with a volume that has diverged, and no sync sends it.
+   *
+   * @returns The result for each record of which both nodes have data.
+   */
+  async prove({ volumes, copies }: ProofRequest, signal: AbortSignal): Promise<Map<string, Descent>> {
+    const results = new Map<string, Descent>();
+    for (const { recordId, name } of volumes) {
+      const copy = copies.find((entry) => entry.recordId === recordId);
+      const mark = copy && (await this.#marks.markOf(name, signal));
+      if (copy === undefined || mark?.ID !== recordId || mark.IsSuperseded) continue;
+
+      const descent = checkDescent(this.#snapshotsOf(recordId), { recordId, generation: mark.Generation }, copy);
+      results.set(recordId, descent);
+      const divergedFrom = descent === 'diverged' ? Math.min(copy.generation, MAX_ADOPTED_GENERATION) : undefined;
+      if (descent !== 'unknown' && divergedFrom !== mark.DivergedFrom)
+        await this.#marks.setDivergence(mark, divergedFrom, signal);
+    }
+    return results;
+  }
+
+  /**
    * Runs on the primary. It holds the snapshots that `take` returns for the volumes, and finds a parent for each among `offeredIds`.
    *
-   * @throws {RucheError} `volume-operation-refused` unless this node has exactly these generations.
+   * @throws {RucheError} `volume-operation-refused` unless this node has exactly these generations, and they descend from `copies`.
    */
   async take(
-    volumes: readonly StandbyVolume[],
-    offeredIds: readonly string[],
+    { volumes, offeredIds, copies = [] }: Pick<TakeRequest, 'volumes' | 'offeredIds' | 'copies'>,
     take: () => Promise<readonly LocalSnapshot[]>,
     signal: AbortSignal,
   ): Promise<SyncSnapshot[]> {
+    const descents = await this.prove({ volumes, copies }, signal);
+    const [diverged] = volumes.filter(({ recordId }) => descents.get(recordId) === 'diverged');
+    if (diverged !== undefined) throw divergence(diverged.name);
     await this.#requireOriginals(volumes, signal);
     const taken = await take();
     return await this.#lock.run(async () => {
@@ -83,7 +116,14 @@ export class StandbyLedger {
         const parentId = offeredIds.includes(id) ? undefined : await this.#findParent(snapshot, common);
         // Either of the first two can be the standby's copy, which is the parent if the nodes exchange their roles.
         await this.#holdOnly(recordId, [id, ...common.slice(0, 2).map((each) => each.id), parentId]);
-        return { id, takenAt, ...(parentId !== undefined && { parentId }) };
+        const position = snapshot.ancestry?.at(-1);
+        return {
+          id,
+          takenAt,
+          ...(parentId !== undefined && { parentId }),
+          ...(position && { position }),
+          ...(descents.get(recordId) === 'unknown' && { isUnproven: true as const }),
+        };
       });
     }, signal);
   }
@@ -108,7 +148,8 @@ export class StandbyLedger {
   /**
    * Makes the snapshots of a sync the complete copy of their volumes, in one durable write.
    *
-   * It is not accepted if another sync has completed since this one has read the inventory, because its snapshots could be older.
+   * It is not accepted if another sync has completed since this one has read the inventory, because its snapshots could be older. That
+   * also ensures that the copy which it replaces is the one from which the primary has proven its descent.
    *
    * @throws {RucheError} `volume-operation-refused` if a generation is fenced, or a snapshot is missing.
    */
@@ -122,9 +163,9 @@ export class StandbyLedger {
 
       for (const { recordId, snapshotId } of volumes) await this.#hold(recordId, snapshotId);
       // After a lost primary was restored from an older backup, the previous copy is the only one with the writes in between.
-      for (const { recordId, generation } of volumes) {
+      for (const { recordId, generation, isUnproven } of volumes) {
         const previous = entryOf(state, recordId);
-        if (previous !== undefined && previous.generation < generation)
+        if (previous !== undefined && (previous.generation < generation || isUnproven))
           await this.#storage.setTrashed(previous.snapshotId, true);
       }
       // An idle volume can return to a former standby, whose trash still has that very snapshot.
@@ -132,8 +173,8 @@ export class StandbyLedger {
       for (const { id } of trashed)
         if (volumes.some(({ snapshotId }) => snapshotId === id)) await this.#storage.setTrashed(id, false);
       const sequence = state.sequence + 1;
-      const added = volumes.map(({ recordId, snapshotId, generation }) => {
-        return { recordId, snapshotId, generation, sequence, confirmedAt };
+      const added = volumes.map(({ recordId, snapshotId, generation, position }) => {
+        return { recordId, snapshotId, generation, ...(position && { position }), sequence, confirmedAt };
       });
       const others = state.entries.filter(({ recordId }) => !recordIds.includes(recordId));
       const next = { sequence, entries: [...others, ...added] };
@@ -187,6 +228,7 @@ export class StandbyLedger {
       const hasNewerCopy = (entryOf(state, recordId)?.generation ?? 0) > generation;
       if (!isOriginal || hasNewerCopy)
         throw refused(`volume ${name} does not have the data of generation ${generation}`);
+      if (mark.DivergedFrom !== undefined) throw divergence(name);
     }
   }
 
@@ -230,6 +272,8 @@ export class StandbyLedger {
 function isAvailable({ trashedAt, holds }: LocalSnapshot): boolean {
   return trashedAt === undefined || holds.some(isStandbyHolder);
 }
+
+const divergence = (name: string) => refused(describeVolumeProblem(name, 'this node', 'diverged'));
 
 function entryOf(state: LedgerState | undefined, recordId: string) {
   return state?.entries.find((entry) => entry.recordId === recordId);

@@ -1,11 +1,13 @@
 /** The runner and the ledgers of two nodes, with snapshots that are strings. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import type { SyncPlan } from '../../control/index.ts';
-import { findCompleteCopy, type NodeId, type StandbyVolume } from '../../model/index.ts';
+import { findCompleteCopy, LEVEL_0_6, type NodeId, type StandbyVolume } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { volumeDataError } from '../errors.ts';
 import { type VolumeMark, VolumeMarks } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
+import { nextAncestry } from './ancestry.ts';
 import { type LedgerState, StandbyLedger } from './ledger.ts';
 import { StandbyRunner, type StandbyTransport } from './runner.ts';
 
@@ -19,6 +21,8 @@ class FakeNode {
   readonly marks = new Map<string, VolumeMark>();
   state: LedgerState | undefined;
   isRelated = true;
+  /** It is undefined for version 0.5, whose snapshots have no ancestry. */
+  timeline: string | undefined = 'boot';
   readonly trashed: string[] = [];
   readonly ledger = new StandbyLedger(
     {
@@ -35,7 +39,7 @@ class FakeNode {
     },
     new VolumeMarks({
       read: async (name) => this.marks.get(name),
-      write: () => expect.unreachable(),
+      write: async (mark) => void this.marks.set(mark.Name, mark),
       remove: () => expect.unreachable(),
       fingerprint: async () => 'same',
     }),
@@ -52,10 +56,13 @@ class FakeNode {
       const content = this.live.get(volume) ?? '';
       const id = `${volume}=${content}`;
       const times = { takenAt: this.snapshots.size, unchangedUntil: 0, expiresAt: 0 };
+      const live = { recordId: volume, generation: this.marks.get(volume)?.Generation ?? 0 };
+      const ancestry = this.timeline && nextAncestry([...this.snapshots.values()], live, this.timeline);
       const fresh = {
         id,
+        ...live,
+        ...(ancestry && { ancestry }),
         volume,
-        recordId: volume,
         subvolume: '',
         reason: 'automatic',
         holds: [],
@@ -64,6 +71,21 @@ class FakeNode {
       } as const;
       return this.snapshots.getOrInsert(id, fresh);
     });
+  }
+
+  /** Returns a function that boots the node from the disk as it is now. */
+  saveImage(): () => void {
+    const [live, snapshots, marks] = [new Map(this.live), new Map(this.snapshots), new Map(this.marks)];
+    const restore = <Value>(target: Map<string, Value>, saved: Map<string, Value>) => {
+      target.clear();
+      for (const [key, value] of saved) target.set(key, value);
+    };
+    return () => {
+      restore(this.live, live);
+      restore(this.snapshots, snapshots);
+      restore(this.marks, marks);
+      this.timeline &&= 'boot from the image';
+    };
   }
 
   /** Deletes every snapshot without a hold, and returns the contents of the complete copy. */
@@ -83,8 +105,8 @@ function start() {
   const hooks = { onStream: async (_stream: string): Promise<unknown> => undefined };
   const transport: StandbyTransport = {
     describeStandby: (id, recordIds) => nodeOf(id).ledger.describe(recordIds, never),
-    takeForStandby: (id, { volumes, offeredIds }) =>
-      nodeOf(id).ledger.take(volumes, offeredIds, async () => nodeOf(id).take(), never),
+    proveAncestry: () => expect.unreachable(),
+    takeForStandby: (id, request) => nodeOf(id).ledger.take(request, async () => nodeOf(id).take(), never),
     async relaySnapshot({ from, to }, { volume, id, parentId }) {
       const stream = parentId === undefined ? id : `${id} from ${parentId}`;
       const snapshot = nodeOf(from).snapshots.get(id) ?? expect.unreachable();
@@ -100,7 +122,8 @@ function start() {
     retire: () => expect.unreachable(),
     prepare: () => expect.unreachable(),
   };
-  const manager = () => ({ view: () => expect.unreachable(), storeNow: () => clock.now() });
+  const view = { cluster: () => ({ Internal: { FeatureLevel: LEVEL_0_6 } }) } as unknown as View;
+  const manager = () => ({ view: () => view, storeNow: () => clock.now() });
   const runner = new StandbyRunner({ clock, manager, transport });
   const sync = (from = 'a', generation = 1) => {
     const to = from === 'a' ? 'b' : 'a';
@@ -262,4 +285,90 @@ test('a standby that has lost a snapshot has no complete copy until the next syn
   await sync();
   expect(streams).toEqual(['files=first']);
   expect(await b.copy()).toEqual(['first', 'first']);
+});
+
+describe('the ancestry', () => {
+  test.each([0, 5])('stops a primary with an older disk that has since taken %i snapshots', async (snapshots) => {
+    const { a, b, sync, write } = start();
+    await sync();
+    const restoreImage = a.saveImage();
+    write(a, 'today');
+    await sync();
+    restoreImage();
+    for (let count = 0; count < snapshots; count++) {
+      write(a, `fork ${count}`);
+      a.take();
+    }
+    await expect(sync()).rejects.toThrow('lacks writes that its standby has');
+    expect(await b.copy()).toEqual(['today', 'today']);
+    expect(a.marks.get('db')?.DivergedFrom).toBe(1);
+
+    // Only a user ends the divergence, and not the loss of the copy.
+    b.snapshots.clear();
+    await expect(sync()).rejects.toThrow('lacks writes that its standby has');
+  });
+
+  test('accepts a primary that has got its newest disk back', async () => {
+    const { a, sync, write } = start();
+    await sync();
+    const restoreOld = a.saveImage();
+    write(a, 'today');
+    await sync();
+    const restoreNewest = a.saveImage();
+    restoreOld();
+    await expect(sync()).rejects.toThrow('lacks writes');
+    const marks = [...a.marks];
+    restoreNewest();
+    for (const [name, mark] of marks) a.marks.set(name, mark);
+    await sync();
+    expect(a.marks.get('db')?.DivergedFrom).toBeUndefined();
+  });
+
+  test.each([
+    [3, []],
+    [30, ['db=first', 'files=first']],
+  ])('accepts a primary that has restarted %i times, and no longer has the copied snapshot', async (boots, trashed) => {
+    const { a, b, sync, write } = start();
+    await sync();
+    for (let boot = 0; boot < boots; boot++) {
+      a.timeline = `boot ${boot}`;
+      write(a, `after boot ${boot}`);
+      a.take();
+    }
+    for (const name of NAMES) a.snapshots.delete(`${name}=first`);
+    await sync();
+    expect(b.trashed).toEqual(trashed);
+  });
+
+  test('a copy from version 0.5 keeps being updated', async () => {
+    const { a, b, sync, write } = start();
+    a.timeline = undefined;
+    await sync();
+    a.timeline = 'upgraded';
+    await sync();
+    write(a, 'second');
+    await sync();
+    expect([await b.copy(), b.trashed]).toEqual([['second', 'second'], []]);
+  });
+
+  test('a copy from version 0.5 goes to the trash if the primary does not know it', async () => {
+    const { a, b, sync, write } = start();
+    a.timeline = undefined;
+    await sync();
+    const restoreImage = a.saveImage();
+    write(a, 'today');
+    await sync();
+    restoreImage();
+    await sync();
+    expect(b.trashed).toEqual(['db=today', 'files=today']);
+  });
+
+  test("a copy of a later generation than the primary's counts as a divergence", async () => {
+    const { a, sync } = start();
+    a.own(3);
+    await sync('a', 3);
+    a.own(1);
+    await expect(sync()).rejects.toThrow('lacks writes');
+    expect(a.marks.get('db')?.DivergedFrom).toBe(3);
+  });
 });

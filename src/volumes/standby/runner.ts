@@ -1,7 +1,10 @@
 import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
 import type { StandbyIo, SyncPlan } from '../../control/index.ts';
 import {
+  copyHolderOf,
   findCompleteCopy,
+  hasFeatureLevel,
+  LEVEL_0_6,
   type NodeId,
   type StandbyCopy,
   type StandbyInventory,
@@ -12,11 +15,13 @@ import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { withStallTimeout } from '../streams.ts';
 import { previewOf } from '../task-preview.ts';
-import type { StreamRequest, SyncSnapshot } from '../transport/operations.ts';
+import type { CommitRequest, StreamRequest, SyncSnapshot } from '../transport/operations.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 
 /** A node responds from its memory, or after one small write. */
 const CALL_TIMEOUT_MS = 30_000;
+/** A task waits for this, so it ends before the node's own deadline of five seconds. */
+const PROOF_TIMEOUT_MS = 4_500;
 /** A node first writes all dirty data of its pool, both before a snapshot and at the end of a stream. */
 const FLUSH_TIMEOUT_MS = 5 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
@@ -29,6 +34,7 @@ const STREAMS_PER_PAIR = { full: 1, incremental: 4 } as const;
 export type StandbyTransport = Pick<
   VolumeTransport,
   | 'describeStandby'
+  | 'proveAncestry'
   | 'takeForStandby'
   | 'relaySnapshot'
   | 'commitStandby'
@@ -82,6 +88,30 @@ export class StandbyRunner implements StandbyIo {
     throw failed('the standby has not accepted the sync, because it keeps getting others');
   }
 
+  /**
+   * Has a primary prove that its volumes descend from the copies on their standbys. It asks for this before its first task
+   * with such a volume starts.
+   *
+   * @returns Whether all standbys have responded in time. The next sync makes up for a proof that is missing.
+   */
+  async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<boolean> {
+    const { manager, transport } = this.#options;
+    const view = manager().view();
+    if (!hasFeatureLevel(view, LEVEL_0_6)) return false;
+
+    const byHolder = Map.groupBy(view.find('volumeRecord', 'node', nodeId), copyHolderOf);
+    const proofs = Array.from(byHolder, async ([holder, records]) => {
+      if (holder === undefined) return;
+      const volumes = records.map(({ ID, Name }) => ({ recordId: ID, name: Name }));
+      const recordIds = records.map(({ ID }) => ID);
+      await this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, async (inner) => {
+        const { entries } = await transport.describeStandby(holder, recordIds, inner);
+        await transport.proveAncestry(nodeId, { volumes, copies: entries }, inner);
+      });
+    });
+    return (await Promise.allSettled(proofs)).every(({ status }) => status === 'fulfilled');
+  }
+
   async prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
     const { manager, transport } = this.#options;
     for (const template of templates) await transport.prepare(nodeId, previewOf(manager().view(), template), signal);
@@ -93,16 +123,19 @@ export class StandbyRunner implements StandbyIo {
     // The snapshots are taken later, so they have every write from before this time, however long the sync takes.
     const confirmedAt = manager().storeNow();
     const { from: _from, to: _to, ...contents } = plan;
-    const request = { ...contents, offeredIds: known.snapshotIds };
+    // A manager of version 0.5 would reject the report of a volume that has diverged.
+    const proof = hasFeatureLevel(manager().view(), LEVEL_0_6) && { copies: known.entries };
+    const request = { ...contents, ...proof, offeredIds: known.snapshotIds };
     const taken = await this.#call('taking the snapshots', FLUSH_TIMEOUT_MS, signal, (inner) =>
       transport.takeForStandby(plan.from, request, inner),
     );
-    const volumes: Array<StandbyVolume & { snapshotId: string }> = [];
+    const volumes: Array<CommitRequest['volumes'][number]> = [];
     for (const [at, volume] of plan.volumes.entries()) {
       const snapshot = taken[at];
       if (snapshot === undefined) throw failed(`the primary has taken no snapshot of volume ${volume.name}`);
       if (!known.snapshotIds.includes(snapshot.id)) await this.#send(plan, volume, snapshot, signal);
-      volumes.push({ ...volume, snapshotId: snapshot.id });
+      const { id: snapshotId, position, isUnproven } = snapshot;
+      volumes.push({ ...volume, snapshotId, ...(position && { position }), ...(isUnproven && { isUnproven }) });
     }
     return await this.#call('confirming the standby', CALL_TIMEOUT_MS, signal, (inner) =>
       transport.commitStandby(plan.to, { volumes, afterSequence: known.sequence, confirmedAt }, inner),

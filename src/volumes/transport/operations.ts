@@ -9,10 +9,12 @@ import {
   type SnapshotGroup,
   type SnapshotHolder,
   type SnapshotReason,
+  type StandbyEntry,
   type StandbyInventory,
   type StandbyVolume,
   VOLUME_NAME,
   type VolumeReference,
+  volumeProblems,
 } from '../../model/index.ts';
 
 /** A node resumes paused containers if it receives no heartbeat for this long. */
@@ -129,19 +131,28 @@ export interface TakeRequest {
   readonly snapshots: SnapshotGroup;
   /** The snapshots that the standby has, with the best parents first. */
   readonly offeredIds: readonly string[];
+  /** The standby's copies, from which the volumes must descend. A cluster with a node of version 0.5 asks for no proof. */
+  readonly copies?: readonly StandbyEntry[];
   /** The node refuses if a container that can write to one of these volumes is running. */
   readonly stoppedVolumes?: readonly string[];
 }
 
+export interface ProofRequest {
+  readonly volumes: ReadonlyArray<Pick<StandbyVolume, 'recordId' | 'name'>>;
+  readonly copies: readonly StandbyEntry[];
+}
+
 /** Announces the stream of one snapshot. Without a parent, it is a full one. */
-export interface StreamRequest extends SyncSnapshot {
+export interface StreamRequest extends Pick<SyncSnapshot, 'id' | 'takenAt' | 'parentId'> {
   readonly volume: StandbyVolume;
   /** The standby refuses unless it can spare this much. */
   readonly sizeBytes: number;
 }
 
 export interface CommitRequest {
-  readonly volumes: ReadonlyArray<StandbyVolume & { readonly snapshotId: string }>;
+  readonly volumes: ReadonlyArray<
+    StandbyVolume & Pick<SyncSnapshot, 'position' | 'isUnproven'> & { readonly snapshotId: string }
+  >;
   /** The sequence of an inventory from before the snapshots were taken. */
   readonly afterSequence: number;
   /** A store time from before the snapshots were taken. */
@@ -157,6 +168,7 @@ export interface CommitResponse {
 export type StandbyRequest =
   | { readonly operation: 'standby-describe'; readonly recordIds: readonly string[] }
   | ({ readonly operation: 'standby-take' } & TakeRequest)
+  | ({ readonly operation: 'standby-prove' } & ProofRequest)
   | { readonly operation: 'standby-send'; readonly id: string; readonly parentId?: string }
   | ({ readonly operation: 'standby-receive' } & StreamRequest)
   | ({ readonly operation: 'standby-commit' } & CommitRequest);
@@ -211,7 +223,7 @@ const nodeVolume = Type.Object({
 export type NodeVolume = Type.Static<typeof nodeVolume>;
 
 const volumeCheck = Type.Object({
-  problem: Type.Optional(Type.Union([Type.Literal('missing'), Type.Literal('replaced'), Type.Literal('superseded')])),
+  problem: Type.Optional(Type.Enum(volumeProblems)),
   generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
   isPooled: Type.Optional(Type.Literal(true)),
 });
@@ -260,14 +272,22 @@ const snapshotsSchema = Type.Array(
   { maxItems: MAX_LISTED_SNAPSHOTS },
 );
 
+const counterSchema = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+
+const positionSchema = Type.Object(
+  { timeline: Type.String({ pattern: '^[0-9a-f]{16}$' }), count: counterSchema },
+  { additionalProperties: false },
+);
+
 const syncSnapshotSchema = Type.Object({
   id: snapshotIdSchema,
   takenAt: wallTimeSchema,
   parentId: Type.Optional(snapshotIdSchema),
+  position: Type.Optional(positionSchema),
+  /** The primary cannot tell whether it descends from the standby's copy, so that copy goes to the trash. */
+  isUnproven: Type.Optional(Type.Literal(true)),
 });
 export type SyncSnapshot = Type.Static<typeof syncSnapshotSchema>;
-
-const counterSchema = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 
 const inventorySchema = Type.Object({
   sequence: counterSchema,
@@ -276,6 +296,7 @@ const inventorySchema = Type.Object({
       recordId: text,
       snapshotId: snapshotIdSchema,
       generation: counterSchema,
+      position: Type.Optional(positionSchema),
       sequence: counterSchema,
       confirmedAt: wallTimeSchema,
     }),

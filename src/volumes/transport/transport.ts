@@ -48,6 +48,7 @@ import {
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
+  type ProofRequest,
   type RevertRequest,
   type RunOperation,
   resultSchemas,
@@ -273,6 +274,15 @@ export class VolumeTransport {
   /** Returns what a standby has of some volumes. Read it with `findCompleteCopy` or `standbyReport`. */
   describeStandby(nodeId: NodeId, recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
     return this.#result(nodeId, { operation: 'standby-describe', recordIds }, signal);
+  }
+
+  /** Has a primary compare its volumes with the copies of their standby. See `StandbyLedger.prove`. */
+  async proveAncestry(nodeId: NodeId, { volumes, copies }: ProofRequest, signal: AbortSignal): Promise<void> {
+    for (let at = 0; at < volumes.length; at += MAX_VOLUMES_PER_CHECK) {
+      const part = volumes.slice(at, at + MAX_VOLUMES_PER_CHECK);
+      const ofPart = copies.filter((copy) => part.some(({ recordId }) => recordId === copy.recordId));
+      await resultOf(this.#call(nodeId, { operation: 'standby-prove', volumes: part, copies: ofPart }, signal));
+    }
   }
 
   /** Has a primary take and hold the snapshots of a sync. They are in the order of the volumes. See `StandbyLedger.take`. */

@@ -1,5 +1,5 @@
 import { unreachable } from '../../../src/base/index.ts';
-import { taskIdOf } from '../../../src/model/index.ts';
+import { copyHolderOf, taskIdOf } from '../../../src/model/index.ts';
 import { simulatedError } from '../../support/engine/simulated/errors.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms, type Process, randomStream, withProbability } from '../virtual/index.ts';
@@ -75,6 +75,11 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
       return shutDownHost(world, host, duration);
     case 'powerLoss':
       return losePower(world, host);
+    case 'diskImage':
+      host.data.saveImage();
+      return undefined;
+    case 'olderDisk':
+      return restoreOlderDisk(world, host);
     case 'powerLossInSync':
       diskFaults.syncTriggers.set(fault.point, {
         isAfter: fault.isAfter,
@@ -242,6 +247,20 @@ function losePower(world: World, host: Host): (() => void) | undefined {
   return () => {
     host.powerOn();
     world.start(host);
+  };
+}
+
+function restoreOlderDisk(world: World, host: Host): (() => void) | undefined {
+  const boot = losePower(world, host);
+  if (boot === undefined) return undefined;
+  return () => {
+    host.data.restoreImage();
+    // A task may start without the later writes only if no standby can tell it about them.
+    for (const record of world.view()?.find('volumeRecord', 'node', host.nodeId) ?? []) {
+      const holder = copyHolderOf(record);
+      if (holder === undefined || world.data.reach(holder) === undefined) world.data.acknowledged.delete(record.Name);
+    }
+    boot();
   };
 }
 

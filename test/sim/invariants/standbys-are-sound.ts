@@ -28,7 +28,7 @@ export const standbysAreSound: Invariant = {
     "a standby's copy has every entry from before its confirmation, never goes back, stays current, and is kept for just as long as it is needed",
   observe: (world) => {
     const moments: Moment[] = [];
-    const seen = new Map<string, { entry: StandbyEntry; lastEntry: number }>();
+    const seen = new Map<string, { entry: StandbyEntry; lastEntry: number | undefined }>();
     /** When a host has last confirmed a copy, or last had an excuse not to, by host and record. */
     const confirmedAt = new Map<string, Micros>();
     const neededAt = new Map<string, Micros>();
@@ -38,11 +38,12 @@ export const standbysAreSound: Invariant = {
 
     function checkEntry(host: Host, entry: StandbyEntry): void {
       const key = `${host.name} ${entry.recordId}`;
-      const previous = seen.get(key);
+      // An image of the standby's own disk takes its copy back in time.
+      const diskKey = `${key} ${host.data.imageRestores}`;
+      const previous = seen.get(diskKey);
       const entries = host.data.pool.snapshots.get(entry.snapshotId)?.entries;
       if (entries === undefined || previous?.entry.sequence === entry.sequence) return;
-      const lastEntry = entries.at(-1) ?? Number.NEGATIVE_INFINITY;
-      seen.set(key, { entry, lastEntry });
+      seen.set(diskKey, { entry, lastEntry: entries.at(-1) });
       confirmedAt.set(key, world.timeline.now);
       world.count(`branch standby ${previous?.entry.snapshotId === entry.snapshotId ? 'confirmed' : 'updated'}`);
       const moment = moments.findLast(({ at }) => at <= entry.confirmedAt - CLOCK_TOLERANCE_MS);
@@ -52,7 +53,8 @@ export const standbysAreSound: Invariant = {
       if (previous === undefined) return;
       const step = entry.generation - previous.entry.generation;
       if (step > 0) world.count('branch standby got a new generation');
-      if (step < 0 || (step === 0 && lastEntry < previous.lastEntry))
+      const continuesCopy = previous.lastEntry === undefined || entries.includes(previous.lastEntry);
+      if (step < 0 || (step === 0 && !continuesCopy))
         world.fail(name, `the copy on ${host.name} was replaced by an older one`);
     }
 

@@ -32,6 +32,10 @@ export const faultSchema = Type.Union([
   fault('powerLoss', { forMs }),
   /** Like `powerLoss`, but immediately before or after the next sync at `point`. */
   fault('powerLossInSync', { forMs, point: Type.Enum(syncPoints), isAfter: Type.Boolean() }),
+  /** Saves an image of the host's volumes, with their marks and snapshots. */
+  fault('diskImage', {}),
+  /** Like `powerLoss`, but the host boots with the volumes of its last image. The state of its daemon stays. */
+  fault('olderDisk', { forMs }),
   /** Freezes the daemon and later resumes it, like SIGSTOP and SIGCONT. */
   fault('pause', { forMs }),
   /** Like `pause`, but the Raft thread keeps running. Simulates a manager whose store is overloaded. */

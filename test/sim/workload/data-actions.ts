@@ -24,6 +24,7 @@ import {
   DEFAULT_RETENTION,
   expectedVolumeOf,
   newId,
+  type VolumeRecord,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
@@ -51,6 +52,8 @@ export async function applyDataAction(world: World, action: DataAction): Promise
   const id = newId(random);
   try {
     await server.process.receive(server.manager.readBarrier());
+    const lost = kind === 'reset' ? findLostRecord(server.manager.view()) : undefined;
+    if (lost?.Problem === 'diverged') await world.data.reach(lost.NodeID)?.data.marks.forget(lost.Name, never);
     await server.process.receive(
       server.manager.update((view, now) => decide(world, view, action, id, { now, random }) ?? allOf([])),
     );
@@ -81,6 +84,7 @@ function decide(
   if (kind === 'move' && activeOperations(view).length > 0) world.count('branch move requested during an operation');
   if (kind === 'move')
     return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
+  if (kind === 'promote' && findLostRecord(view)?.Problem === 'diverged') world.count('branch diverged copy chosen');
   if (kind === 'promote')
     return (
       service &&
@@ -116,12 +120,17 @@ function decide(
     const request = { snapshots: world.data.snapshots, inventories: inventoriesOf(world), isForced: false };
     return node && nodeRecovery(view, node, request, context);
   }
-  const lost = [...view.find('volumeRecord', 'stack', DATA_STACK)].find(({ Problem }) => Problem === 'missing');
+  const lost = findLostRecord(view);
   if (lost === undefined) return undefined;
   const reset = volumeReset(view, lost, view.get('node', lost.NodeID), context);
   world.count('branch lost volume reset');
   world.data.acknowledged.delete(lost.Name);
   return reset;
+}
+
+function findLostRecord(view: View | undefined): VolumeRecord | undefined {
+  const records = [...(view?.find('volumeRecord', 'stack', DATA_STACK) ?? [])];
+  return records.find(({ Problem }) => Problem === 'missing' || Problem === 'diverged');
 }
 
 function populateVolume(world: World, { host, slot }: DataAction): void {

@@ -50,3 +50,9 @@ export const lossAfterRestore: ScenarioEvent[] = [
   { atMs: READY_MS + 1_000, data: { kind: 'import', host: 'worker1', slot: 1 } },
   lossOfPrimary('powerLoss', 25_000),
 ];
+
+/** The primary is back within its lease, with a disk that lacks the writes of 20 seconds. */
+export const returnWithOlderDisk: ScenarioEvent[] = [
+  faultAfter(0, { kind: 'diskImage', node: 'worker1' }),
+  faultAfter(20_000, { kind: 'olderDisk', node: 'worker1', forMs: 10_000 }),
+];

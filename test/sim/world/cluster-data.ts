@@ -66,6 +66,8 @@ export class ClusterData {
   /** What each operation has last staged from a standby's copy, by operation and volume. */
   readonly clones = new Map<string, readonly number[]>();
   readonly snapshots: SimulatedSnapshot[] = [];
+  /** The I/O of each manager that has started, for the requests of nodes. */
+  readonly ioOfManager = new WeakMap<Manager, VolumeIo>();
   /** Returns the host of a node if its daemon runs and can be reached. */
   readonly reach: (nodeId: NodeId) => Host | undefined;
   readonly #isHostRunning: (nodeId: NodeId) => boolean;
@@ -254,6 +256,7 @@ export class ClusterData {
       sendHolders,
       reviewCopies: (nodeId, signal) => reviewCopies({ manager, transport: copyTransport }, nodeId, signal),
       standby,
+      proveAncestry: (...request) => standby.proveAncestry(...request),
       retire: syncs.retire,
       previews,
     };

@@ -13,9 +13,17 @@ import {
   RoleReconciler,
   type RoleReconcilerOptions,
   readHandover,
+  serveAncestryProof,
   startsCheck,
+  withAncestryProof,
 } from '../../../src/node/index.ts';
-import { type AgentConnection, certificateRenew, nodeHandover, nodeRole } from '../../../src/rpc/index.ts';
+import {
+  type AgentConnection,
+  certificateRenew,
+  nodeAncestry,
+  nodeHandover,
+  nodeRole,
+} from '../../../src/rpc/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { createClock, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
@@ -266,6 +274,13 @@ export class Daemon {
     this.#renewIfPending();
   }
 
+  #requestAncestryProof(signal: AbortSignal): Promise<{ isComplete: boolean }> {
+    const { host, calls, data } = this.#options;
+    const serve = (manager: Manager) => serveAncestryProof(manager, data.ioOfManager.get(manager), host.nodeId, signal);
+    const targets = this.manager === undefined ? this.#knownManagers.rotated() : [host.nodeId];
+    return Promise.any(targets.map((target) => calls.call(this.#caller, target, nodeAncestry, undefined, serve)));
+  }
+
   #connectEngine(): EngineLink {
     const { host, seams, onStopping } = this.#options;
     return new EngineLink(seams.engine(host.engine), this.process, host, (id) => {
@@ -306,7 +321,12 @@ export class Daemon {
           },
         };
       },
-      checkVolume: (expected, signal) => process.receive(host.data.check(expected, signal)),
+      checkVolume: withAncestryProof((expected, signal) => process.receive(host.data.check(expected, signal)), {
+        clock: this.#clock,
+        log,
+        hasConnected: () => this.#desiredRole !== undefined,
+        requestProof: (signal) => this.#requestAncestryProof(signal),
+      }),
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });

@@ -5,6 +5,7 @@ import {
   initialHolds,
   intoTrash,
   type LocalSnapshot,
+  nextAncestry,
   outOfTrash,
   volumeDataError,
 } from '../../../src/volumes/index.ts';
@@ -27,6 +28,7 @@ export class HostPool {
   readonly #wall: () => Instant;
   #holds = new HoldReconciler();
   #taken = 0;
+  #starts = 0;
 
   constructor(wall: () => Instant) {
     this.#wall = wall;
@@ -39,6 +41,7 @@ export class HostPool {
   /** Forgets what the daemon had only in its memory. */
   reopen(): void {
     this.#holds = new HoldReconciler();
+    this.#starts++;
   }
 
   take(
@@ -47,9 +50,12 @@ export class HostPool {
     retentionMs: number,
   ): SimulatedLocalSnapshot {
     const takenAt = this.#wall();
+    const { recordId, generation } = identity;
+    const ancestry = generation && nextAncestry(this.list(), { recordId, generation }, `start ${this.#starts}`);
     const snapshot = {
       id: `s${takenAt}x${++this.#taken}`,
       ...identity,
+      ...(ancestry && { ancestry }),
       subvolume: identity.volume,
       reason,
       takenAt,

@@ -3,6 +3,7 @@ import type { ContainerCreate } from '../../../src/engine/index.ts';
 import type { ExpectedVolume, SnapshotGroup, SnapshotReason, VolumeCheck } from '../../../src/model/index.ts';
 import {
   dataGenerationOf,
+  isTrashed,
   type LedgerState,
   NodeCopies,
   StandbyLedger,
@@ -25,6 +26,15 @@ interface DeletedSnapshot extends SimulatedLocalSnapshot {
   readonly wasPoolFull: boolean;
 }
 
+interface DiskContents {
+  readonly volumes: ReadonlyMap<string, SimulatedVolume>;
+  readonly staged: ReadonlyMap<string, readonly number[]>;
+  readonly snapshots: ReadonlyMap<string, SimulatedLocalSnapshot>;
+  readonly marks: ReadonlyMap<string, VolumeMark>;
+  readonly pooled: ReadonlySet<string>;
+  readonly ledger: LedgerState | undefined;
+}
+
 interface KeptData {
   readonly entries: number[];
   readonly isPooled: boolean;
@@ -38,7 +48,7 @@ export class HostVolumes {
   /** The data that the restores of dumps have replaced, with the same keys. */
   readonly kept = new Map<string, KeptData | undefined>();
   readonly pool: HostPool;
-  readonly copies: NodeCopies;
+  copies: NodeCopies;
   /** The snapshots that were deleted since an invariant has last emptied this list. */
   readonly deleted: DeletedSnapshot[] = [];
   /** The names of the volumes that are in the pool, or that will be created there. */
@@ -47,6 +57,10 @@ export class HostVolumes {
   /** The anonymous volumes, by the ID of their container. */
   readonly #anonymous = new Map<string, SimulatedVolume>();
   #created = 0;
+  readonly #wall: () => Instant;
+  #image: DiskContents | undefined;
+  /** How often the disk has gone back to an image. */
+  imageRestores = 0;
   /** The daemon sets it to its seam. */
   interceptMark = (mark: VolumeMark) => mark;
   readonly marks = new VolumeMarks({
@@ -71,12 +85,46 @@ export class HostVolumes {
   );
 
   constructor(wall: () => Instant) {
+    this.#wall = wall;
     this.pool = new HostPool(wall);
     this.pool.onDeleted = (snapshot) => {
       const remaining = [...this.volumes.values(), ...this.pool.list()];
       const isCovered = remaining.some(({ entries }) => new Set(entries).isSupersetOf(new Set(snapshot.entries)));
       this.deleted.push({ ...snapshot, wasLastState: !isCovered, wasPoolFull: this.pool.isFull });
     };
+    this.copies = this.#openCopies();
+  }
+
+  /** Saves an image of the disk, as hosting providers do every night. */
+  saveImage(): void {
+    const { volumes, staged, ledger } = this;
+    const contents = {
+      volumes,
+      staged,
+      ledger,
+      snapshots: this.pool.snapshots,
+      pooled: this.#pooled,
+      marks: this.#files,
+    };
+    this.#image = structuredClone(contents);
+  }
+
+  /** Puts back the last image, if there is one. The host must be off. */
+  restoreImage(): void {
+    if (this.#image === undefined) return;
+    const { volumes, staged, ledger, snapshots, pooled, marks } = structuredClone(this.#image);
+    replaceEntries(this.volumes, volumes);
+    replaceEntries(this.staged, staged);
+    replaceEntries(this.pool.snapshots, snapshots);
+    replaceEntries(this.#files, marks);
+    this.#pooled.clear();
+    for (const name of pooled) this.#pooled.add(name);
+    this.ledger = ledger;
+    this.imageRestores++;
+    this.copies = this.#openCopies();
+  }
+
+  #openCopies(): NodeCopies {
     const volumes: VolumeStorage = {
       inspect: async (name) => {
         const volume = this.volumes.get(name);
@@ -92,12 +140,12 @@ export class HostVolumes {
       deleteVolume: async (name) => this.delete(name),
     };
     const ignore = () => undefined;
-    this.copies = new NodeCopies({
+    return new NodeCopies({
       marks: this.marks,
       volumes,
-      trash: new VolumeTrash(volumes, this.marks, []),
+      trash: new VolumeTrash(volumes, this.marks, [...this.#files.values()].filter(isTrashed)),
       snapshots: this.pool,
-      wall,
+      wall: this.#wall,
       newId: () => `strash${++this.#created}`,
       log: { info: ignore, warn: ignore },
     });
@@ -184,6 +232,11 @@ export class HostVolumes {
     this.volumes.set(name, volume);
     return volume;
   }
+}
+
+function replaceEntries<Value>(target: Map<string, Value>, source: ReadonlyMap<string, Value>): void {
+  target.clear();
+  for (const [key, value] of source) target.set(key, value);
 }
 
 export function volumeNamesOf(container: { readonly create: ContainerCreate } | undefined): string[] {

@@ -81,6 +81,7 @@ export class SimulatedComponent implements RunningComponent {
     });
     host.forceNewCluster = undefined;
     [this.#manager, this.running] = [manager, manager];
+    this.#options.data.ioOfManager.set(manager, volumeIo);
     this.isCurrent = manager.leadership().role === 'leader';
     manager.onLeadership(({ role, leader }) => {
       this.#onLeadershipChange(manager);

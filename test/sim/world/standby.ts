@@ -29,10 +29,12 @@ export function simulatedStandbyTransport(
   return {
     describeStandby: (nodeId, recordIds, signal) =>
       call(nodeId, signal, (data) => data.standby.describe(recordIds, signal)),
-    takeForStandby: (nodeId, { volumes, snapshots, offeredIds, stoppedVolumes = [] }, signal) =>
+    proveAncestry: (nodeId, request, signal) =>
+      call(nodeId, signal, async (data) => void (await data.standby.prove(request, signal))),
+    takeForStandby: (nodeId, { snapshots, stoppedVolumes = [], ...request }, signal) =>
       call(nodeId, signal, (data, isInUse) => {
         if (stoppedVolumes.some(isInUse)) throw failure('a container still uses the volume');
-        return data.standby.take(volumes, offeredIds, async () => data.takeIfChanged(snapshots), signal);
+        return data.standby.take(request, async () => data.takeIfChanged(snapshots), signal);
       }),
     cloneSnapshot: (nodeId, id, { operationId, volume }, signal) =>
       call(nodeId, signal, (data) => {

@@ -75,6 +75,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
       ...(Stack && { Stack }),
       CreatedAt,
       Generation,
+      ...(record.Branches && { Branches: [...record.Branches] }),
       IsRequired,
       Replicas,
       ...(replicatingService(view, record) && { IsReplicated: true }),

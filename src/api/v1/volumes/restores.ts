@@ -95,17 +95,19 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   const { signal, identity } = exchange;
   const available = await candidatesFor(ports, exchange, request.Snapshots);
   const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix, request.Snapshots));
+  const initial = await consistentView(swarm, signal);
+  const lacksRecord = ({ VolumeIDs = [] }: BackupSnapshot) => VolumeIDs.some((id) => !initial.get('volumeRecord', id));
+  const copies = snapshots.some(lacksRecord) ? (await listLocalSnapshots(ports, exchange)).Snapshots : undefined;
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeReading(view, exchange, snapshot);
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
     const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
-    const restore = { snapshots, node, name: request.Name, stack: request.Stack, volumes: request.Volumes };
+    const restore = { snapshots, node, name: request.Name, stack: request.Stack, volumes: request.Volumes, copies };
     if (request.Stack !== undefined) authorizeOtherStack(view, identity?.permissions, restore, request.Stack);
     const plan = planRestore(view, restore);
     return authorizeOperation(view, identity?.permissions, plan);
   };
 
-  const initial = await consistentView(swarm, signal);
   const { spec, services, restarted, moved, warnings } = decide(initial, request.Node);
   const newerCopies = await newerCopyWarnings(
     ports,

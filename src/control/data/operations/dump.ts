@@ -136,7 +136,7 @@ export function recordReversal(
     const wasSwapped = former.NodeID === NodeID && names.includes(former.Name);
     const restored = { ...fields, OldCopies, ...(wasSwapped && { Generation, State: stateOf(former) }) } as const;
     if (isDisplaced(former)) writes.create(restored);
-    else writes.update(former, { Released: undefined, ...restored });
+    else writes.update(former, { Released: undefined, Branches: undefined, ...restored });
   }
   return writes.transactions();
 }

@@ -93,7 +93,8 @@ export function handOver(view: View, operation: VolumeOperation, context: WriteC
   const primary = view.get('node', source.NodeID);
   const nodes = primary === undefined ? [target] : [target, primary];
   const guard = { preconditions: nodes.map((node) => unchanged('node', node)), changes: [] };
-  const relocated = Spec.Volumes.map(({ Volume: volume }, at) => ({ volume, record: group.records[at] }));
+  const branch = { From: { Time: timeOfDay(view, operation.Status.CopiedAt ?? 0) } };
+  const relocated = Spec.Volumes.map(({ Volume: volume }, at) => ({ volume, record: group.records[at], branch }));
   const arrival = { nodeId: target.ID, relocated, slots: Spec.MovedSlots, isPromotion: true };
   const relocation = dataRelocation(view, arrival, context);
   const kept = primary === undefined ? [] : group.records.filter(({ Problem }) => Problem !== 'missing');

@@ -5,6 +5,7 @@ import {
   hasFeatureLevel,
   isJob,
   LEVEL_0_6,
+  MAX_ADOPTED_GENERATION,
   type Mount,
   matchesConstraints,
   type Node,
@@ -13,6 +14,7 @@ import {
   projectDirectories,
   type ReplicaHostname,
   rebuildsVolumes,
+  type SavedState,
   type Service,
   STACK_LABEL,
   VOLUME_NAME,
@@ -55,6 +57,8 @@ export interface RestoreRequest {
   readonly stack?: string | undefined;
   /** The volumes that a dump replaces. It is needed only if the replica has other data on the node too. */
   readonly volumes?: readonly string[] | undefined;
+  /** The copies on all nodes. They are needed only if the record of a snapshot no longer exists. */
+  readonly copies?: readonly BackupSnapshot[] | undefined;
 }
 
 export interface RestorePlan extends OperationPlan {
@@ -100,11 +104,11 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const namesake = findNamesake(users, first);
   const origin = record?.ID === first.VolumeIDs?.[0] || isRenamed ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
-  const volumes = snapshots.map(({ Volume, VolumeIDs: [RecordID] = [], Local, Hostnames }, at) => ({
+  const volumes = snapshots.map((snapshot, at) => ({
     name: names[at] ?? '',
-    ...(RecordID !== undefined && Volume === names[at] && { RecordID }),
-    isOutsidePool: Local?.IsOutsidePool === true,
-    ...(Hostnames !== undefined && hasFeatureLevel(view, LEVEL_0_6) && { Hostnames }),
+    ...(snapshot.Volume === names[at] && continuationOf(view, snapshot, request.copies)),
+    isOutsidePool: snapshot.Local?.IsOutsidePool === true,
+    ...(snapshot.Hostnames !== undefined && hasFeatureLevel(view, LEVEL_0_6) && { Hostnames: snapshot.Hostnames }),
   }));
   const source = sourceOf(view, first, snapshots);
   const stack = record?.Stack ?? request.stack ?? first.Stack;
@@ -118,6 +122,19 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
+}
+
+/** Says which record a snapshot continues, and where in its history. */
+function continuationOf(view: View, snapshot: BackupSnapshot, copies: readonly BackupSnapshot[] = []) {
+  const { Time, Local, VolumeIDs: [RecordID] = [] } = snapshot;
+  if (RecordID === undefined) return {};
+  if (!hasFeatureLevel(view, LEVEL_0_6)) return { RecordID };
+
+  const SavedState = { Time, ...(Local?.Generation !== undefined && { Generation: Local.Generation }) };
+  if (view.get('volumeRecord', RecordID) !== undefined) return { RecordID, SavedState };
+  const ofRecord = [snapshot, ...copies].filter(({ VolumeIDs }) => VolumeIDs?.includes(RecordID));
+  const highest = ofRecord.reduce((max, copy) => Math.max(max, copy.Local?.Generation ?? 0), 0);
+  return { RecordID, SavedState, LastGeneration: Math.min(highest, MAX_ADOPTED_GENERATION) };
 }
 
 function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
@@ -158,7 +175,10 @@ function planDump(
     node,
     origin: replica,
     stack,
-    volumes: names.map((name) => ({ name })),
+    volumes: names.map((name) => ({
+      name,
+      ...(isDumpOf(view, snapshot, name) && { SavedState: { Time: snapshot.Time } }),
+    })),
   });
   // The task must be able to start even if it stays on its node.
   checkMove(replica, node, []);
@@ -173,6 +193,11 @@ function planDump(
       ...warningsAbout(nameOf('service', replica.service), { 'data-at-risk': dumpWarnings(replica) }),
     ],
   };
+}
+
+/** Reports whether a dump is a part of the history of a volume, in a cluster that can store that. */
+function isDumpOf(view: View, { VolumeIDs = [] }: BackupSnapshot, name: string): boolean {
+  return hasFeatureLevel(view, LEVEL_0_6) && VolumeIDs.some((id) => view.get('volumeRecord', id)?.Name === name);
 }
 
 /** Describes a dump as if the service with the same key in another stack had written it, so that this service loads it. */
@@ -194,6 +219,8 @@ interface Replacement {
   readonly volumes: ReadonlyArray<{
     readonly name: string;
     readonly RecordID?: string;
+    readonly SavedState?: SavedState;
+    readonly LastGeneration?: number;
     readonly isOutsidePool?: boolean;
     readonly Hostnames?: readonly ReplicaHostname[];
   }>;

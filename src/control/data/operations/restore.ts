@@ -28,12 +28,19 @@ export function movedSlotKeys({ MovedSlots }: VolumeOperation['Spec']): SlotKey[
 
 /** Ties the tasks to the target in the transaction that releases them, so that none starts anywhere else. */
 export function handOver(view: View, { Spec }: VolumeOperation, context: WriteContext): Verdict {
-  const relocated = Spec.Volumes.map(({ Volume, RecordID, Hostnames }) => ({
-    volume: Volume,
-    record: continuedRecord(view, Spec, Volume.Name, RecordID),
-    formerId: RecordID,
-    hostnames: Hostnames,
-  }));
+  const relocated = Spec.Volumes.map(({ Volume, RecordID, Hostnames, SavedState, LastGeneration }) => {
+    const record = continuedRecord(view, Spec, Volume.Name, RecordID);
+    // A snapshot from before a reset is not a part of the history of the record that it replaces.
+    const isOfOtherRecord = record !== undefined && RecordID !== undefined && RecordID !== record.ID;
+    return {
+      volume: Volume,
+      record,
+      formerId: RecordID,
+      formerGeneration: LastGeneration,
+      branch: SavedState === undefined || isOfOtherRecord ? {} : { From: SavedState },
+      hostnames: Hostnames,
+    };
+  });
   const relocation = dataRelocation(view, { nodeId: Spec.Target.NodeID, relocated, slots: Spec.MovedSlots }, context);
   const ids = relocation.changes.flatMap((change) => {
     if (change.kind === 'put') return change.object.ID;

@@ -1,5 +1,13 @@
-import { describeVolumes, STACK_LABEL, type TakenSnapshot, volumesOfSnapshot } from '../../../model/index.ts';
+import {
+  describeVolumes,
+  hasFeatureLevel,
+  LEVEL_0_6,
+  STACK_LABEL,
+  type TakenSnapshot,
+  volumesOfSnapshot,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { timeOfDay } from '../../runtime/write-context.ts';
 import { isLeftBehind, replicasWithVolumes } from '../../volumes/records/index.ts';
 import { impossible } from './errors.ts';
 import { planReplacement, type RestorePlan } from './restore-plan.ts';
@@ -22,7 +30,12 @@ export function planDataRollback(view: View, stack: string, snapshot: TakenSnaps
   const node = view.get('node', nodeIds[0] ?? '');
   if (node?.Status.State !== 'ready') throw impossible(`the node of ${subject} is not ready`);
   const source = { Kind: 'local-snapshot', NodeID: snapshot.NodeID, SnapshotIDs: snapshot.IDs } as const;
-  const volumes = snapshot.Volumes.map(({ Name, RecordID }) => ({ name: Name, RecordID }));
+  const Time = timeOfDay(view, snapshot.At);
+  const volumes = snapshot.Volumes.map(({ Name, RecordID, Generation }) => ({
+    name: Name,
+    RecordID,
+    ...(hasFeatureLevel(view, LEVEL_0_6) && { SavedState: { Time, Generation } }),
+  }));
   const plan = planReplacement(view, replicasWithVolumes(view), { source, node, origin: undefined, stack, volumes });
   if (plan.services.some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack))
     throw impossible(`a service outside the stack uses ${subject}; see "ruche volume restore --help"`);

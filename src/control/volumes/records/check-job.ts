@@ -9,6 +9,7 @@ import {
   type ExpectedVolume,
   expectedVolumeOf,
   locksOf,
+  MAX_ADOPTED_GENERATION,
   type Node,
   type NodeId,
   nodesOfOperation,
@@ -29,12 +30,6 @@ const CHECK_INTERVAL_MS = 60_000;
 const PROBLEM_INTERVAL_MS = 5_000;
 /** Limits the size of a transaction. Writing the records starts another check, which stores the remaining results. */
 const MAX_WRITES_PER_CHECK = 100;
-/**
- * The highest generation that a record takes over from a node. It is half of the largest value that is valid in a
- * response, so later moves and restores can still raise a forged generation. Otherwise, every response of the volume's
- * next node would be invalid, and none of that node's volumes would be checked.
- */
-const MAX_ADOPTED_GENERATION = 2 ** 30;
 
 /** The I/O of the checks. Both methods are safe to repeat. */
 export interface VolumeCheckIo {
@@ -80,7 +75,8 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
     },
     dueAt(view, id, lastSuccessAt) {
       if (lastSuccessAt === undefined) return 0;
-      const hasProblem = checkedRecords(view, id).some(({ Problem }) => Problem !== undefined);
+      // Syncs also fail when the node has found that a volume has diverged from its standby's copy.
+      const hasProblem = checkedRecords(view, id).some(({ Problem, Standby }) => Problem ?? Standby?.PassError);
       return lastSuccessAt + (hasProblem ? PROBLEM_INTERVAL_MS : CHECK_INTERVAL_MS);
     },
     async perform({ nodeId, current, superseded }, signal) {
@@ -151,7 +147,7 @@ function recordCheck(
     if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
   } else if (isDispensable(record) && problem === 'replaced') {
     // The new ID keeps the backups of the new volume apart from those of the old one.
-    const { ID, Problem: _problem, LastBackup: _backup, ...kept } = record;
+    const { ID, Problem: _problem, LastBackup: _backup, Branches: _branches, ...kept } = record;
     writes.create({ ...kept, State: 'unmarked', Replaces: ID });
   } else if (record.State !== 'new') {
     const State = problem === undefined ? 'marked' : record.State;

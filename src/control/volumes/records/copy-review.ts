@@ -12,7 +12,7 @@ const TIMEOUT_MS = 30 * 60_000;
 /** Asks a node for the records of its copies, and sends it the result of `planCopyReview`. It is safe to repeat. */
 export type ReviewCopies = (nodeId: NodeId, signal: AbortSignal) => Promise<void>;
 
-/** Reports whether the current data of a record is lost, or is on a node that is not ready. */
+/** Reports whether the current data of a record is lost, is on a node that is not ready, or has yet to be chosen. */
 export function isDataUnreachable(view: View, record: VolumeRecord): boolean {
   const isAvailable = view.get('node', record.NodeID)?.Status.State === 'ready' && record.Problem === undefined;
   return !isAvailable && !isLeftBehind(record);

@@ -46,5 +46,15 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
   }
   if (isOnRemovedNode)
     return `${volume} was on ${host}, which was removed; restore it, or continue without its data: ruche volume reset ${argument}`;
+  const standby = holder ?? view.get('node', record.Standby?.NodeID ?? '');
+  if (Problem === 'diverged') return describeDivergence(Name, host, standby && nameOf('node', standby));
   return Problem && describeVolumeProblem(Name, host, Problem);
+}
+
+function describeDivergence(name: string, host: string, standby: string | undefined): string {
+  const argument = formatShellArgument(name);
+  const problem = `volume ${name} on ${host} lacks writes that ${standby ?? 'its former standby'} has, as after its disk was restored from an image`;
+  const reset = `"ruche volume reset ${argument} --node ${host}"`;
+  if (standby === undefined) return `${problem}; to continue without them, run ${reset}`;
+  return `${problem}; choose the copy that continues, and the other one goes to the trash: that on ${standby} with "ruche volume move ${argument} ${standby} --accept-data-loss", or that on ${host} with ${reset}`;
 }

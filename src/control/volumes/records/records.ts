@@ -144,13 +144,14 @@ export class RecordWrites {
    */
   update({ ID }: VolumeRecord, change: Partial<VolumeRecord>): VolumeRecord {
     const before = this.#current(ID);
-    const { Released, Problem, IsPooled, Standby, ...rest } = { ...before, ...change };
+    const { Released, Problem, IsPooled, Standby, Branches, ...rest } = { ...before, ...change };
     const after = {
       ...rest,
       ...(Released && { Released }),
       ...(Problem && { Problem }),
       ...(IsPooled && { IsPooled }),
       ...(Standby && { Standby }),
+      ...(Branches && { Branches }),
     };
     if (equalCanonical(before, after)) return before;
     const write = putIfUnchanged('volumeRecord', after);

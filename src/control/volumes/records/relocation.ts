@@ -1,17 +1,22 @@
 import { assert } from '../../../base/index.ts';
 import {
+  type Branch,
+  hasFeatureLevel,
+  LEVEL_0_6,
   type Node,
   type NodeId,
   type ReplicaHostname,
   STACK_LABEL,
   type StandbyAssignment,
+  type Timestamp,
   type VolumeOperation,
   type VolumeRecord,
   type VolumeReference,
+  withBranch,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { slotKey } from '../../replicas/tasks/index.ts';
-import type { WriteContext } from '../../runtime/write-context.ts';
+import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import { followRestoredHostname, hasHostnames } from './hostnames.ts';
 import { mountsOfReplica, namedAfter } from './mounts.ts';
@@ -24,6 +29,10 @@ export interface RelocatedVolume {
   readonly record: VolumeRecord | undefined;
   /** The ID for a new record, if the data has had one before. */
   readonly formerId?: string | undefined;
+  /** The highest generation that the data had under `formerId`. A node that still has it would fence any lower one. */
+  readonly formerGeneration?: number | undefined;
+  /** It is set if the data does not continue all writes of the record. */
+  readonly branch?: Pick<Branch, 'From'>;
   /** The hostnames under which restored data was written, if they are known. They replace those of the record. */
   readonly hostnames?: readonly ReplicaHostname[] | undefined;
 }
@@ -51,7 +60,7 @@ export function dataRelocation(
   const node = view.get('node', nodeId);
   assert(node !== undefined, 'data arrives only on a node of the cluster', { nodeId });
   const writes = new RecordWrites(view, context);
-  for (const one of relocated) recordRelocation(writes, one, node, isPromotion);
+  for (const one of relocated) recordRelocation(writes, one, node, isPromotion, timeOfDay(view, context.now));
   const withHostnames = relocated.filter(({ hostnames }) => hostnames !== undefined).map(({ volume }) => volume.Name);
   for (const { ServiceID, Slot: slot } of slots) {
     const service = view.get('service', ServiceID);
@@ -70,13 +79,18 @@ export function dataRelocation(
 
 function recordRelocation(
   writes: RecordWrites,
-  { volume, record, formerId, hostnames }: RelocatedVolume,
+  { volume, record, formerId, formerGeneration = 0, branch, hostnames }: RelocatedVolume,
   node: Node,
   isPromotion: boolean,
+  time: Timestamp,
 ): void {
+  const Generation = (record?.Generation ?? formerGeneration) + 1;
+  const startsBranch = branch !== undefined && hasFeatureLevel(writes.view, LEVEL_0_6);
   const arrived = {
     ...placeOf(node),
     State: 'unmarked',
+    Generation,
+    ...(startsBranch && { Branches: withBranch(record?.Branches, { Generation, At: time, ...branch }) }),
     ...(volume.IsPooled && { IsPooled: volume.IsPooled }),
     ...(hostnames && !hasHostnames(record, hostnames) && { Hostnames: hostnames }),
   } as const;
@@ -92,7 +106,6 @@ function recordRelocation(
   const formerPrimaries = isPromotion ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
   writes.update(record, {
     ...arrived,
-    Generation: record.Generation + 1,
     OldCopies,
     ...(formerPrimaries && { FormerPrimaries: otherNodes(formerPrimaries) }),
     Problem: undefined,

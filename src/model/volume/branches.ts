@@ -1,0 +1,54 @@
+/**
+ * The history of a volume is a tree. A restore, an import or a failover starts a new branch, and discards the writes
+ * that the previous branch had after the state from which the new one starts. The snapshots of those writes stay, so the
+ * newest snapshot before a time need not be one from which the data of that time descends. See docs/design/copies.md.
+ */
+import type { Timestamp } from '../meta.ts';
+
+/** A record keeps this many branches. A time cannot select a state from before the oldest one that is left. */
+const MAX_BRANCHES = 32;
+
+/** One state of the data of a volume record. */
+export interface SavedState {
+  readonly Time: Timestamp;
+  /** Backups and the snapshots of version 0.5 have not recorded it. */
+  readonly Generation?: number;
+}
+
+export interface Branch {
+  /** Its first generation. Moves and conversions add further ones, because they discard nothing. */
+  readonly Generation: number;
+  /** When its data replaced that of the previous branch. */
+  readonly At: Timestamp;
+  /** The state from which it starts. It is absent for data from elsewhere, such as an import. */
+  readonly From?: SavedState;
+}
+
+export function withBranch(branches: readonly Branch[] | undefined, branch: Branch): Branch[] {
+  return [...(branches ?? []), branch].slice(-MAX_BRANCHES);
+}
+
+/** Reports whether the data that was live at a time descends from a state, or is that state. */
+export function isAncestorAt(branches: readonly Branch[], state: SavedState, time: Timestamp): boolean {
+  const branchOfState = indexOfBranch(branches, state);
+  if (branchOfState < 0 && branches.length >= MAX_BRANCHES) return false;
+
+  let branch = indexOfBranch(branches, { Time: time });
+  let lastTime = time;
+  while (branch > branchOfState) {
+    const start = branches[branch]?.From;
+    if (start === undefined) return false;
+    branch = Math.min(indexOfBranch(branches, start), branch - 1);
+    lastTime = start.Time;
+  }
+  return branch === branchOfState && Date.parse(state.Time) <= Date.parse(lastTime);
+}
+
+/**
+ * Returns -1 for the data from before the first branch. The generation takes precedence, because the last snapshot before a
+ * restore is only milliseconds older than the next branch, and the two times come from the clocks of different nodes.
+ */
+function indexOfBranch(branches: readonly Branch[], { Time, Generation }: SavedState): number {
+  if (Generation !== undefined) return branches.findLastIndex((branch) => branch.Generation <= Generation);
+  return branches.findLastIndex(({ At }) => Date.parse(At) <= Date.parse(Time));
+}

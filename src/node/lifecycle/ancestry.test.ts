@@ -1,0 +1,56 @@
+import { expect, test, vi } from 'vitest';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import type { ExpectedVolume } from '../../model/index.ts';
+import { type AncestryProofOptions, withAncestryProof } from './ancestry.ts';
+
+const never = new AbortController().signal;
+const plain = { ID: 'record', Name: 'data', Generation: 1, State: 'marked', IsRequired: true } as const;
+const pooled = { ...plain, IsPooled: true } as const;
+
+function start(respond: AncestryProofOptions['requestProof'], hasConnected = () => true) {
+  const clock = new ManualClock();
+  const requestProof = vi.fn(respond);
+  const inner = vi.fn(async () => ({}));
+  const check = withAncestryProof(inner, { clock, log: { warn: () => undefined }, hasConnected, requestProof });
+  return { clock, requestProof, inner, check: (volume: ExpectedVolume) => check(volume, never) };
+}
+
+test('all volumes wait for one proof, which is not repeated', async () => {
+  const response = Promise.withResolvers<{ isComplete: boolean }>();
+  const { clock, requestProof, inner, check } = start(() => response.promise);
+  const checks = Promise.all([check(pooled), check(pooled)]);
+  await check(plain);
+  expect(inner).toHaveBeenCalledTimes(1);
+  response.resolve({ isComplete: true });
+  await checks;
+  clock.advance(3_600_000);
+  await check(pooled);
+  expect(requestProof).toHaveBeenCalledTimes(1);
+});
+
+test('a start waits five seconds in all for a silent standby, and a later one asks again', async () => {
+  const { clock, requestProof, check } = start(
+    (signal) => new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason))),
+  );
+  for (const attempts of [1, 2]) {
+    const first = check(pooled);
+    clock.advance(5_000);
+    await first;
+    await check(pooled);
+    expect(requestProof).toHaveBeenCalledTimes(attempts);
+    clock.advance(60_000);
+  }
+});
+
+test('a restart without a manager does not use up the proof', async () => {
+  let hasConnected = false;
+  const { requestProof, check } = start(
+    async () => ({ isComplete: true }),
+    () => hasConnected,
+  );
+  await check(pooled);
+  expect(requestProof).not.toHaveBeenCalled();
+  hasConnected = true;
+  await check(pooled);
+  expect(requestProof).toHaveBeenCalledTimes(1);
+});

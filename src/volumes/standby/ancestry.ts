@@ -1,0 +1,59 @@
+/**
+ * Lets a primary prove that its volume descends from the copy on its standby. See docs/design/copies.md.
+ *
+ * The generation cannot show that. If a provider restores last night's image of a disk, the volume, its mark and its
+ * snapshots all go back together, and the next sync would replace today's writes on the standby with yesterday's data.
+ *
+ * The primary therefore numbers the snapshots of each generation, and the standby stores the number of its copy. A number
+ * alone would be reached again on the restored disk, so each start of the daemon begins a new timeline, as each recovery
+ * of PostgreSQL does. Every snapshot lists how far it has followed each timeline.
+ */
+import type { AncestryPosition, StandbyEntry } from '../../model/index.ts';
+import type { LocalSnapshot } from '../pool/retention.ts';
+
+/** A standby must miss this many restarts of its primary before its copy is too old to be recognized. */
+const MAX_TIMELINES = 16;
+
+/** The last position on each timeline, oldest first. The last one is that of the snapshot itself. */
+type Ancestry = readonly AncestryPosition[];
+
+/** The descent is `unknown` for a copy from version 0.5 or from a forgotten timeline, unless the primary still has that snapshot. */
+export type Descent = 'proven' | 'diverged' | 'unknown';
+
+interface LiveVolume {
+  readonly recordId: string;
+  readonly generation: number;
+}
+
+/** Returns the ancestry of a volume's next snapshot. `snapshots` are all that the node has. */
+export function nextAncestry(snapshots: readonly LocalSnapshot[], volume: LiveVolume, timeline: string): Ancestry {
+  const ancestry = ancestryOf(snapshots, volume);
+  const earlier = ancestry.filter((position) => position.timeline !== timeline);
+  return [...earlier, { timeline, count: countOf(ancestry) + 1 }].slice(-MAX_TIMELINES);
+}
+
+/** Compares a volume on this node with its standby's copy. `snapshots` are all that the node has. */
+export function checkDescent(snapshots: readonly LocalSnapshot[], volume: LiveVolume, copy: StandbyEntry): Descent {
+  // A restore or a move has replaced an earlier generation on purpose.
+  if (copy.generation !== volume.generation) return copy.generation < volume.generation ? 'proven' : 'diverged';
+  if (snapshots.some(({ id, isReceived }) => id === copy.snapshotId && !isReceived)) return 'proven';
+  if (copy.position === undefined) return 'unknown';
+
+  const { timeline, count } = copy.position;
+  const ancestry = ancestryOf(snapshots, volume);
+  const followed = ancestry.find((position) => position.timeline === timeline);
+  if (followed !== undefined) return followed.count >= count ? 'proven' : 'diverged';
+  const isForgotten = ancestry.length === MAX_TIMELINES && ancestry.every((position) => position.count > count);
+  return isForgotten ? 'unknown' : 'diverged';
+}
+
+/** A volume descends from all its snapshots. The newest one is found by its number, because a wall clock can jump. */
+function ancestryOf(snapshots: readonly LocalSnapshot[], { recordId, generation }: LiveVolume): Ancestry {
+  const ancestries = snapshots
+    .filter((snapshot) => snapshot.recordId === recordId && snapshot.generation === generation)
+    .filter(({ isReceived, trashedAt }) => !isReceived && trashedAt === undefined)
+    .map(({ ancestry = [] }) => ancestry);
+  return ancestries.reduce((newest, other) => (countOf(other) > countOf(newest) ? other : newest), []);
+}
+
+const countOf = (ancestry: Ancestry) => ancestry.at(-1)?.count ?? 0;
