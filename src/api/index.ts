@@ -43,4 +43,5 @@ export type {
   TunnelsPort,
 } from './ports.ts';
 export { readFindings } from './v1/status/routes.ts';
+export { describeLocalSnapshot } from './v1/volumes/local-snapshots.ts';
 export type { VolumesPort } from './volumes-port.ts';

@@ -280,7 +280,16 @@ const operationSchema = Type.Object(
     Error: Type.Optional(text('Why the operation has failed, or why its phase is being repeated.')),
     ProgressBytes: integer('What the phase has transferred. A move can exceed TotalBytes, because files change.'),
     TotalBytes: integer('It is 0 until it is known. A snapshot counts twice, because it is also verified.'),
-    OldCopies: list(Type.Object({ Name: text(), Hostname: text() }), 'The volumes that have the previous data.'),
+    OldCopies: list(
+      Type.Object({
+        Name: text(),
+        Hostname: text(),
+        IsTrashed: Type.Optional(
+          flag('Whether the node moves it to its trash. Otherwise, it stays until a user removes it.'),
+        ),
+      }),
+      'The volumes that have the previous data.',
+    ),
     WritesMissingSince: Type.Optional(time('A failover has given up the writes after this time.')),
     UndoCommand: Type.Optional(text('The command that undoes a complete operation.')),
     StoppedMs: Type.Optional(integer('The time from the request to stop the tasks until all of them ran again.')),
@@ -303,6 +312,7 @@ const clusterVolumesSchema = Type.Object(
         SizeBytes: Type.Optional(Type.Integer()),
         Services: Type.Array(Type.String()),
         Standby: Type.Optional(standbyStatusSchema),
+        FormerStandby: Type.Optional(text('The node that keeps the last copy of a volume that no service uses.')),
         LastBackup: Type.Optional(Type.Object({ Time: time('When it started.'), Kind: snapshotKind })),
       }),
     ),

@@ -873,7 +873,7 @@ export {
   usageSteps,
 } from './usage.ts';
 export { type Branch, type SavedState, withBranch } from './volume/branches.ts';
-export { type CopyReview, TRASH_MS } from './volume/copy.ts';
+export { type CopyReview, TRASH_MS, TRASH_VOLUME_PREFIX } from './volume/copy.ts';
 export {
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
@@ -915,19 +915,22 @@ export type { VolumeLocation } from './volume/volume-location.ts';
 export {
   changesNode,
   type DumpSource,
-  derivedVolumeName,
   hasOperationEnded,
   isChangingData,
   isDumpPhase,
   isPromotion,
   isReadingSnapshots,
+  keptVolumeName,
   locksOf,
   nameOfOperation,
   nodesOfOperation,
+  type OldCopy,
   OPERATION_PHASES,
   type OperationPhase,
   oldCopiesOf,
+  removalsOf,
   sourceAs,
+  stagedVolumeName,
   subjectOfOperation,
   undoCommandOf,
   type VolumeOperation,

@@ -19,7 +19,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly checkVolume?: CheckVolume;
   readonly projectMounts?: ProjectMounts;
   readonly pool?: { readonly problem: string | undefined; readonly exists: boolean; readonly isSupported: boolean };
-  readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'freeSpace'>;
+  readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'earlyDeletion' | 'freeSpace'>;
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

@@ -55,7 +55,7 @@ import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
-import { conversionFindings, poolProblems } from './volume-pools.ts';
+import { conversionFindings, earlyDeletionProblems, poolProblems } from './volume-pools.ts';
 
 /** What a manager knows about its cluster. */
 export interface StatusSource {
@@ -133,6 +133,7 @@ export function* assessCluster(
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
+      ...withCode('volume-pool', earlyDeletionProblems(view)),
       ...withCode('data', conversionFindings(view, permissions)),
       ...withCode('data', failoverFindings(view, manager.storeNow(), permissions)),
       ...withCode('standby', standbyWarnings(view, standbys)),

@@ -111,6 +111,7 @@ const rules: Readonly<Record<string, Rule>> = {
   failover: openTimeline,
   split: ofService('scale-to-one'),
   'volume-pool': (view, id) => inspectNode(view.get('node', id), 'journalctl -u ruche --grep pool'),
+  'early-deletion': (view, id) => inspectNode(view.get('node', id), 'journalctl -u ruche --grep "free space"'),
   conversion: listOperations,
   move: listOperations,
   restore: listOperations,

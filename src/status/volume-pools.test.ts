@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import { conversionFindings, poolProblems } from './volume-pools.ts';
+import { conversionFindings, earlyDeletionProblems, poolProblems } from './volume-pools.ts';
 
 test('a broken pool is a problem, and only those who see all stacks learn its cause', () => {
   const store = cluster();
@@ -11,6 +11,16 @@ test('a broken pool is a problem, and only those who see all stacks learn its ca
   const Key = `volume-pool/${node.ID}`;
   expect(poolProblems(store, true)).toEqual([{ Key, Message: 'the volume pool of host1: volume a_data' }]);
   expect(poolProblems(store, false)).toEqual([{ Key, Message: expect.not.stringContaining('a_data') }]);
+});
+
+test('a deletion for space is a problem, so that it is notified', () => {
+  const store = cluster();
+  const Description = { Hostname: 'host1', Internal: { EarlyDeletion: 'trash' } } as const;
+  const node = { ...nodeObject({}, 1), Description };
+  write(store, [put('node', node), put('node', nodeObject({}, 2))]);
+  expect(earlyDeletionProblems(store)).toEqual([
+    { Key: `early-deletion/${node.ID}`, Message: expect.stringContaining('host1 has deleted its oldest trash early') },
+  ]);
 });
 
 test('warns about a conversion that waits', () => {

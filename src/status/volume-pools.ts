@@ -19,6 +19,17 @@ export function poolProblems(view: View, showsCause: boolean): ClusterProblem[] 
   });
 }
 
+/** Names the nodes that have deleted copies for lack of space within the last hour. */
+export function earlyDeletionProblems(view: View): ClusterProblem[] {
+  return [...view.list('node')].flatMap((node) => {
+    const deleted = node.Description?.Internal?.EarlyDeletion;
+    if (deleted === undefined || node.Status.State !== 'ready') return [];
+    const what = deleted === 'trash' ? 'its oldest trash' : 'old snapshots';
+    const Message = `${nameOf('node', node) || node.ID} has deleted ${what} early, because its disk was nearly full; free up space, or enlarge the disk`;
+    return { Key: `early-deletion/${node.ID}`, Message };
+  });
+}
+
 /** Describes the services whose volumes are not where `ruche.volume.snapshots` wants them. A conversion that only waits has no key. */
 export function conversionFindings(
   view: View,

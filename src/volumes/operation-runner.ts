@@ -88,7 +88,7 @@ export function operationRunner(
         const taken = await takeSnapshots(options, manager().view(), request, signal);
         return taken.length === volumes.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       } catch (error) {
-        // Broken data must not prevent its own restore. The swap keeps it in another volume, and the user is told that name instead.
+        // Broken data must not prevent its own restore. The swap moves it to the trash, which can undo the restore too.
         if (error instanceof RucheError && ['volume-node-failed', 'volume-operation-refused'].includes(error.code))
           return {};
         throw error;
@@ -116,6 +116,7 @@ export function operationRunner(
         operationId,
         volumes,
         startsEmpty: Source.Kind === 'dump',
+        isRevertible: Source.Kind === 'dump',
         ...(isConversion && { isConversion }),
       };
       const response = await withTimeout(clock, deadline, (inner) => transport.swap(Target.NodeID, request, inner));

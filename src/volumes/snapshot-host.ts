@@ -17,12 +17,12 @@ import { disposeOf } from './copies/deletion.ts';
 import { failed, refused } from './errors.ts';
 import { pack } from './host/archive.ts';
 import { type HostEngines, removeEndedTasks, requireDirectory } from './host/directories.ts';
-import { dataGenerationOf } from './host/marks.ts';
+import { dataGenerationOf, type VolumeMark } from './host/marks.ts';
 import { measure } from './host/rsync.ts';
 import type { VolumeHost } from './host/volume-host.ts';
 import { hasChangedSince } from './pool/btrfs.ts';
 import { initialHolds } from './pool/holds.ts';
-import { dataOf, subvolumeOf } from './pool/pooled-data.ts';
+import { dataOf, isPooled, subvolumeOf } from './pool/pooled-data.ts';
 import type { LocalSnapshot } from './pool/retention.ts';
 import { newSnapshotId, type SnapshotStore, type WhilePaused } from './pool/snapshot-store.ts';
 import type { VolumePool } from './pool/volume-pool.ts';
@@ -155,12 +155,18 @@ export class SnapshotHost {
 
   #retire(current: ExpectedVolume, group: SnapshotGroup, signal: AbortSignal): Promise<void> {
     const { engines, host } = this.#options;
-    const save = async () => {
+    let isSnapshotted = false;
+    const save = async (mark: VolumeMark) => {
       // This fails while any container could still write to the volume.
       await removeEndedTasks(engines, current.Name, signal);
+      const directory = await requireDirectory(engines, { Name: current.Name, Labels: {} }, signal);
+      if (!(await isPooled(directory))) return await host.copies.trashSuperseded(mark, signal);
       for (const { id } of await this.take(group, 'superseded', signal)) await host.copies.trashSnapshot(id);
+      isSnapshotted = true;
     };
-    const remove = () => disposeOf('snapshotted', () => engines.volumes.remove(current.Name));
+    const remove = async () => {
+      if (isSnapshotted) await disposeOf('snapshotted', () => engines.volumes.remove(current.Name));
+    };
     return host.marks.retire(current, { save, remove }, signal);
   }
 

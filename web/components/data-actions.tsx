@@ -102,9 +102,9 @@ function OperationState({
           <Command text={UndoCommand} />
         </div>
       )}
-      {OldCopies.map(({ Name, Hostname }) => (
+      {OldCopies.map(({ Name, Hostname, IsTrashed }) => (
         <p key={`${Hostname} ${Name}`} className="muted">
-          {Hostname} keeps the old copy as {Name}.
+          {Hostname} keeps the old copy {IsTrashed ? `of ${Name} in its trash for seven days` : `as ${Name}`}.
         </p>
       ))}
     </>

@@ -45,6 +45,7 @@ const reasons: Record<NonNullable<BackupSnapshot['Local']>['Reason'], string> = 
   release: 'Taken for a release',
   'before-restore': 'The data that a restore replaced',
   removed: 'A removed volume',
+  replaced: 'The data that an operation replaced',
 };
 
 interface Entry {

@@ -10,12 +10,12 @@ import { volumeCliError } from './errors.ts';
 export async function listVolumes(flags: ConnectionOptions & ListFlags & { readonly size: boolean }) {
   const request = v1('GET /volumes', { query: { sizes: flags.size && !flags.quiet } });
   const listing = await fetchApi(await resolveDaemon(flags), request, { timeoutMs: 0 });
-  const rows = listing.Volumes.map(({ Name, Hostname, SizeBytes, Services, Standby, LastBackup }) => [
+  const rows = listing.Volumes.map(({ Name, Hostname, SizeBytes, Services, Standby, FormerStandby, LastBackup }) => [
     Name,
     Hostname,
     SizeBytes === undefined ? '-' : formatBytes(SizeBytes),
     Services.join(', ') || '-',
-    Standby === undefined ? '-' : describeStandby(Standby),
+    (Standby && describeStandby(Standby)) ?? (FormerStandby === undefined ? '-' : `${FormerStandby} (not updated)`),
     LastBackup === undefined ? '-' : `${formatUtcTime(LastBackup.Time)} (${LastBackup.Kind})`,
   ]);
   if (flags.json) printJson(listing);

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeOperationStep, type VolumeOperationInfo, v1 } from '../../contract/index.ts';
-import { OPERATION_NOUNS } from '../../model/index.ts';
+import { OPERATION_NOUNS, removalsOf } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -37,10 +37,12 @@ export async function awaitOperation(
   if (Phase === 'failed') throw volumeCliError('volume-operation-unsuccessful', { noun, reason: printable(reason) });
   if (onSuccess === undefined) return;
   onSuccess(result);
-  for (const [node, copies] of Map.groupBy(OldCopies, ({ Hostname }) => Hostname)) {
-    const names = copies.map(({ Name }) => Name).join(' ');
-    printPlain(`${node} keeps the old copy. To remove it, run: ruche volume rm ${names} --node ${node}`);
-  }
+  for (const { hostname, isTrashed, command } of removalsOf(OldCopies))
+    printPlain(
+      isTrashed
+        ? `${hostname} keeps the old copy in its trash for seven days. To free the space now, run: ${command}`
+        : `${hostname} keeps the old copy. To remove it, run: ${command}`,
+    );
 }
 
 async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<VolumeOperationInfo> {

@@ -66,10 +66,8 @@ async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupS
   if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
 
   const { ID = '' } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
-  await awaitOperation(daemon, 'restore', ID, ({ Kind, Volumes, Target, OldCopies, UndoCommand }) => {
+  await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target, UndoCommand }) => {
     printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
     if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
-    else if (Kind === 'local-snapshot' && OldCopies.length > 0)
-      printPlain('No snapshot of the replaced data was taken, so the old copy is the only one.');
   });
 }

@@ -67,7 +67,7 @@ export function describeRestorePlan(
       `Start ${Loader} on ${Hostname} with nothing in ${describeVolumes(Volumes.map(({ Name }) => Name))}.`,
       ...snapshots.map((snapshot) => `Load ${describeSnapshot(snapshot, formatTime)} with its restore command.`),
       ...(Volumes.some(({ Exists }) => Exists)
-        ? ['Keep the current files, including any that the dump does not cover, in another volume.']
+        ? ['Move the current files, including any that the dump does not cover, to the trash.']
         : []),
       ...consequences,
     ];

@@ -185,8 +185,8 @@ export function isInHistory(
   records: ReadonlyArray<{ readonly ID: string; readonly Branches?: readonly Branch[] | undefined }>,
   time: Timestamp,
 ): boolean {
-  // A volume stops changing some time before a node retires or removes it.
-  const showsItsTime = Local?.Reason !== 'superseded' && Local?.Reason !== 'removed';
+  // A volume can stop changing long before a node retires, removes or replaces it.
+  const showsItsTime = !['superseded', 'removed', 'replaced'].includes(Local?.Reason ?? '');
   if (!showsItsTime || Local?.IsStandbyCopy) return false;
 
   const owners = records.filter(({ ID }) => VolumeIDs.includes(ID));

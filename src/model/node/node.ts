@@ -76,6 +76,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly HasPool?: true;
     /** Set if the node has removed volumes in its trash, which expire only when the leader reviews them. */
     readonly HasTrash?: true;
+    /** Set for an hour after the node has deleted copies for lack of space. It is `trash` if one of them was there. */
+    readonly EarlyDeletion?: 'snapshots' | 'trash';
     /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
     readonly PoolProblem?: string;
     /** Set if the node cannot have a volume pool, because it has no btrfs or uses the Docker Engine. */

@@ -4,6 +4,9 @@ import type { Instant } from '../../base/index.ts';
 /** How long a copy stays in the trash. */
 export const TRASH_MS = 7 * 24 * 3_600_000;
 
+/** The names of the engine's volumes that are in the trash start with this. */
+export const TRASH_VOLUME_PREFIX = 'ruche-trash-';
+
 /** The facts from the cluster's state that a node needs before it moves copies to the trash, or lets them expire. */
 export interface CopyReview {
   readonly clusterId: string;
@@ -13,4 +16,6 @@ export interface CopyReview {
   readonly removedIds: readonly string[];
   /** The IDs of the volume records whose current data is lost, or is on a node that is not ready. */
   readonly unreachableIds: readonly string[];
+  /** The IDs of the restores that can still put back the data that they have replaced. */
+  readonly revertibleIds: readonly string[];
 }

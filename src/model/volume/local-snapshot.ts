@@ -8,9 +8,18 @@ export const isLocalSnapshotId = (idOrPrefix: string): boolean => idOrPrefix.sta
 
 /**
  * Only `automatic` snapshots are skipped for unchanged data, and thinned with age. A `superseded` one has what a node had when its standby
- * took over. It was taken later, so it does not show the volume at its time, and only its ID selects it. A `removed` one is a whole volume in the trash.
+ * took over. It was taken later, so it does not show the volume at its time, and only its ID selects it. A `removed` or `replaced` one is a whole
+ * volume in the trash.
  */
-export const SNAPSHOT_REASONS = ['automatic', 'manual', 'before-restore', 'release', 'superseded', 'removed'] as const;
+export const SNAPSHOT_REASONS = [
+  'automatic',
+  'manual',
+  'before-restore',
+  'release',
+  'superseded',
+  'removed',
+  'replaced',
+] as const;
 export type SnapshotReason = (typeof SNAPSHOT_REASONS)[number];
 
 /** The volumes on one node whose snapshots must show the same instant. */

@@ -8,6 +8,7 @@ import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../wording/index.ts';
 import type { SavedState } from './branches.ts';
+import { TRASH_VOLUME_PREFIX } from './copy.ts';
 import type { ReplicaHostname } from './replica-hostname.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
@@ -35,7 +36,10 @@ export interface OperationNode {
   readonly Hostname: string;
 }
 
-type VolumeCopy = Pick<VolumeRecord, 'Name' | 'Hostname'>;
+/** The data that an operation has made obsolete. Unless it goes to the trash, it stays until a user removes the volume. */
+export interface OldCopy extends Pick<VolumeRecord, 'Name' | 'Hostname'> {
+  readonly IsTrashed?: true;
+}
 
 interface SlotReference {
   readonly ServiceID: ServiceId;
@@ -123,12 +127,12 @@ export interface VolumeOperation extends Meta {
     readonly CopiedAt?: Instant;
     /** When that copy got the next generation. Without this time, a failover has given up no write. */
     readonly PromotedAt?: Instant;
-    /** The volumes on the target that have the replaced data. */
+    /** The engine's volumes on the target that have the replaced data. They are in its trash, unless it runs version 0.5. */
     readonly KeptVolumes?: readonly string[];
     /** The IDs of the local snapshots that have the replaced data. */
     readonly UndoSnapshots?: readonly string[];
     /** The volumes on other nodes that the new data has made obsolete. */
-    readonly OldCopies?: readonly VolumeCopy[];
+    readonly OldCopies?: readonly OldCopy[];
     /** The services of the stack that worked before the stop. They must work again afterward. */
     readonly Clients?: readonly ServiceId[];
     /** The container that loads a dump. */
@@ -197,22 +201,57 @@ export function volumesOfOperation({ Spec }: Specified): string[] {
   return Spec.Volumes.map(({ Volume }) => Volume.Name);
 }
 
-/** Returns the name of a volume that an operation creates for the new or the replaced data of another. */
-export function derivedVolumeName(name: string, role: 'staged' | 'before', operationId: string): string {
-  return `${name.slice(0, 230)}-${role}-${operationId.slice(0, 8)}`;
+/** Returns the name of the volume in which an operation prepares the new data of another. */
+export function stagedVolumeName(name: string, operationId: string): string {
+  return `${name.slice(0, 230)}-staged-${operationId.slice(0, 8)}`;
 }
 
-/** Returns every volume with previous data that an operation has left, and that only a user deletes. */
-export function oldCopiesOf({ Spec, Status: { KeptVolumes = [], OldCopies = [] } }: VolumeOperation): VolumeCopy[] {
-  const kept = KeptVolumes.map((Name) => ({ Name, Hostname: Spec.Target.Hostname }));
-  return isPromotion(Spec.Source) ? kept : [...kept, ...OldCopies];
+/** Returns the name of the volume in the trash that gets the data which an operation replaces. */
+export function keptVolumeName(name: string, operationId: string): string {
+  return `${TRASH_VOLUME_PREFIX}${operationId.slice(0, 8)}-${name.slice(0, 230)}`;
+}
+
+/** Returns the volumes whose replaced data is in the trash of the target. */
+function trashedVolumesOf(operation: VolumeOperation): string[] {
+  const { KeptVolumes = [] } = operation.Status;
+  return volumesOfOperation(operation).filter((name) => KeptVolumes.includes(keptVolumeName(name, operation.ID)));
+}
+
+/** Returns all previous data that an operation has left, except for the volumes of a former primary. */
+export function oldCopiesOf(operation: VolumeOperation): OldCopy[] {
+  const { Source, Target } = operation.Spec;
+  const { KeptVolumes = [], OldCopies = [] } = operation.Status;
+  const { Hostname } = Target;
+  const onTarget: OldCopy[] = [
+    ...trashedVolumesOf(operation).map((Name) => ({ Name, Hostname, IsTrashed: true }) as const),
+    ...KeptVolumes.filter((name) => !name.startsWith(TRASH_VOLUME_PREFIX)).map((Name) => ({ Name, Hostname })),
+  ];
+  return isPromotion(Source) ? onTarget : [...onTarget, ...OldCopies];
+}
+
+/** Returns the commands that free the space of old copies, one for each node and kind of copy. */
+export function removalsOf(copies: ReadonlyArray<Omit<OldCopy, 'IsTrashed'> & { readonly IsTrashed?: boolean }>) {
+  const groups = Map.groupBy(copies, ({ Hostname, IsTrashed = false }) => `${Hostname} ${IsTrashed}`);
+  return Array.from(groups.values(), (group) => {
+    const { Hostname = '', IsTrashed = false } = group[0] ?? {};
+    const names = group.map(({ Name }) => Name).join(' ');
+    const command = `ruche volume rm ${IsTrashed ? '--purge ' : ''}${names} --node ${Hostname}`;
+    return { hostname: Hostname, isTrashed: IsTrashed, command };
+  });
 }
 
 /** Returns the command that undoes an operation after its swap, if there is one. */
-export function undoCommandOf({ Spec: { Source }, Status: { UndoSnapshots } }: VolumeOperation): string | undefined {
+export function undoCommandOf(operation: VolumeOperation): string | undefined {
+  const { Source } = operation.Spec;
+  const { UndoSnapshots, OldCopies = [] } = operation.Status;
   if (Source.Kind === 'node') return `ruche volume move ${Source.Replica} ${Source.Hostname}`;
-  const options = UndoSnapshots?.map((id) => `--snapshot ${id.slice(0, 8)}`);
-  return options && `ruche volume restore ${options.join(' ')}`;
+  if (UndoSnapshots !== undefined)
+    return `ruche volume restore ${UndoSnapshots.map((id) => `--snapshot ${id.slice(0, 8)}`).join(' ')}`;
+
+  // If the data in use was on another node, the target's trash has something else.
+  const hasReplacedCurrentData = !changesNode(Source) && Source.Kind !== 'conversion' && OldCopies.length === 0;
+  const names = hasReplacedCurrentData ? trashedVolumesOf(operation) : [];
+  return names.length === 0 ? undefined : names.map((name) => `ruche restore ${name} --from-trash`).join(' && ');
 }
 
 /** Returns the source of an operation, in code that only one kind of source can reach. */

@@ -92,7 +92,7 @@ export interface VolumeRecord extends Meta {
   readonly StartsEmpty?: true;
   /** The nodes with an earlier generation that they have not marked as superseded yet. */
   readonly OldCopies?: readonly NodeId[];
-  /** The nodes that still have the volume from before their standby took over. It is to become a snapshot, which expires. */
+  /** The nodes that still have the volume from before a failover, a move or a restore took it away. It is to go to their trash. */
   readonly FormerPrimaries?: readonly NodeId[];
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };

@@ -244,6 +244,7 @@ export class ActiveMember {
             proxy: proxy.report,
             hasPool: context.pool?.exists === true,
             hasTrash: context.copies?.hasTrashedVolumes === true,
+            earlyDeletion: context.copies?.earlyDeletion,
             isPoolUnsupported: context.pool?.isSupported !== true || context.configuration.engine === 'docker',
             poolProblem: active.#monitors.poolProblem,
             isShuttingDown: active.#isHostShuttingDown,

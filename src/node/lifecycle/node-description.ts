@@ -34,6 +34,7 @@ export interface InternalDetails {
   readonly recordingErrors?: RecordingErrors | undefined;
   readonly hasPool?: boolean;
   readonly hasTrash?: boolean;
+  readonly earlyDeletion?: 'snapshots' | 'trash' | undefined;
   readonly isPoolUnsupported?: boolean;
   readonly isShuttingDown?: boolean;
   readonly poolProblem?: string | undefined;
@@ -76,6 +77,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(details.recordingErrors !== undefined && { RecordingErrors: details.recordingErrors }),
       ...(details.hasPool && { HasPool: true }),
       ...(details.hasTrash && { HasTrash: true }),
+      ...(details.earlyDeletion !== undefined && { EarlyDeletion: details.earlyDeletion }),
       ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
       ...(details.isPoolUnsupported && { PoolUnsupported: true }),
       ...(details.isShuttingDown && { IsShuttingDown: true }),

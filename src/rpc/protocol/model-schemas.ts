@@ -219,6 +219,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       RecordingErrors: object({}, { Logs: conditionMessage, Usage: conditionMessage }),
       HasPool: oneOf(true),
       HasTrash: oneOf(true),
+      EarlyDeletion: oneOf('snapshots', 'trash'),
       PoolProblem: conditionMessage,
       PoolUnsupported: oneOf(true),
       IsShuttingDown: oneOf(true),

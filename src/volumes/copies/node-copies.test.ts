@@ -65,7 +65,10 @@ class FakeNode {
   }
 
   review(now: number, fields: Partial<CopyReview> = {}): Promise<void> {
-    return this.copies.review({ clusterId: 'cluster', now, removedIds: [], unreachableIds: [], ...fields }, never);
+    return this.copies.review(
+      { clusterId: 'cluster', now, removedIds: [], unreachableIds: [], revertibleIds: [], ...fields },
+      never,
+    );
   }
 
   /** Returns the IDs of the snapshots and of the volumes in the trash. */
@@ -263,4 +266,50 @@ test('a full pool gives up old snapshots and then the oldest trash, but no hold 
   for (let before = await node.list(); await node.copies.freeSpace('pool'); before = await node.list())
     deleted.push(...new Set(before).difference(new Set(await node.list())));
   expect(deleted).toEqual(['snapshot', 'its history in the trash', 'volume1 in the trash', 'later trash in the trash']);
+});
+
+describe('replaced data', () => {
+  const replace = (node: FakeNode, heldBy?: string) =>
+    node.copies.startReplacement()('data', {
+      keptName: 'kept',
+      heldBy,
+      moveData: () => node.storage.moveData('data', 'kept'),
+    });
+
+  test.each([0, 1, 2, 3, 4])('reaches the trash with its record after a power failure at write %i', async (writes) => {
+    const node = await FakeNode.marked();
+    node.writesLeft = writes;
+    await expect(replace(node)).rejects.toThrow('the power has failed');
+    node.restart();
+    await replace(node);
+    expect(node.volumes.get('kept')?.content).toBe('orders');
+    expect(await node.marks.markOf('data', never)).toBeUndefined();
+    expect(await node.copies.listTrashedVolumes(never)).toMatchObject([
+      { volume: 'data', recordId: 'record', generation: 1, reason: 'replaced' },
+    ]);
+  });
+
+  test('is neither purged nor given up for space while its restore can be reverted', async () => {
+    const node = await FakeNode.marked();
+    await replace(node, 'restore');
+    await node.review(0, { revertibleIds: ['restore'] });
+    expect(await node.copies.purge(['volume1'])).toEqual(['volume1']);
+    expect(await node.copies.freeSpace('disk')).toBe(false);
+    expect(node.copies.earlyDeletion).toBeUndefined();
+
+    await node.review(1);
+    await node.copies.freeSpace('disk');
+    expect([await node.list(), node.copies.earlyDeletion]).toEqual([[], 'trash']);
+    node.wall += 3_600_000;
+    expect(node.copies.earlyDeletion).toBeUndefined();
+  });
+});
+
+test('a late retirement leaves a volume alone that has been put back into use', async () => {
+  const node = await FakeNode.marked();
+  await node.marks.supersede({ ...expected, Generation: 2 }, never);
+  const mark = (await node.marks.markOf('data', never)) ?? expect.unreachable();
+  await node.marks.forget('data', never);
+  await node.copies.trashSuperseded(mark, never);
+  expect(await node.list()).toEqual([]);
 });

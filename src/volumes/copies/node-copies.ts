@@ -1,10 +1,16 @@
 import type { Log } from '../../base/index.ts';
 import { type CopyReview, isStandbyHolder, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
 import { refused } from '../errors.ts';
-import { dataGenerationOf, type TrashedVolume, type TrashStart, type VolumeMarks } from '../host/marks.ts';
+import {
+  dataGenerationOf,
+  type TrashedVolume,
+  type TrashStart,
+  type VolumeMark,
+  type VolumeMarks,
+} from '../host/marks.ts';
 import { chooseForSpace, findObsolete, intoTrash, type LocalSnapshot } from '../pool/retention.ts';
 import { type Copy, type DeletionRequest, decideDeletion, disposeOf, isNewerState } from './deletion.ts';
-import type { VolumeStorage, VolumeTrash } from './volume-trash.ts';
+import type { Replacement, VolumeStorage, VolumeTrash } from './volume-trash.ts';
 
 /** The snapshots in a node's pool. Each callback runs under the lock that guards the holds. */
 export interface SnapshotStorage {
@@ -38,6 +44,9 @@ interface StoredCopy extends Copy {
   readonly trashStart: TrashStart | undefined;
 }
 
+/** The status reports a deletion for space for this long, which is enough for a notification. */
+const EARLY_DELETION_REPORT_MS = 3_600_000;
+
 const never = new AbortController().signal;
 
 /**
@@ -50,6 +59,8 @@ export class NodeCopies {
   #unreachableIds: ReadonlySet<string> = new Set();
   /** The volumes in the trash that are being read. */
   readonly #readers = new Set<{ readonly id: string }>();
+  /** The wall times of the last deletions for space. */
+  readonly #deletedEarlyAt = new Map<'snapshots' | 'trash', number>();
 
   constructor(options: NodeCopiesOptions) {
     this.#options = options;
@@ -58,6 +69,15 @@ export class NodeCopies {
   /** Whether the trash has a volume. The managers review the copies of such a node even if it has no pool. */
   get hasTrashedVolumes(): boolean {
     return this.#options.trash.list().length > 0;
+  }
+
+  /** What the node has recently deleted for lack of space. */
+  get earlyDeletion(): 'snapshots' | 'trash' | undefined {
+    const now = this.#options.wall();
+    return (['trash', 'snapshots'] as const).find((kind) => {
+      const at = this.#deletedEarlyAt.get(kind);
+      return at !== undefined && Math.abs(now - at) < EARLY_DELETION_REPORT_MS;
+    });
   }
 
   /** Lists the volumes in the trash as snapshots, because they are exported and restored in the same way. */
@@ -72,7 +92,7 @@ export class NodeCopies {
       ...(Generation > 0 && { generation: Generation }),
       ...(Hostnames && { hostnames: Hostnames }),
       ...(!Trash.IsPooled && { isOutsidePool: true }),
-      reason: 'removed',
+      reason: Trash.IsReplaced ? 'replaced' : 'removed',
       takenAt: Trash.At,
       unchangedUntil: Trash.At,
       trashedAt: Trash.At,
@@ -121,10 +141,33 @@ export class NodeCopies {
     if (!(await this.trashVolume(name, isKnown, signal))) await this.#options.volumes.deleteVolume(name);
   }
 
-  /** Deletes a volume of a preview, and the snapshots that were taken of it. */
+  /** Moves a superseded volume to the trash, unless it has been put back into use since it got this mark. */
+  async trashSuperseded(mark: VolumeMark, signal: AbortSignal): Promise<void> {
+    const { trash, newId, wall } = this.#options;
+    await trash.add(mark.Name, { id: newId(), at: wall() }, signal, mark);
+  }
+
+  /**
+   * Returns the function with which one swap moves the data that it replaces to the trash. See `VolumeTrash.addReplaced`.
+   * All its volumes get the same time, so that they can be restored together.
+   */
+  startReplacement(): (name: string, replacement: Replacement) => Promise<void> {
+    const { trash, newId, wall } = this.#options;
+    const at = wall();
+    return (name, replacement) => trash.addReplaced(name, { id: newId(), at }, replacement);
+  }
+
+  /** Takes a volume out of the trash, because an operation has put its data back. */
+  releaseReplaced(keptName: string): Promise<void> {
+    return this.#options.trash.release(keptName);
+  }
+
+  /** Deletes a volume of a preview, with its snapshots and the data that restores have replaced. */
   async deletePreviewVolume(name: string, signal: AbortSignal): Promise<void> {
-    const { marks, snapshots, volumes } = this.#options;
+    const { marks, snapshots, trash, volumes } = this.#options;
     const mark = await marks.markOf(name, signal);
+    for (const { Trash } of trash.list().filter(({ ID }) => mark !== undefined && ID === mark.ID && ID !== ''))
+      await disposeOf('preview', () => trash.deleteIf(Trash.ID, (each) => !this.#ofTrashedVolume(each).isHeld));
     for (const { id } of snapshots.list().filter(({ recordId }) => recordId === mark?.ID))
       await disposeOf('preview', () => snapshots.deleteIf(id, ({ holds }) => holds.length === 0));
     await disposeOf('preview', () => volumes.deleteVolume(name));
@@ -156,7 +199,10 @@ export class NodeCopies {
    * Applies what the managers know about the records. The snapshots of a removed record go to the trash, and the trash
    * expires. A node without managers therefore never empties its trash, unless its disk fills.
    */
-  async review({ clusterId, now, removedIds, unreachableIds }: CopyReview, signal: AbortSignal): Promise<void> {
+  async review(
+    { clusterId, now, removedIds, unreachableIds, revertibleIds }: CopyReview,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { snapshots, trash, wall, log } = this.#options;
     this.#unreachableIds = new Set(unreachableIds);
     const removed = new Set(removedIds);
@@ -169,6 +215,7 @@ export class NodeCopies {
     }
 
     await trash.settle(signal);
+    await trash.releaseHolds(revertibleIds);
     for (const stored of this.#stored().filter(({ isInTrash }) => isInTrash)) {
       // The store time of another cluster says nothing about this one.
       const start = stored.trashStart?.ClusterID === clusterId ? stored.trashStart : undefined;
@@ -211,6 +258,7 @@ export class NodeCopies {
     const chosen = this.#chooseForSpace(place);
     for (const stored of chosen) {
       if (!(await this.#delete(stored, (copy) => ({ cause: 'space', copy })))) continue;
+      this.#deletedEarlyAt.set(stored.isInTrash ? 'trash' : 'snapshots', this.#options.wall());
       const fields = { volume: stored.volume, id: stored.id, wasInTrash: stored.isInTrash, place };
       this.#options.log.warn(fields, 'deleted a copy early to free space');
     }
@@ -289,7 +337,7 @@ export class NodeCopies {
       form: 'volume',
       place: Trash.IsPooled ? 'pool' : 'disk',
       time: Trash.At,
-      isHeld: [...this.#readers].some(({ id }) => id === Trash.ID),
+      isHeld: Trash.HeldBy !== undefined || [...this.#readers].some(({ id }) => id === Trash.ID),
       isInTrash: true,
       trashedAt: Trash.At,
       trashStart: Trash.Start,

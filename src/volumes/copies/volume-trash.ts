@@ -1,5 +1,13 @@
 import { Semaphore } from '../../base/index.ts';
-import { dataGenerationOf, type TrashedVolume, type TrashStart, type VolumeMarks } from '../host/marks.ts';
+import { equalCanonical, TRASH_VOLUME_PREFIX } from '../../model/index.ts';
+import {
+  dataGenerationOf,
+  type TrashEntry,
+  type TrashedVolume,
+  type TrashStart,
+  type VolumeMark,
+  type VolumeMarks,
+} from '../host/marks.ts';
 import { disposeOf } from './deletion.ts';
 
 /** A plain local volume of the engine. */
@@ -22,10 +30,27 @@ export interface VolumeStorage {
   deleteVolume(name: string): Promise<void>;
 }
 
+/** The identity of a copy that enters the trash. */
+interface NewEntry {
+  readonly id: string;
+  /** The current wall time in milliseconds. */
+  readonly at: number;
+}
+
+/** Says where a swap keeps the data that it replaces. */
+export interface Replacement {
+  /** The name of the volume in the trash. A repeated swap uses the same one. */
+  readonly keptName: string;
+  /** The ID of the operation, if it can put the data back. */
+  readonly heldBy: string | undefined;
+  /** Gives the data to that volume in one atomic step. */
+  readonly moveData: () => Promise<void>;
+}
+
 const never = new AbortController().signal;
 
 /**
- * The volumes in a node's trash. Each is a volume of the engine named `ruche-trash-ID`, whose mark says which data it
+ * The volumes in a node's trash. Each is a volume of the engine named `ruche-trash-...`, whose mark says which data it
  * has. Removing a volume therefore only renames a directory, on either engine and with or without btrfs.
  */
 export class VolumeTrash {
@@ -54,11 +79,12 @@ export class VolumeTrash {
    * Moves the data of a volume to the trash, and removes the volume. After a crash at any point, the data is in one of
    * the two volumes, and has a mark that keeps a prune from deleting it.
    *
-   * @param entry The ID of the new copy, and the current wall time in milliseconds.
-   * @returns False if there is no plain local volume with this name.
+   * @param expected If it is set, only a volume that still has this mark is removed.
+   * @returns False if there is no such plain local volume.
    */
-  add(name: string, entry: { readonly id: string; readonly at: number }, signal: AbortSignal): Promise<boolean> {
+  add(name: string, entry: NewEntry, signal: AbortSignal, expected?: VolumeMark): Promise<boolean> {
     return this.#lock.run(async () => {
+      if (expected !== undefined && !equalCanonical(await this.#marks.markOf(name, signal), expected)) return false;
       const found = await this.#storage.inspect(name, signal);
       if (found === undefined) return false;
       await this.#storage.requireUnused(name);
@@ -66,6 +92,45 @@ export class VolumeTrash {
       else await disposeOf('empty', () => this.#storage.deleteVolume(name));
       return true;
     }, signal);
+  }
+
+  /**
+   * Moves the data of a volume to the trash, because a swap is about to replace it. The volume stays, but without its
+   * mark, so that no task takes the result of an abandoned swap for the data that it knows.
+   */
+  addReplaced(name: string, entry: NewEntry, { keptName, heldBy, moveData }: Replacement): Promise<void> {
+    return this.#lock.run(async () => {
+      const found = await this.#storage.inspect(name, never);
+      if (!found?.hasData) return await this.#marks.forget(name, never);
+
+      // After a crash, only the entry of the first attempt may still know whose data this is.
+      const details = { IsReplaced: true, ...(heldBy !== undefined && { HeldBy: heldBy }) } as const;
+      const mark = this.#findByName(keptName) ?? (await this.#createEntry(name, keptName, found, entry, details));
+      try {
+        await this.#marks.forget(name, never);
+        await moveData();
+      } finally {
+        await this.#conclude(mark);
+      }
+    });
+  }
+
+  /** Drops the entry of a volume whose data has been put back. The empty volume stays. */
+  release(keptName: string): Promise<void> {
+    return this.#lock.run(async () => {
+      const mark = this.#findByName(keptName);
+      if (mark !== undefined) await this.#forget(mark);
+    });
+  }
+
+  /** Ends the holds of all operations but these. */
+  releaseHolds(revertibleIds: readonly string[]): Promise<void> {
+    return this.#lock.run(async () => {
+      for (const mark of this.list()) {
+        const { HeldBy, ...Trash } = mark.Trash;
+        if (HeldBy !== undefined && !revertibleIds.includes(HeldBy)) await this.#write({ ...mark, Trash });
+      }
+    });
   }
 
   /** Drops the entries whose data never arrived, and those whose volume someone has deleted in a Docker Engine. */
@@ -98,8 +163,18 @@ export class VolumeTrash {
     });
   }
 
-  async #moveToTrash(name: string, found: FoundVolume, { id, at }: { id: string; at: number }): Promise<void> {
-    const Name = `ruche-trash-${id}`;
+  #findByName(name: string): TrashedVolume | undefined {
+    return this.list().find(({ Name }) => Name === name);
+  }
+
+  /** Creates the empty volume `Name`, and marks it as the place for the data of the volume `name`. */
+  async #createEntry(
+    name: string,
+    Name: string,
+    found: FoundVolume,
+    { id, at }: NewEntry,
+    details: Pick<TrashEntry, 'IsReplaced' | 'HeldBy'> = {},
+  ): Promise<TrashedVolume> {
     const original = await this.#marks.markOf(name, never);
     await this.#storage.create(Name);
     const mark: TrashedVolume = {
@@ -114,12 +189,20 @@ export class VolumeTrash {
         Volume: name,
         At: at,
         IsPending: true,
+        ...details,
         ...(found.stack !== undefined && { Stack: found.stack }),
         ...(found.isPooled && { IsPooled: true }),
         ...(found.isPooled && original?.IsSuperseded && { HasLostWrites: true }),
       },
     };
     await this.#write(mark);
+    return mark;
+  }
+
+  async #moveToTrash(name: string, found: FoundVolume, entry: NewEntry): Promise<void> {
+    const Name = TRASH_VOLUME_PREFIX + entry.id;
+    const original = await this.#marks.markOf(name, never);
+    const mark = await this.#createEntry(name, Name, found, entry);
 
     // The volume is empty between the next two steps, so no task may accept it as the data of its record.
     await this.#marks.protect(name, never);

@@ -12,7 +12,7 @@ export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Genera
   readonly IsSuperseded?: true;
   /** The volume had no ID when it was superseded, so it can have other data, such as that of a move which has just arrived. */
   readonly IsUnidentified?: true;
-  /** The superseded volume has been replaced with a snapshot. */
+  /** The superseded volume has gone to the trash. */
   readonly IsRetired?: true;
   /** The generation that a superseded volume contains. `Generation` is then that of its successor. */
   readonly DataGeneration?: number;
@@ -34,6 +34,10 @@ export interface TrashEntry {
   readonly IsPooled?: true;
   /** The volume was that of a former primary. */
   readonly HasLostWrites?: true;
+  /** An operation has put other data in its place. */
+  readonly IsReplaced?: true;
+  /** The ID of the restore that puts the data back if it fails. A review ends this hold. */
+  readonly HeldBy?: string;
   /** The data may not have arrived yet. */
   readonly IsPending?: true;
 }
@@ -152,7 +156,7 @@ export class VolumeMarks {
    */
   retire(
     current: ExpectedVolume,
-    steps: { save(): Promise<unknown>; remove(): Promise<void> },
+    steps: { save(mark: VolumeMark): Promise<unknown>; remove(): Promise<void> },
     signal: AbortSignal,
   ): Promise<void> {
     return this.#retiring.run(async () => {
@@ -160,7 +164,7 @@ export class VolumeMarks {
       await this.supersede(current, signal);
       const mark = await this.markOf(current.Name, signal);
       if (!mark?.IsSuperseded || mark.IsUnidentified || mark.Generation !== current.Generation) return;
-      await steps.save();
+      await steps.save(mark);
       await this.#lock.run(async () => {
         if (!equalCanonical(await this.#storage.read(current.Name), mark)) return;
         await this.#storage.write({ ...mark, IsRetired: true });

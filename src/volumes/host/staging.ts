@@ -1,15 +1,21 @@
 /**
  * Replaces the data of volumes in two steps, so that their tasks stop only for the second one.
  *
- * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into the volume
- * `NAME-before-ID`, and the staged one into its place. Nothing deletes the old data. Both steps can be repeated after a crash.
+ * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into a volume
+ * in the trash, and the staged one into its place. Both steps can be repeated after a crash.
  */
 
 import { chmod, chown, mkdir, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { normalizeTar } from '../../images/tar/index.ts';
-import { derivedVolumeName, type ExpectedVolume, normalPath, type VolumeReference } from '../../model/index.ts';
+import {
+  type ExpectedVolume,
+  keptVolumeName,
+  normalPath,
+  stagedVolumeName,
+  type VolumeReference,
+} from '../../model/index.ts';
 import {
   execOutput,
   isEmptyHostDirectory,
@@ -19,6 +25,8 @@ import {
   undefinedIfNotFound,
 } from '../../os/index.ts';
 import { disposeOf } from '../copies/deletion.ts';
+import type { NodeCopies } from '../copies/node-copies.ts';
+import type { Replacement } from '../copies/volume-trash.ts';
 import { failed, refused } from '../errors.ts';
 import { isLost, isPooled, moveData, removePooledData, subvolumeOf } from '../pool/pooled-data.ts';
 import {
@@ -48,11 +56,19 @@ import { requireSpace, type SpaceLimits, watchSpace } from './space.ts';
 
 type Input = AsyncIterable<Uint8Array>;
 
-const derivedName = ({ volume, operationId }: Staging, role: 'staged' | 'before') =>
-  derivedVolumeName(volume.Name, role, operationId);
-/** It has no stack label, so no operator can mount it. */
-const stagedVolume = (staging: Staging): VolumeReference => ({ Name: derivedName(staging, 'staged'), Labels: {} });
-const keptVolume = (staging: Staging): VolumeReference => ({ ...staging.volume, Name: derivedName(staging, 'before') });
+/** The marks of this node's volumes, and its trash. */
+interface Bookkeeping {
+  readonly marks: VolumeMarks;
+  readonly copies: NodeCopies;
+}
+
+/** These volumes have no stack label, so no operator can mount them. */
+const unowned = (Name: string): VolumeReference => ({ Name, Labels: {} });
+const stagedVolume = ({ volume, operationId }: Staging) => unowned(stagedVolumeName(volume.Name, operationId));
+const keptVolume = ({ volume, operationId }: Staging) => unowned(keptVolumeName(volume.Name, operationId));
+/** A node can be upgraded between a swap and its reversal. */
+const keptByVersion05 = ({ volume, operationId }: Staging) =>
+  unowned(`${volume.Name.slice(0, 230)}-before-${operationId.slice(0, 8)}`);
 
 /** Unpacks an archive of about `sizeBytes` beside a volume, and syncs it. It replaces what an earlier attempt has staged. */
 export async function stage(
@@ -198,13 +214,14 @@ export async function discard(engines: HostEngines, staging: Staging, signal: Ab
  */
 export async function revert(
   engines: HostEngines,
-  marks: VolumeMarks,
+  { marks, copies }: Bookkeeping,
   { operationId, volumes, keptVolumes }: RevertRequest,
   signal: AbortSignal,
 ): Promise<void> {
   for (const volume of volumes) {
-    const kept = keptVolume({ operationId, volume });
-    if (!keptVolumes.includes(kept.Name)) {
+    const candidates = [keptVolume({ operationId, volume }), keptByVersion05({ operationId, volume })];
+    const kept = candidates.find(({ Name }) => keptVolumes.includes(Name));
+    if (kept === undefined) {
       await removeEndedTasks(engines, volume.Name, signal);
       await disposeOf('incomplete', () => engines.volumes.remove(volume.Name));
       await marks.forget(volume.Name, signal);
@@ -223,7 +240,7 @@ export async function revert(
     }
     await mkdir(previous, { recursive: true });
     await marks.protect(volume.Name, signal);
-    await marks.forget(kept.Name, signal);
+    await copies.releaseReplaced(kept.Name);
   }
 }
 
@@ -246,7 +263,7 @@ interface Found extends Staging {
 /** Puts the staged data of all volumes in place. It returns a refusal only if neither this attempt nor an earlier one has changed any. */
 export async function swap(
   engines: HostEngines,
-  marks: VolumeMarks,
+  { marks, copies }: Bookkeeping,
   request: SwapRequest,
   signal: AbortSignal,
 ): Promise<SwapResponse> {
@@ -272,29 +289,26 @@ export async function swap(
   signal.throwIfAborted();
   // From here on, a lost connection must not leave the volumes half replaced.
   const never = new AbortController().signal;
+  const trashReplaced = copies.startReplacement();
+  const heldBy = request.isRevertible ? operationId : undefined;
   for (const one of found.filter((each) => !isDone(each))) {
-    // If the swap is abandoned halfway, no task takes the result for the data that it knows.
-    await marks.forget(one.volume.Name, never);
-    await swapOne(engines, one, never);
+    await swapOne(engines, one, (replacement) => trashReplaced(one.volume.Name, { ...replacement, heldBy }), never);
     await marks.protect(one.volume.Name, never);
   }
   const keptVolumes: string[] = [];
   for (const one of found) {
     await discard(engines, one, never);
     const { Name } = keptVolume(one);
-    if ((await engines.engine.findVolume(Name, never)) === undefined) continue;
-    // It can be the only copy of what a mistaken import or restore has replaced.
-    await marks.protect(Name, never);
-    keptVolumes.push(Name);
+    if ((await engines.engine.findVolume(Name, never)) !== undefined) keptVolumes.push(Name);
   }
   return { keptVolumes };
 }
 
-/** Empties a volume for a new record, and keeps its files as `swap` does. A volume that is already marked with that record stays as it is. */
+/** Empties a volume for a new record, and moves its files to the trash. A volume that is already marked with that record stays as it is. */
 export async function setAside(
   engines: HostEngines,
   limits: SpaceLimits,
-  marks: VolumeMarks,
+  { marks, copies }: Bookkeeping,
   expectedVolume: ExpectedVolume,
   signal: AbortSignal,
 ): Promise<void> {
@@ -303,7 +317,8 @@ export async function setAside(
   if (found === undefined || (await marks.markOf(Name, signal))?.ID === expectedVolume.ID) return;
   const volume = { Name, Labels: found.labels ?? {}, ...(IsPooled && { IsPooled }) };
   const receipt = await stageEmpty(engines, limits, { operationId, volume, sizeBytes: 0 }, signal);
-  const result = await swap(engines, marks, { operationId, volumes: [{ volume, receipt }], startsEmpty: true }, signal);
+  const request = { operationId, volumes: [{ volume, receipt }], startsEmpty: true };
+  const result = await swap(engines, { marks, copies }, request, signal);
   if ('refusal' in result) throw refused(result.refusal);
   await marks.check({ ...expectedVolume, State: 'unmarked' }, signal);
 }
@@ -322,17 +337,22 @@ async function checkSwap(engines: HostEngines, one: Found, signal: AbortSignal):
     throw refused(`volume ${keptVolume(one).Name} already exists`);
 }
 
-async function swapOne(engines: HostEngines, one: Found, signal: AbortSignal): Promise<void> {
+async function swapOne(
+  engines: HostEngines,
+  one: Found,
+  trashReplaced: (replacement: Omit<Replacement, 'heldBy'>) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
   const staged = await requireDirectory(engines, stagedVolume(one), signal);
   const directory = one.directory ?? (await createVolume(engines, one.volume, signal));
   const replaced = await subvolumeOf(directory);
   // No snapshot of the replaced data will follow, so nothing else would end the report of a failed one.
   if (replaced !== undefined) engines.pool?.snapshots.failures.delete(replaced);
-  if (await hasData(directory)) {
-    // After a crash, the kept volume may exist without a directory.
-    const kept = await findDirectory(engines, keptVolume(one), signal);
-    await moveData(engines.pool, directory, kept ?? (await createVolume(engines, keptVolume(one), signal)));
-  }
+  const kept = keptVolume(one);
+  await trashReplaced({
+    keptName: kept.Name,
+    moveData: async () => moveData(engines.pool, directory, await requireDirectory(engines, kept, signal)),
+  });
   await moveData(engines.pool, staged, directory);
   // An engine expects the directory of a volume that it removes.
   await mkdir(staged);

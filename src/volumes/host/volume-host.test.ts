@@ -101,15 +101,15 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
   test('finishes a swap that a crash has interrupted, and accepts a repeated one', async () => {
     const { pathOf, engines, stage, State } = await open();
     const swap = await stage(newData);
-    await engines.volumes.create('shop_data-before-op', {});
-    await rename(pathOf('shop_data'), pathOf('shop_data-before-op'));
+    await engines.volumes.create('ruche-trash-op-shop_data', {});
+    await rename(pathOf('shop_data'), pathOf('ruche-trash-op-shop_data'));
     // A refusal would promise that nothing has changed.
     State.Running = true;
     await expect(swap()).rejects.toThrow('still uses');
     State.Running = false;
     for (const _attempt of [1, 2]) {
-      expect(await swap()).toEqual({ keptVolumes: ['shop_data-before-op'] });
-      expect([await readdir(pathOf('shop_data')), await readdir(pathOf('shop_data-before-op'))]).toEqual([
+      expect(await swap()).toEqual({ keptVolumes: ['ruche-trash-op-shop_data'] });
+      expect([await readdir(pathOf('shop_data')), await readdir(pathOf('ruche-trash-op-shop_data'))]).toEqual([
         ['new'],
         ['old'],
       ]);
@@ -117,24 +117,26 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
   });
 
   test('reverts a swap after a crash, accepts a repeated request, and fails if the previous data was removed', async () => {
-    const { pathOf, stage, run } = await open();
+    const { pathOf, stage, run, host } = await open();
     await (await stage(newData))();
     const revert = () =>
-      run({ operation: 'revert', operationId: 'op', volumes: [volume], keptVolumes: ['shop_data-before-op'] });
+      run({ operation: 'revert', operationId: 'op', volumes: [volume], keptVolumes: ['ruche-trash-op-shop_data'] });
     await run({ operation: 'discard', ...staging });
     await rm(pathOf('shop_data'), { recursive: true });
     await revert();
     await revert();
+    expect(await host.copies.listTrashedVolumes(never)).toEqual([]);
     await run({ operation: 'discard', ...staging });
-    await expect(revert()).rejects.toThrow('shop_data-before-op does not exist');
+    await expect(revert()).rejects.toThrow('ruche-trash-op-shop_data does not exist');
     expect(await readdir(pathOf('shop_data'))).toEqual(['old']);
   });
 
-  test('protects the data that a swap has replaced from a prune', async () => {
+  test('moves the data that a swap has replaced to the trash, which a prune spares', async () => {
     const { host, stage } = await open();
     const swap = await stage(newData);
     await swap();
-    expect(await host.marks.isProtected('shop_data-before-op', never)).toBe(true);
+    expect(await host.copies.listTrashedVolumes(never)).toMatchObject([{ volume: 'shop_data', reason: 'replaced' }]);
+    expect(await host.marks.isProtected('ruche-trash-op-shop_data', never)).toBe(true);
   });
 
   test('refuses a swap if the staged volume was pruned and created again', async () => {
@@ -336,7 +338,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
     await expect(io.finish(move, never)).rejects.toThrow('container c still uses volume shop_data');
     source.State.Running = false;
     expect(await io.swap({ ...move, ...(await io.finish(move, never)) }, never)).toEqual({
-      KeptVolumes: ['shop_data-before-op'],
+      KeptVolumes: ['ruche-trash-op-shop_data'],
     });
     const describeFiles = "find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort; find . -type f | sort | xargs cksum";
     expect(await inVolume(target, describeFiles)).toBe(await inVolume(source, describeFiles));
@@ -415,7 +417,7 @@ test(
     await writeFile(join(pathOf(volume.Name), 'copied'), '');
     expect(await host.checkForTask(expectedVolume, never)).toEqual({});
     expect(await readdir(pathOf(volume.Name))).toEqual(['copied']);
-    expect(await readdir(pathOf('shop_data-before-next'))).toEqual(['old']);
+    expect(await readdir(pathOf('ruche-trash-next-shop_data'))).toEqual(['old']);
   },
 );
 

@@ -166,7 +166,7 @@ export class VolumeHost {
           load(engines, this.#limits, request, input, inner),
         );
       case 'revert':
-        return yield* this.#step(request.operationId, signal, (inner) => revert(engines, this.marks, request, inner));
+        return yield* this.#step(request.operationId, signal, (inner) => revert(engines, this, request, inner));
       case 'stage-empty':
         return yield* this.#step(request.operationId, signal, (inner) =>
           stageEmpty(engines, this.#limits, request, inner),
@@ -182,7 +182,7 @@ export class VolumeHost {
       case 'verify':
         return yield* this.#step(request.operationId, signal, (inner) => verify(engines, request, input, inner));
       case 'swap':
-        return yield* this.#step(request.operationId, signal, (inner) => swap(engines, this.marks, request, inner));
+        return yield* this.#step(request.operationId, signal, (inner) => swap(engines, this, request, inner));
       case 'discard':
         return yield* this.#step(request.operationId, signal, (inner) => discard(engines, request, inner));
       default:
@@ -195,7 +195,7 @@ export class VolumeHost {
     if (expectedVolume.State === 'new' && expectedVolume.StartsEmpty)
       await resultOf(
         this.#step(expectedVolume.ID, signal, (inner) =>
-          setAside(this.#engines, this.#limits, this.marks, expectedVolume, inner),
+          setAside(this.#engines, this.#limits, this, expectedVolume, inner),
         ),
       );
     const { Name, State, IsPooled } = expectedVolume;

@@ -61,7 +61,7 @@ export function standbySteps({
       try {
         await withTimeout(clock, deadline, (inner) => transport.retire(retirement, inner));
       } catch (error) {
-        // Old data must not prevent the move. The swap keeps it in another volume, and the user is told that name.
+        // Old data must not prevent the move. The swap moves it to the trash.
         if (!(error instanceof RucheError && error.code === 'volume-node-failed')) throw error;
       }
     }

@@ -32,6 +32,8 @@ export interface SwapRequest {
   readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
   /** The staged volumes are empty, and the next container must get the files and the owner from its image, as with a new volume. */
   readonly startsEmpty?: boolean;
+  /** A `revert` can follow, so the trash must keep the replaced data until the operation has ended. */
+  readonly isRevertible?: boolean;
   /** The staged volumes have the same files as those that they replace. */
   readonly isConversion?: true;
 }

@@ -123,7 +123,7 @@ export class VolumeTransport {
       await resultOf(this.#call(nodeId, { operation: 'supersede', volumes: [expectedVolume] }, signal));
   }
 
-  /** Has a former primary replace its superseded volume with a snapshot. It leaves any other data of that name alone. */
+  /** Has a node move its superseded volume to the trash. It leaves any other data of that name alone. */
   async retire({ nodeId, ...request }: Retirement, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'snapshot-retire', ...request }, signal));
   }
@@ -427,7 +427,7 @@ export class VolumeTransport {
   }
 
   /**
-   * Replaces the data of volumes with the staged data, and keeps the old data in new volumes. No container may be running with them.
+   * Replaces the data of volumes with the staged data, and moves the old data to the trash. No container may be running with them.
    * After a refusal, nothing has changed. After an error, repeat the call until it has a result.
    */
   swap(nodeId: NodeId, request: SwapRequest, signal: AbortSignal): Promise<SwapResponse> {

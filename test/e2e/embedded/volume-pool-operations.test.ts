@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { StepInput } from '../../../src/control/index.ts';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
-import type { NodeId, VolumeReference } from '../../../src/model/index.ts';
+import { keptVolumeName, type NodeId, type VolumeReference } from '../../../src/model/index.ts';
 import { Store } from '../../../src/store/index.ts';
 import {
   embeddedVolumeEngine,
@@ -127,7 +127,7 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     const input: StepInput = { ID, Spec, TotalBytes: 0, Receipts: [], KeptVolumes: [], ContainerID: '' };
     await runner.copy(input, never);
     const finished = await runner.finish(input, never);
-    expect(await swap(ID, Volume, finished?.Receipts?.[0])).toEqual({ keptVolumes: [`${Volume.Name}-before-${ID}`] });
+    expect(await swap(ID, Volume, finished?.Receipts?.[0])).toEqual({ keptVolumes: [keptVolumeName(Volume.Name, ID)] });
   }
 
   test('is filled from the image, hides the top of its subvolume, and frees that when it is purged', async () => {
@@ -167,13 +167,13 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     );
     await transport.stage(NODE, staging, 1, Readable.from(archive), never);
     await swap('op', staging.volume, await transport.verify(NODE, staging, Readable.from(archive), never));
-    expect([await noteOf('saved'), await noteOf('saved-before-op')]).toEqual(['first', 'second']);
+    expect([await noteOf('saved'), await noteOf(keptVolumeName('saved', 'op'))]).toEqual(['first', 'second']);
     expect(await isPooled(pathOf('saved'))).toBe(true);
   });
 
   test.each([1, 2, 3])('completes a swap that ended after step %i, and can revert it', async (count) => {
     const name = `crash${count}`;
-    const [volume, kept] = [pooled(name), `${name}-before-op`];
+    const [volume, kept] = [pooled(name), keptVolumeName(name, 'op')];
     await create(volume, 'old');
     const before = await subvolumes();
     const receipt = await transport.stageEmpty(NODE, { operationId: 'op', volume }, 0, never);
@@ -240,7 +240,7 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     const { id } = await takeOne('cloned');
     await writeFile(join(pathOf('cloned'), 'note'), 'second');
     await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
-    expect([await noteOf('cloned'), await noteOf('cloned-before-op')]).toEqual(['first', 'second']);
+    expect([await noteOf('cloned'), await noteOf(keptVolumeName('cloned', 'op'))]).toEqual(['first', 'second']);
   });
 
   test('keeps its history when the engine removes it', async () => {

@@ -142,7 +142,7 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     await addOrder();
     await ruche(`volume restore shop_db --yes --snapshot ${(await snapshots('shop_db')).at(-1)?.ID}`);
     await expectOrders(1001);
-    expect((await ruche('volume ls')).match(/shop_db-member-before-/g)).toHaveLength(3);
+    expect((await ruche('volume ls --trash')).match(/^shop_db-member /gm)).toHaveLength(3);
   });
 
   test('rebuilds the member of a dead node on a new one', async () => {

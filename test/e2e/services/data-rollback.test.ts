@@ -89,7 +89,7 @@ describe('rolling back data', requiresBtrfs, () => {
   test('rollback --data says what it discards, asks, and undoes the migration', async () => {
     expect(await ruche('stack rollback shop --data --dry-run')).toMatch(/discards [\d.]+ (s|min) of writes/);
     await expect(ruche('stack rollback shop --data')).rejects.toThrow('--yes');
-    expect(await ruche('stack rollback shop --data --yes')).toContain('shop_data-before-');
+    expect(await ruche('stack rollback shop --data --yes')).toContain('stays in the trash');
     expect(await checksums()).toBe(original);
     expect(await inside('echo $V')).toBe('1');
   });

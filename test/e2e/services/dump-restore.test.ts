@@ -177,7 +177,7 @@ describe('restores of dumps', {
       expect(await docker(`service ps --no-trunc ${stack}_web`)).toContain('waiting for restore');
       // The restart can end this command.
       await tryRuche(`exec -n ${db} touch /data/go`);
-      expect(await restoring).toContain(`ruche volume rm ${stack}_data-before-`);
+      expect(await restoring).toContain(`ruche volume rm --purge ${stack}_data`);
       expect(await inTask(db, 'md5sum /data/*')).toBe(checksum);
       await waitFor('the database serves', isServing);
       await runningTask(`${stack}_web`);

@@ -162,7 +162,7 @@ describe('PostgreSQL with backups on S3', { ...requirements }, () => {
     expect(await createCluster('backup-new', 1)).toContain('Opened the repository');
     await restoreDump(join(directory, 'new.sql'));
     await sql('drop table pgbench_accounts');
-    expect(await restoreFiles()).toMatch(/Restart shop_db.1.*ruche volume rm shop_data-before-/s);
+    expect(await restoreFiles()).toMatch(/Restart shop_db.1.*ruche volume rm --purge shop_data/s);
     expect((await tryRuche('status')).stdout).toContain('healthy');
   });
 });

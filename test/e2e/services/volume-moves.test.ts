@@ -151,11 +151,13 @@ describe('volume moves', () => {
     for (const node of ['node5', await swarm.leader(), 'node4']) {
       const output = await ruche(`volume move files.1 ${node} --yes`);
       expect(output).toContain(`Moved files.1, reader.1 to ${node}.`);
-      expect(output.includes('ruche volume rm files-before-')).toBe(node === 'node4');
+      expect(output).toContain('keeps the old copy in its trash');
       expect([(await runningTask('files')).node, (await runningTask('reader')).node]).toEqual([node, node]);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(node, 'files'))).toBe(original);
     }
-    expect(await shell(DESCRIBE_VOLUME, await pathOf('node5', 'files'))).toBe(original);
+    await expect.poll(() => ruche('volume ls --trash')).toMatch(/^files +node5 /m);
+    const trashed = await dockerOn('node5')('volume ls -q -f name=ruche-trash-');
+    expect(await shell(DESCRIBE_VOLUME, await pathOf('node5', trashed))).toBe(original);
     expect(existsSync(marker)).toBe(false);
     expect(await ruche('volume move')).toMatch(/files.1 +node4 +node5 +complete/);
     await docker('service rm files reader');
@@ -228,7 +230,9 @@ describe('volume moves', () => {
       '--label ruche.volume.nodes=node1 fresh:1 sleep 86400',
     );
     const [, removal] = (await ruche('volume move fresh node4')).split('run: ruche ');
+    await expect.poll(() => ruche('volume ls --trash')).toMatch(/^fresh +node1 /m);
     await ruche(`${removal} --yes`);
+    expect(await ruche('volume ls --trash')).not.toContain('fresh');
     expect(await dockerOn('node1')('volume ls')).not.toContain('fresh');
     await docker('service rm fresh');
   });

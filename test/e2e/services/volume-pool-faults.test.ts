@@ -70,10 +70,10 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
    */
   async function killDuring(start: () => Promise<unknown>, remaining: Set<string>): Promise<string> {
     const earlier = (await operations()).map(({ ID }) => ID);
-    const keptBefore = volumesWith('before').length;
+    const keptBefore = volumesWith('trash').length;
     const hasBegun = (phase: string) => {
       if (phase === 'staging') return volumesWith('staged').length > 0;
-      return phase !== 'swapping' || volumesWith('before').length > keptBefore;
+      return phase !== 'swapping' || volumesWith('trash').length > keptBefore;
     };
     let pid = await swarm.daemonPid(WORKER);
     const started = start();

@@ -122,12 +122,14 @@ for (const [engine, node, options] of [
         await expect(importFrom(`head -c 2000000 ${path}.tgz`)).rejects.toThrow('invalid archive');
         expect([(await runningTask(service)).id, await inside(service, 'cat /data/dir/file')]).toEqual([id, 'two']);
 
-        const kept = /\S+-before-\w+/.exec(await fromLaptop(`volume import ${name} ${path}.tgz --yes`))?.[0];
+        expect(await fromLaptop(`volume import ${name} ${path}.tgz --yes`)).toContain(`volume rm --purge ${name}`);
         await runningTask(service, id);
         expect(await inside(service, 'cat /data/dir/file')).toBe('one');
-        await fromLaptop(`volume export ${kept} ${path}-out`);
+        const [, kept] = new RegExp(`^${name} +\\w+ +(\\w+)`, 'm').exec(await ruche('volume ls --trash')) ?? [];
+        await fromLaptop(`volume export ${name} ${path}-out --snapshot ${kept}`);
         expect(await shell('cat $1; stat -c %u:%a $1', `${path}-out/dir/file`)).toBe('two\n1234:640');
-        await fromLaptop(`volume rm ${kept} --yes`);
+        await fromLaptop(`restore ${name} --from-trash --yes`);
+        expect(await inside(service, 'cat /data/dir/file')).toBe('two');
         await ruche(`stack rm ${stack} --volumes --yes`);
       },
     );

@@ -76,7 +76,7 @@ describe('volumes with snapshots', skipUnless(existsSync('/usr/bin/btrfs'), 'btr
   test('a deployment that adds the label converts the data, and creates new volumes in the pool', async () => {
     await deploy('v1', {});
     await inside('echo note > /data/note; echo upload > /site/upload');
-    expect(await deploy('v2', { [LABEL]: '24h' }, '/anonymous')).toMatch(/ruche volume rm .*shop_data-before-/);
+    expect(await deploy('v2', { [LABEL]: '24h' }, '/anonymous')).toMatch(/ruche volume rm --purge .*shop_data/);
     expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
     expect(await inside('stat -f -c %t /anonymous')).toEqual([BTRFS]);
   });

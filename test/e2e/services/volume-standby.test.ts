@@ -1,5 +1,5 @@
 // A service with two volumes on one worker, and its standby on the other. The tests build on each other.
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -8,6 +8,7 @@ import type { LedgerState } from '../../../src/volumes/index.ts';
 import { expectAlerts, requiresPromtool } from '../../support/alerts.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';
+import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { SHORT_WAITS } from '../../support/short-waits.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
@@ -24,7 +25,7 @@ describe('a service with a standby', requiresBtrfs, () => {
   let root: string;
   let primary: string;
   let standby: string;
-  const { ruche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
+  const { ruche, tryRuche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
   const stateOf = (name: string) => hostPaths(swarm.lab, { name }).state;
   const poolOf = (host: string) => join(stateOf(host), 'pool/ruche');
 
@@ -165,6 +166,35 @@ describe('a service with a standby', requiresBtrfs, () => {
     await ruche(`volume move shop_app ${standby} --yes`);
     [primary, standby] = [standby, primary];
     expect(await writeAndWait('moved')).toMatchObject({ generation: 2 });
+  });
+
+  test('a primary with an older disk starts no task, and the advice of the status recovers the newer writes', async () => {
+    const [pool = '', file = '', image = ''] = ['pool', 'pool.img', 'older.img'].map((name) =>
+      join(stateOf(primary), name),
+    );
+    await writeAndWait('yesterday');
+    await succeed('sh', [
+      '-c',
+      'fsfreeze -f "$1" && cp --sparse=always "$2" "$3"; fsfreeze -u "$1"',
+      'sh',
+      pool,
+      file,
+      image,
+    ]);
+    await writeAndWait('moved');
+    await labOk(['kill', '--lab', swarm.lab.name, primary]);
+    await succeed('umount', ['--lazy', pool]);
+    renameSync(image, file);
+    await swarm.start(primary);
+
+    const findAdvice = async () =>
+      /"ruche (volume move shop_data \S+ --accept-data-loss)"/.exec((await tryRuche('status')).stdout)?.[1];
+    const advice = await waitFor('the status asks which copy continues', findAdvice, OPERATION_TIMEOUT_MS);
+    expect(await commandsOn(() => swarm.socketOf(primary)).docker('ps -q --filter name=shop_app')).toBe('');
+    await ruche(`${advice} --yes`);
+    [primary, standby] = [standby, primary];
+    expect(await inside('cat /data/note')).toBe('moved');
+    await waitForCopy('the syncs go the other way', ({ generation }) => generation === 3);
   });
 
   test('the copy goes to the trash after the label is removed, and a purge deletes only that', async () => {

@@ -10,7 +10,7 @@ import {
   lifeOfStandby,
   unresolvedFailure,
 } from '../workload/data.ts';
-import { afterSetUp, lossAfterRestore, lossOfPrimary, lossWithOldCopy } from '../workload/failovers.ts';
+import { afterSetUp, lossAfterRestore, lossOfPrimary, lossWithOldCopy, returnWithOlderDisk, faultAfter } from '../workload/failovers.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -173,6 +173,17 @@ export const dataBugs: readonly Bug[] = [
     plan: quietAfter(lifeOfStandby()),
     seed: 3,
     symptom: 'from before its confirmation',
+  },
+  {
+    ...dataBug('sync-without-ancestry', 'a sync does not ask the primary for a proof of its ancestry', {
+      standbyTransport: (transport) => ({
+        ...transport,
+        takeForStandby: (nodeId, request, signal) => transport.takeForStandby(nodeId, { ...request, copies: [] }, signal),
+      }),
+    }),
+    plan: afterSetUp([...returnWithOlderDisk, faultAfter(25_000, { kind: 'partition', node: 'worker2', forMs: 40_000 })]),
+    seed: 3,
+    symptom: 'was replaced by an older one',
   },
   {
     ...dataBug('failover-before-lease-ends', 'a standby is promoted as soon as its primary is down', {

@@ -1,3 +1,4 @@
+import { describeLocalSnapshot } from '../../../src/api/index.ts';
 import { RucheError } from '../../../src/base/index.ts';
 import {
   activeOperations,
@@ -52,10 +53,12 @@ export async function applyDataAction(world: World, action: DataAction): Promise
   const id = newId(random);
   try {
     await server.process.receive(server.manager.readBarrier());
-    const lost = kind === 'reset' ? findLostRecord(server.manager.view()) : undefined;
-    if (lost?.Problem === 'diverged') await world.data.reach(lost.NodeID)?.data.marks.forget(lost.Name, never);
+    const copies = kind === 'rewind' ? await localSnapshots(world, server.manager.view()) : [];
+    const lost = findLostRecord(server.manager.view());
+    if (lost?.Problem === 'diverged' && kind === 'promote') world.count('branch diverged copy chosen');
+    if (lost?.Problem === 'diverged' && kind === 'reset') await world.data.reach(lost.NodeID)?.data.marks.forget(lost.Name, never);
     await server.process.receive(
-      server.manager.update((view, now) => decide(world, view, action, id, { now, random }) ?? allOf([])),
+      server.manager.update((view, now) => decide(world, view, action, { id, copies }, { now, random }) ?? allOf([])),
     );
     if (kind === 'import')
       await server.process.receive(server.manager.update((view, now) => upload(world, view, id, now)));
@@ -69,7 +72,7 @@ function decide(
   world: World,
   view: View,
   { kind, host, slot }: DataAction,
-  id: string,
+  { id, copies }: { readonly id: string; readonly copies: readonly BackupSnapshot[] },
   context: WriteContext,
 ): Transaction | undefined {
   const { now } = context;
@@ -84,7 +87,6 @@ function decide(
   if (kind === 'move' && activeOperations(view).length > 0) world.count('branch move requested during an operation');
   if (kind === 'move')
     return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
-  if (kind === 'promote' && findLostRecord(view)?.Problem === 'diverged') world.count('branch diverged copy chosen');
   if (kind === 'promote')
     return (
       service &&
@@ -101,9 +103,10 @@ function decide(
     return operationCreation(view, id, planRestore(view, { snapshots, node, name: undefined }), now);
   }
   if (kind === 'rewind') {
-    const snapshots = localSnapshots(world, view, `${LEDGER}${slot}`);
+    const snapshots = copies.filter(({ Volume }) => Volume === `${LEDGER}${slot}`);
     const chosen = pick(context.random, snapshots);
-    const request = { node: undefined, name: undefined };
+    if (chosen?.Local?.TrashedAt !== undefined) world.count('branch restore from the trash requested');
+    const request = { node: undefined, name: undefined, copies };
     return chosen && operationCreation(view, id, planRestore(view, { ...request, snapshots: [chosen] }), now);
   }
   if (kind === 'import') {
@@ -156,23 +159,17 @@ function takeSnapshot(world: World, slot: number): void {
   }
 }
 
-/** Returns the history of a volume on all nodes, as the API lists it. */
-function localSnapshots(world: World, view: View, Volume: string): BackupSnapshot[] {
-  return [...world.hosts.values()].flatMap(({ name: Hostname, nodeId: NodeID, data }) =>
-    [...data.pool.snapshots.values()]
-      .filter(({ recordId, isReceived }) => !isReceived && view.get('volumeRecord', recordId)?.Name === Volume)
-      .map(({ id: ID, recordId, reason: Reason }) => {
-        const origin = { NodeID, Hostname, Stack: DATA_STACK, Volume, VolumeIDs: [recordId] };
-        const unused = { Time: '', ClusterID: '', Path: '', SizeBytes: 0 };
-        return {
-          ID,
-          Kind: 'files',
-          ...origin,
-          ...unused,
-          Local: { Reason, UnchangedUntil: '', ExpiresAt: '' },
-        } as const;
-      }),
-  );
+/** Returns the copies on all nodes that can be reached, including their trash, as the API lists them. */
+async function localSnapshots(world: World, view: View): Promise<BackupSnapshot[]> {
+  const reachable = [...world.hosts.values()].filter(({ nodeId }) => world.data.reach(nodeId) !== undefined);
+  const lists = await Array.fromAsync(reachable, async ({ nodeId, data }) => {
+    const reported = await data.listCopies(never);
+    // Simulated volumes have no labels.
+    return reported.flatMap(
+      (copy) => describeLocalSnapshot(view, undefined, nodeId, { ...copy, stack: DATA_STACK }) ?? [],
+    );
+  });
+  return lists.flat();
 }
 
 /** Does what the manager that receives an archive does. If it cannot reach the target, the leader must end the import. */

@@ -14,6 +14,7 @@ import {
   CLUSTER_BACKUP,
   changesNode,
   type ExpectedVolume,
+  keptVolumeName,
   type Node,
   type NodeId,
   nameOf,
@@ -184,11 +185,7 @@ export class ClusterData {
       clone: (restore, signal) =>
         stage(restore, signal, async (name, at) => {
           const { NodeID, SnapshotIDs } = sourceAs('local-snapshot', restore);
-          const entries = await call(
-            NodeID,
-            signal,
-            ({ data }) => data.pool.snapshots.get(SnapshotIDs[at] ?? '')?.entries,
-          );
+          const entries = await call(NodeID, signal, ({ data }) => data.readCopy(SnapshotIDs[at] ?? ''));
           if (entries === undefined) throw new Error(`the snapshot of ${name} does not exist`);
           return entries;
         }),
@@ -198,21 +195,17 @@ export class ClusterData {
         return taken.length === names.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       },
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
-      swap: ({ ID, Spec: { Source, Target, Stack, Volumes }, Receipts }, signal) =>
-        call(Target.NodeID, signal, (host) =>
-          swapStaged(host, Receipts, signal, (name, entries, previous) => {
-            const { data } = host;
-            const isCopy = changesNode(Source) || Source.Kind === 'conversion';
-            if (!isCopy && Source.Kind !== 'dump')
-              this.discarded.set(name, previous?.filter((entry) => !entries.includes(entry)) ?? []);
-            else if (Source.Kind === 'dump') this.discarded.delete(name);
-            if (Source.Kind === 'dump')
-              data.kept.set(`${ID}/${name}`, previous && { entries: previous, isPooled: data.isPooled(name) });
-            else if (!isCopy && !isAutomatic(view(), Stack, ID)) this.acknowledged.set(name, entries);
-            data.setPooled(
+      swap: (operation, signal) =>
+        call(operation.Spec.Target.NodeID, signal, (host) =>
+          swapStaged(host, operation, signal, (name, entries, previous) => {
+            const { Source, Stack } = operation.Spec;
+            if (changesNode(Source) || Source.Kind === 'conversion') return;
+            if (Source.Kind === 'dump') return void this.discarded.delete(name);
+            this.discarded.set(
               name,
-              Volumes.some(({ Volume }) => Volume.Name === name && Volume.IsPooled),
+              previous.filter((entry) => !entries.includes(entry)),
             );
+            if (!isAutomatic(view(), Stack, operation.ID)) this.acknowledged.set(name, entries);
           }),
         ),
       load: (restore, signal) =>
@@ -223,9 +216,16 @@ export class ClusterData {
         }),
       revert: (restore, signal) =>
         call(restore.Spec.Target.NodeID, signal, async (host): Promise<undefined> => {
-          for (const name of volumesOfOperation(restore)) await revertSwap(host, restore.ID, name, signal);
+          for (const name of volumesOfOperation(restore)) await revertSwap(host, restore, name, signal);
         }),
-      discard: async () => undefined,
+      discard: (operation, signal) =>
+        call(operation.Spec.Target.NodeID, signal, ({ data }): undefined => {
+          for (const name of volumesOfOperation(operation)) {
+            const kept = keptVolumeName(name, operation.ID);
+            data.staged.delete(`${operation.ID}/${name}`);
+            if (data.volumes.get(kept)?.entries.length === 0) data.delete(kept);
+          }
+        }),
     };
     const backups: VolumeIo['backups'] = {
       maintain: async () => ({}),
@@ -273,34 +273,44 @@ export function isInUse({ engine }: Host, name: string): boolean {
   return engine.containers().some((container) => container.isRunning && volumeNamesOf(container).includes(name));
 }
 
-/** Like the real swap, it can be repeated. */
+/** Like the real swap, it moves the replaced data to the trash, and it can be repeated. */
 async function swapStaged(
   host: Host,
-  receipts: readonly string[],
+  { ID, Spec }: StepInput,
   signal: AbortSignal,
-  onSwapped: (name: string, entries: readonly number[], previous: number[] | undefined) => void,
+  onSwapped: (name: string, entries: readonly number[], previous: readonly number[]) => void,
 ): Promise<StepResult> {
   const { data } = host;
-  const pending = [...data.staged]
-    .filter(([key]) => receipts.includes(key))
-    .map(([key, entries]) => ({ key, entries, name: key.slice(key.indexOf('/') + 1) }));
-  if (pending.some(({ name }) => isInUse(host, name))) return { refusal: 'a container still uses the volume' };
-  for (const { key, name, entries } of pending) {
-    onSwapped(name, entries, data.volumes.get(name)?.entries);
-    data.open(name).entries = [...entries];
-    data.staged.delete(key);
-    await data.marks.protect(name, signal);
+  const volumes = Spec.Volumes.map(({ Volume }) => Volume);
+  const pending = volumes.filter(({ Name }) => data.staged.has(`${ID}/${Name}`));
+  if (pending.some(({ Name }) => isInUse(host, Name))) return { refusal: 'a container still uses the volume' };
+
+  const trashReplaced = data.copies.startReplacement();
+  const heldBy = Spec.Source.Kind === 'dump' ? ID : undefined;
+  for (const { Name, IsPooled = false } of pending) {
+    const entries = data.staged.get(`${ID}/${Name}`) ?? [];
+    data.staged.delete(`${ID}/${Name}`);
+    onSwapped(Name, entries, data.open(Name).entries);
+    const keptName = keptVolumeName(Name, ID);
+    await trashReplaced(Name, { keptName, heldBy, moveData: async () => data.moveData(Name, keptName) });
+    data.open(Name).entries = [...entries];
+    data.setPooled(Name, IsPooled);
+    await data.marks.protect(Name, signal);
   }
-  return { KeptVolumes: [] };
+  return { KeptVolumes: volumes.map(({ Name }) => keptVolumeName(Name, ID)).filter((name) => data.volumes.has(name)) };
 }
 
-async function revertSwap(host: Host, operationId: string, name: string, signal: AbortSignal): Promise<void> {
+async function revertSwap(host: Host, { ID, KeptVolumes }: StepInput, name: string, signal: AbortSignal) {
   const { data } = host;
   if (isInUse(host, name)) throw new Error('a container still uses the volume');
-  const previous = data.kept.get(`${operationId}/${name}`);
-  if (previous === undefined) data.delete(name);
-  else data.open(name).entries = previous.entries;
-  data.setPooled(name, previous?.isPooled === true);
-  await data.marks.forget(name, signal);
+  const keptName = keptVolumeName(name, ID);
+  if (!KeptVolumes.includes(keptName)) {
+    data.delete(name);
+    return await data.marks.forget(name, signal);
+  }
+  const kept = data.volumes.get(keptName);
+  if (kept === undefined) throw new Error(`volume ${keptName} does not exist`);
+  if (kept.entries.length > 0) data.moveData(keptName, name);
   await data.marks.protect(name, signal);
+  await data.copies.releaseReplaced(keptName);
 }

@@ -1,6 +1,12 @@
 import type { Instant } from '../../../src/base/index.ts';
 import type { ContainerCreate } from '../../../src/engine/index.ts';
-import type { ExpectedVolume, SnapshotGroup, SnapshotReason, VolumeCheck } from '../../../src/model/index.ts';
+import type {
+  ExpectedVolume,
+  ReportedSnapshot,
+  SnapshotGroup,
+  SnapshotReason,
+  VolumeCheck,
+} from '../../../src/model/index.ts';
 import {
   dataGenerationOf,
   isTrashed,
@@ -35,18 +41,11 @@ interface DiskContents {
   readonly ledger: LedgerState | undefined;
 }
 
-interface KeptData {
-  readonly entries: number[];
-  readonly isPooled: boolean;
-}
-
 /** The volumes on the disk of one host, with the real `VolumeMarks`, `StandbyLedger` and `NodeCopies`. Every write is durable. */
 export class HostVolumes {
   readonly volumes = new Map<string, SimulatedVolume>();
   /** The data that moves and restores have prepared, by operation and volume. */
   readonly staged = new Map<string, readonly number[]>();
-  /** The data that the restores of dumps have replaced, with the same keys. */
-  readonly kept = new Map<string, KeptData | undefined>();
   readonly pool: HostPool;
   copies: NodeCopies;
   /** The snapshots that were deleted since an invariant has last emptied this list. */
@@ -133,10 +132,7 @@ export class HostVolumes {
       // The callers know the containers.
       requireUnused: async () => undefined,
       create: async (name) => void this.open(name),
-      moveData: async (from, to) => {
-        this.open(to).entries = this.open(from).entries.splice(0);
-        this.setPooled(to, this.isPooled(from));
-      },
+      moveData: async (from, to) => this.moveData(from, to),
       deleteVolume: async (name) => this.delete(name),
     };
     const ignore = () => undefined;
@@ -173,6 +169,23 @@ export class HostVolumes {
     if (isPooled) this.#pooled.add(name);
     else this.#pooled.delete(name);
     this.pool.exists ||= isPooled;
+  }
+
+  /** Gives the data of one volume to another, and leaves the first one empty. */
+  moveData(from: string, to: string): void {
+    this.open(to).entries = this.open(from).entries.splice(0);
+    this.setPooled(to, this.isPooled(from));
+  }
+
+  /** Returns the entries of a snapshot, or of a volume in the trash. */
+  readCopy(id: string): readonly number[] | undefined {
+    using trashed = this.copies.openTrashedVolume(id);
+    return (trashed === undefined ? this.pool.snapshots.get(id) : this.volumes.get(trashed.name))?.entries.slice();
+  }
+
+  /** Returns the snapshots and the volumes in the trash, as a node reports them. */
+  async listCopies(signal: AbortSignal): Promise<ReportedSnapshot[]> {
+    return [...this.pool.list(), ...(await this.copies.listTrashedVolumes(signal))];
   }
 
   /** Deletes a volume. Its snapshots stay. */

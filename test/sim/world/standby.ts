@@ -1,6 +1,6 @@
 import { type Clock, type Random, RucheError, sleep } from '../../../src/base/index.ts';
 import { type NodeId, standbyHolder } from '../../../src/model/index.ts';
-import { type StandbyTransport, volumeDataError } from '../../../src/volumes/index.ts';
+import { type StandbyTransport, type VolumeMark, volumeDataError } from '../../../src/volumes/index.ts';
 import { withProbability } from '../virtual/index.ts';
 import type { HostVolumes } from './host-volumes.ts';
 
@@ -61,12 +61,15 @@ export function simulatedStandbyTransport(
     },
     retire: ({ nodeId, current, snapshots }, signal) =>
       call(nodeId, signal, (data, isInUse) => {
-        const save = async () => {
+        const isPooled = data.isPooled(current.Name);
+        const save = async (mark: VolumeMark) => {
           if (isInUse(current.Name)) throw failure('a container still uses the volume');
+          if (!isPooled) return await data.copies.trashSuperseded(mark, signal);
           if (data.pool.isFull) throw failure('the volume pool is full');
           for (const { id } of data.takeSnapshots(snapshots, 'superseded')) await data.copies.trashSnapshot(id);
         };
-        return data.marks.retire(current, { save, remove: async () => data.delete(current.Name) }, signal);
+        const remove = async () => void (isPooled && data.delete(current.Name));
+        return data.marks.retire(current, { save, remove }, signal);
       }),
     commitStandby: (nodeId, request, signal) => call(nodeId, signal, (data) => data.standby.commit(request, signal)),
     measureSnapshot: (nodeId, _id, signal) => call(nodeId, signal, () => 1),

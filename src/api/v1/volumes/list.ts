@@ -8,7 +8,7 @@ import {
   visibleView,
   volumeMountsOn,
 } from '../../../control/index.ts';
-import { nameOf, type Permissions } from '../../../model/index.ts';
+import { copyHolderOf, nameOf, type Permissions } from '../../../model/index.ts';
 import { lastBackupOf, standbysByRecord } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -56,13 +56,16 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
           const key = `${node.ID}/${volume.Name}`;
           const LastBackup = lastBackupOf(view, node.ID, volume.Name);
           const Services = [...(users.get(key) ?? [])].sort();
-          const Standby = standbys.get(findVolumeRecord(view, node.ID, volume.Name)?.ID ?? '');
+          const record = findVolumeRecord(view, node.ID, volume.Name);
+          const Standby = standbys.get(record?.ID ?? '');
+          const holder = record && !Standby ? view.get('node', copyHolderOf(record) ?? '') : undefined;
           result.Volumes.push({
             ...volume,
             NodeID: node.ID,
             Hostname,
             Services,
             ...(Standby && { Standby }),
+            ...(holder && { FormerStandby: nameOf('node', holder) }),
             ...(LastBackup && { LastBackup }),
           });
         }

@@ -64,7 +64,9 @@ export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: 
       const reported = await withTimeout(ports.clock, deadline, (inner) =>
         requireVolumes(ports).listLocalSnapshots(node.ID, inner),
       );
-      return reported.flatMap((snapshot) => describeSnapshot(view, identity?.permissions, node.ID, snapshot) ?? []);
+      return reported.flatMap(
+        (snapshot) => describeLocalSnapshot(view, identity?.permissions, node.ID, snapshot) ?? [],
+      );
     } catch (error) {
       signal.throwIfAborted();
       Missing.push({ NodeID: node.ID, Hostname: nameOf('node', node), Reason: messageOf(error) });
@@ -99,7 +101,7 @@ function mayHaveSnapshots(view: View, node: Node): boolean {
  *
  * Without a record, only the node vouches for the names. Such a copy is in the trash, where nothing but its ID selects it.
  */
-function describeSnapshot(
+export function describeLocalSnapshot(
   view: View,
   permissions: Permissions | undefined,
   nodeId: NodeId,
@@ -200,7 +202,7 @@ async function createSnapshots(ports: ApiPorts, exchange: Exchange, name: string
       throw controlError('volume-refused', {
         reason: `the volumes of ${name} have changed in the meantime; try again`,
       });
-    snapshots.push(...taken.flatMap((snapshot) => describeSnapshot(view, permissions, nodeId, snapshot) ?? []));
+    snapshots.push(...taken.flatMap((snapshot) => describeLocalSnapshot(view, permissions, nodeId, snapshot) ?? []));
   }
   return snapshots;
 }

@@ -2,7 +2,7 @@
 import { formatList, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRemovalRequest } from '../../../contract/index.ts';
 import { findRepository, isDataUnreachable, supportsTrash } from '../../../control/index.ts';
-import type { BackupSnapshot } from '../../../model/index.ts';
+import { type BackupSnapshot, type Node, nameOf } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -10,6 +10,7 @@ import { findObject } from '../../lookup/objects.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
+import { findCopies } from './copies.ts';
 import { planOf, refused } from './discard-plan.ts';
 import { listLocalSnapshots } from './local-snapshots.ts';
 
@@ -34,10 +35,11 @@ export async function purgeVolume(
   const only = request.Node === undefined ? undefined : findObject(view, 'node', request.Node);
   const isChosen = ({ NodeID }: { readonly NodeID: string }) => only === undefined || NodeID === only.ID;
 
+  const isPurged = (copy: BackupSnapshot) =>
+    copy.Volume === Name && copy.Local?.TrashedAt !== undefined && isChosen(copy);
+
   const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
-  const trashed = Snapshots.filter(
-    (copy) => copy.Volume === Name && copy.Local?.TrashedAt !== undefined && isChosen(copy),
-  );
+  const trashed = Snapshots.filter(isPurged);
   const silent = Missing.filter(isChosen)
     .map(({ Hostname }) => Hostname)
     .sort();
@@ -46,16 +48,25 @@ export async function purgeVolume(
     throw refused(`the trash has nothing of volume ${Name}${exception}; to move a volume there, omit --purge`);
   }
 
-  const plan = planOf(
-    exchange,
-    request,
-    { id: undefined, name: `the trash of volume ${Name}` },
-    describePurge(view, Name, trashed, silent),
-  );
+  const outdated = (await findOutdatedCopies(ports, view, Name, signal)).filter(({ ID }) => isChosen({ NodeID: ID }));
+  const steps = [
+    ...describePurge(view, Name, trashed, silent),
+    ...outdated.map(
+      (node) => `Also delete the outdated copy that a move or a restore has left on ${nameOf('node', node)}.`,
+    ),
+  ];
+  const plan = planOf(exchange, request, { id: undefined, name: `the trash of volume ${Name}` }, steps);
   if (request.Plan === undefined) return plan;
 
+  for (const { ID } of outdated)
+    await withTimeout(ports.clock, { timeoutMs: PURGE_TIMEOUT_MS, what: `removing volume ${Name}`, signal }, (inner) =>
+      requireVolumes(ports).forgetVolume(ID, { Name, Labels: {} }, true, inner),
+    );
+  const purged =
+    outdated.length === 0 ? trashed : (await listLocalSnapshots(ports, exchange)).Snapshots.filter(isPurged);
+
   const remaining: string[] = [];
-  for (const [nodeId, copies] of Map.groupBy(trashed, ({ NodeID }) => NodeID)) {
+  for (const [nodeId, copies] of Map.groupBy(purged, ({ NodeID }) => NodeID)) {
     const node = findObject(view, 'node', nodeId);
     const ids = copies.map(({ ID }) => ID);
     const deadline = { timeoutMs: PURGE_TIMEOUT_MS, what: `purging volume ${Name}`, signal };
@@ -68,6 +79,13 @@ export async function purgeVolume(
       `some copies of volume ${Name} remain on ${formatList(remaining)}, because a release, a restore or an export uses them, or that node runs Ruche 0.5; try again later`,
     );
   return plan;
+}
+
+/** Returns the nodes that still have a superseded volume, if its record has been removed and can no longer retire it. */
+async function findOutdatedCopies(ports: ApiPorts, view: View, name: string, signal: AbortSignal): Promise<Node[]> {
+  if ([...view.find('volumeRecord', 'volume', name)].length > 0) return [];
+  const { volumes } = await findCopies(ports, view, name, signal);
+  return volumes.flatMap(({ NodeID, IsSuperseded }) => (IsSuperseded && view.get('node', NodeID)) || []);
 }
 
 /** The steps have no counts, because a snapshot that enters the trash meanwhile would invalidate the plan. */

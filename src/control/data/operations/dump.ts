@@ -6,7 +6,6 @@
 
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
-  derivedVolumeName,
   rebuildsVolumes,
   sourceAs,
   type Task,
@@ -19,7 +18,7 @@ import { describeReplica, replicaState } from '../../replicas/state/index.ts';
 import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
-import { emptyOtherCopies, findVolumeRecord, RecordWrites } from '../../volumes/records/index.ts';
+import { emptyOtherCopies, findVolumeRecord, oldCopyOf, RecordWrites } from '../../volumes/records/index.ts';
 import type { Verdict } from './steps.ts';
 
 type Start =
@@ -92,11 +91,10 @@ function resetMembers(view: View, restore: VolumeOperation, context: WriteContex
   const { NodeID } = restore.Spec.Target;
   const loaded = volumesOfOperation(restore).flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
   const writes = new RecordWrites(view, context);
-  // A node sets its data aside when a member starts there.
-  const setAside = emptyOtherCopies(writes, service, loaded).map(({ ID, Name, Hostname, Claims }) => ({
-    Name: Claims.length > 0 ? derivedVolumeName(Name, 'before', ID) : Name,
-    Hostname,
-  }));
+  // A node moves its data to the trash when a member starts there.
+  const setAside = emptyOtherCopies(writes, service, loaded).map((record) =>
+    record.Claims.length > 0 ? oldCopyOf(view, record) : { Name: record.Name, Hostname: record.Hostname },
+  );
   const OldCopies = [...(restore.Status.OldCopies ?? []), ...setAside];
   return { state: 'settled', status: { OldCopies }, writes: writes.transactions() };
 }
@@ -132,9 +130,14 @@ export function recordReversal(
   // A record that was displaced can return only after the one in its place has left.
   const isDisplaced = ({ ID }: VolumeRecord) => view.get('volumeRecord', ID) === undefined;
   for (const former of FormerRecords.toSorted((a, b) => Number(isDisplaced(a)) - Number(isDisplaced(b)))) {
-    const { Internal: _internal, Version: _version, OldCopies = [], ...fields } = former;
+    const { Internal: _internal, Version: _version, OldCopies = [], FormerPrimaries = [], ...fields } = former;
     const wasSwapped = former.NodeID === NodeID && names.includes(former.Name);
-    const restored = { ...fields, OldCopies, ...(wasSwapped && { Generation, State: stateOf(former) }) } as const;
+    const restored = {
+      ...fields,
+      OldCopies,
+      FormerPrimaries,
+      ...(wasSwapped && { Generation, State: stateOf(former) }),
+    } as const;
     if (isDisplaced(former)) writes.create(restored);
     else writes.update(former, { Released: undefined, Branches: undefined, ...restored });
   }

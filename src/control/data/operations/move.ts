@@ -29,6 +29,7 @@ import {
   findVolumeLocations,
   findVolumeRecord,
   hasRun,
+  oldCopyOf,
   type RelocatedVolume,
 } from '../../volumes/records/index.ts';
 import { budgetGuard, budgetRejection } from './move-budget.ts';
@@ -107,7 +108,10 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
   const relocated = arrivalsFrom(view, source.NodeID, move);
   const arrival = { nodeId: target.ID, relocated, slots: spec.MovedSlots, isPromotion: isPromotion(source) };
   writes.push(dataRelocation(view, arrival, context));
-  const OldCopies = volumesOfOperation(move).map((Name) => ({ Name, Hostname: source.Hostname }));
+  const OldCopies = volumesOfOperation(move).map((Name) => {
+    const record = relocated.find(({ volume }) => volume.Name === Name)?.record;
+    return record === undefined ? { Name, Hostname: source.Hostname } : oldCopyOf(view, record);
+  });
   return { state: 'settled', status: { OldCopies }, writes };
 }
 

@@ -41,7 +41,7 @@ describe("a restore into another service's volume", () => {
     world.commit(operationCreation(world.view, 'op', plan('shop_test', chosen), world.now));
     world.work(60);
     expect([world.operation.Phase, nodeOf('test').ID]).toEqual(['complete', chosen.ID]);
-    expect(oldCopies()).toEqual([{ Name: 'shop_test', Hostname: nameOf('node', former) }]);
+    expect(oldCopies()).toEqual([{ Name: 'shop_test', IsTrashed: true, Hostname: nameOf('node', former) }]);
   });
 
   test.each([
@@ -98,7 +98,7 @@ test('any member loads the dump of one that is gone, and the old copies of the o
   world.work(120);
   expect(world.operation.Phase).toBe('complete');
   const Hostname = nameOf('node', nodeOf('db', 1));
-  expect(oldCopies()).toEqual([{ Name: expect.stringMatching(/^shop_data-before-/), Hostname }]);
+  expect(oldCopies()).toEqual([{ Name: 'shop_data', Hostname, IsTrashed: true }]);
 });
 
 test.each([

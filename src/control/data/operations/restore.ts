@@ -8,8 +8,8 @@ import type { WriteContext } from '../../runtime/write-context.ts';
 import {
   dataRelocation,
   findVolumeRecord,
-  hostnameOfData,
   isOfGlobalService,
+  oldCopyOf,
   recordsOfSlot,
 } from '../../volumes/records/index.ts';
 import { findOriginal } from './restore-plan.ts';
@@ -50,7 +50,7 @@ export function handOver(view: View, { Spec }: VolumeOperation, context: WriteCo
   const OldCopies = relocated
     .flatMap(({ record }) => record ?? [])
     .filter(({ NodeID }) => NodeID !== Spec.Target.NodeID && view.get('node', NodeID) !== undefined)
-    .map((record) => ({ Name: record.Name, Hostname: hostnameOfData(view, record) }));
+    .map((record) => oldCopyOf(view, record));
   return { state: 'settled', status: { FormerRecords, OldCopies }, writes: [relocation] };
 }
 

@@ -112,6 +112,8 @@ export function abandonment(
 }
 
 function keptDataNote(operation: VolumeOperation): string {
-  const copies = oldCopiesOf(operation).map(({ Name, Hostname }) => `volume ${Name} on ${Hostname}`);
+  const copies = oldCopiesOf(operation).map(({ Name, Hostname, IsTrashed }) =>
+    IsTrashed ? `the trash of ${Hostname} (${Name})` : `volume ${Name} on ${Hostname}`,
+  );
   return copies.length === 0 ? '' : `; the previous data is in ${copies.join(', ')}`;
 }

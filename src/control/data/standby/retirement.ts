@@ -1,19 +1,21 @@
-/** Turns the volumes of former primaries into snapshots, which expire. See docs/design/standby.md. */
+/** Moves the volumes that a failover, a move or a restore has left on another node to its trash. See docs/design/standby.md. */
 import {
   type ExpectedVolume,
   expectedVolumeOf,
+  hasOperationEnded,
   type NodeId,
   type SnapshotGroup,
   TRASH_MS,
   type VolumeRecord,
-  volumeLock,
+  volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { slotRefOf } from '../../replicas/tasks/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
-import { findLockHolder, snapshotGroupOf } from '../../volumes/records/index.ts';
+import { listOperations, mountsOfTask, snapshotGroupOf } from '../../volumes/records/index.ts';
 
-/** Asks a node to replace its superseded volume with a snapshot. */
+/** Asks a node to move its superseded volume to the trash. One in the pool becomes a snapshot there. */
 export interface Retirement {
   readonly nodeId: NodeId;
   /** The data that has superseded the volume, on another node. */
@@ -47,7 +49,7 @@ export function retirementJob(
         if (table === 'node')
           yield* pending([...view.find('volumeRecord', 'node', id), ...view.find('volumeRecord', 'formerPrimary', id)]);
         if (table === 'volumeOperation' && after !== undefined)
-          yield* pending(view.find('volumeRecord', 'formerPrimary', after.Spec.Target.NodeID));
+          yield* pending(volumesOfOperation(after).flatMap((name) => [...view.find('volumeRecord', 'volume', name)]));
       }
     },
     input: nextRetirement,
@@ -66,10 +68,19 @@ export function retirementJob(
 function nextRetirement(view: View, id: string): Retirement | undefined {
   const record = view.get('volumeRecord', id);
   if (record === undefined || !isSafeWithoutOldVolumes(view, record)) return undefined;
-  // An operation that brings the data back to a node replaces the volume there.
-  const isUnlocked = (nodeId: NodeId) => findLockHolder(view, [volumeLock(nodeId, record.Name)]) === undefined;
-  const nodeId = record.FormerPrimaries?.find((each) => isReady(view, each) && isUnlocked(each));
+  // A move or a dump can still return to its old copy, and an operation that brings the data back to a node replaces it.
+  const operations = listOperations(view).filter((operation) => !hasOperationEnded(operation));
+  if (operations.some((operation) => volumesOfOperation(operation).includes(record.Name))) return undefined;
+  const nodeId = record.FormerPrimaries?.find((each) => isReady(view, each) && !hasGlobalReader(view, record, each));
   return nodeId && planRetirement(view, record, nodeId);
+}
+
+/** A global service that only reads a volume stays on the node, and keeps reading the old copy. */
+function hasGlobalReader(view: View, { Name }: VolumeRecord, nodeId: NodeId): boolean {
+  const node = view.get('node', nodeId);
+  return [...view.tasksOfNode(nodeId)].some(
+    (task) => slotRefOf(task).kind !== 'slot' && mountsOfTask(view, task, node).some(({ name }) => name === Name),
+  );
 }
 
 /** Until the new generation is on two nodes, a second failure can make an old volume the best data there is. */

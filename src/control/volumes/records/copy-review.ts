@@ -3,6 +3,7 @@ import type { Instant } from '../../../base/index.ts';
 import { type CopyReview, LEVEL_0_6, type Node, type NodeId, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
+import { activeDumpRestores } from './operations.ts';
 import { isLeftBehind } from './records.ts';
 
 const INTERVAL_MS = 2 * 60_000;
@@ -26,6 +27,7 @@ export function planCopyReview(view: View, recordIds: readonly string[], now: In
     now,
     removedIds: recordIds.filter((id) => view.get('volumeRecord', id) === undefined),
     unreachableIds: records.filter((record) => isDataUnreachable(view, record)).map(({ ID }) => ID),
+    revertibleIds: activeDumpRestores(view).map(({ ID }) => ID),
   };
 }
 

@@ -80,7 +80,7 @@ export {
   recordsOfSlot,
   slotOfClaim,
 } from './records.ts';
-export { dataRelocation, type RelocatedVolume } from './relocation.ts';
+export { dataRelocation, oldCopyOf, type RelocatedVolume } from './relocation.ts';
 export {
   dataMountsOn,
   nameOfReplica,

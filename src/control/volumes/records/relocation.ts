@@ -5,6 +5,7 @@ import {
   LEVEL_0_6,
   type Node,
   type NodeId,
+  type OldCopy,
   type ReplicaHostname,
   STACK_LABEL,
   type StandbyAssignment,
@@ -20,7 +21,7 @@ import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import { followRestoredHostname, hasHostnames } from './hostnames.ts';
 import { mountsOfReplica, namedAfter } from './mounts.ts';
-import { findVolumeRecord, isInRecovery, placeOf, RecordWrites } from './records.ts';
+import { findVolumeRecord, hostnameOfData, isInRecovery, placeOf, RecordWrites } from './records.ts';
 
 /** Data that a move or a restore has put on a node. */
 export interface RelocatedVolume {
@@ -103,7 +104,8 @@ function recordRelocation(
   const otherNodes = (ids: readonly NodeId[]) =>
     [...new Set(ids)].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
   const OldCopies = otherNodes([...(record.OldCopies ?? []), record.NodeID]);
-  const formerPrimaries = isPromotion ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
+  const isRetired = isPromotion || (record.NodeID !== node.ID && trashesOldCopies(writes.view));
+  const formerPrimaries = isRetired ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
   writes.update(record, {
     ...arrived,
     OldCopies,
@@ -115,6 +117,20 @@ function recordRelocation(
     // scheduler prefers the data that was in use.
     Released: isInRecovery(writes.view, record) ? record.Released : undefined,
   });
+}
+
+/** A node of version 0.5 retires only the volumes in its pool, so its other old copies stay until a user removes them. */
+function trashesOldCopies(view: View): boolean {
+  return hasFeatureLevel(view, LEVEL_0_6);
+}
+
+/** Describes the volume that stays on a node when its record moves away or starts empty. */
+export function oldCopyOf(view: View, record: Pick<VolumeRecord, 'Name' | 'NodeID' | 'Hostname'>): OldCopy {
+  return {
+    Name: record.Name,
+    Hostname: hostnameOfData(view, record),
+    ...(trashesOldCopies(view) && { IsTrashed: true }),
+  };
 }
 
 /** No standby has the new generation yet. If the data has gone to its standby, the two nodes exchange their roles. */

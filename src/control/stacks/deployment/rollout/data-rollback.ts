@@ -8,6 +8,7 @@ import {
   describeVolumes,
   isTerminal,
   newId,
+  oldCopiesOf,
   type StoredStack,
   type TakenSnapshot,
   undoCommandOf,
@@ -94,11 +95,12 @@ function awaitRestore(stack: StoredStack, { OperationID = '', ...data }: DataRol
 }
 
 function describeRestore(operation: VolumeOperation): string {
-  const { KeptVolumes = [] } = operation.Status;
+  const copies = oldCopiesOf(operation);
+  const kept = copies.filter(({ IsTrashed }) => !IsTrashed).map(({ Name }) => Name);
   const undo = undoCommandOf(operation);
   const sentences = [`The data of ${describeVolumes(volumesOfOperation(operation))} is back as before the release.`];
-  if (KeptVolumes.length > 0)
-    sentences.push(`The replaced data stays in ${describeVolumes(KeptVolumes)} until you remove it.`);
+  if (kept.length > 0) sentences.push(`The replaced data stays in ${describeVolumes(kept)} until you remove it.`);
+  else if (copies.length > 0) sentences.push('The replaced data stays in the trash for seven days.');
   if (undo !== undefined) sentences.push(`To return to it, run "${undo}", and deploy the version that wrote it again.`);
   return sentences.join(' ');
 }

@@ -5,6 +5,8 @@ import {
   hasSnapshots,
   isHostPath,
   isJob,
+  oldCopiesOf,
+  removalsOf,
   type Service,
   subjectOfOperation,
   type VolumeRecord,
@@ -68,7 +70,7 @@ export function conversionWarnings(conversions: readonly PlannedConversion[]): s
     const volumes = describeVolumes([...new Set(group.map((each) => each.record.Name))]);
     const copy = `the copy of ${volumes} ${record.IsPooled ? 'out of' : 'into'} the volume pool`;
     const outage = `${formatList(stopped)} ${stopped.length === 1 ? 'stops' : 'stop'} while ${copy} is completed and verified`;
-    return `${stopped.length === 0 ? `the deployment waits for ${copy}` : outage}; the old copy stays until you remove it`;
+    return `${stopped.length === 0 ? `the deployment waits for ${copy}` : outage}; the old copy goes to the trash`;
   });
 }
 
@@ -104,10 +106,9 @@ export function withConversion(view: View, service: Service, readiness: Readines
 
 /** Says how to remove what the conversions of a service have left since a store time. */
 function describeOldCopies(view: View, service: Service, since: Instant): string | undefined {
-  const commands = conversionsOf(view, service).flatMap(({ Spec, Status: { FinishedAt = 0, KeptVolumes = [] } }) =>
-    FinishedAt < since || KeptVolumes.length === 0
-      ? []
-      : `ruche volume rm ${KeptVolumes.join(' ')} --node ${Spec.Target.Hostname}`,
-  );
-  return commands.length === 0 ? undefined : `to remove the old copy of its data, run: ${commands.join('; ')}`;
+  const recent = conversionsOf(view, service).filter(({ Status: { FinishedAt = 0 } }) => FinishedAt >= since);
+  const commands = recent.flatMap((conversion) => removalsOf(oldCopiesOf(conversion)).map(({ command }) => command));
+  return commands.length === 0
+    ? undefined
+    : `to free the space of the old copy of its data now, run: ${commands.join('; ')}`;
 }
