@@ -48,6 +48,7 @@ export const AREAS: readonly Area[] = [
       'services/data-rollback',
       'services/snapshot-databases',
       'services/dump',
+      'services/stack-trash',
       'services/postgres',
       'services/restic',
       'sim-data',

@@ -25,6 +25,7 @@ import { acceptShortNames } from './project.ts';
 import { registerRebalance } from './rebalance.ts';
 import { registerRecipe } from './recipe/command.ts';
 import { registerRegistry } from './registry.ts';
+import { registerRestore } from './restore.ts';
 import { registerRollout } from './rollout.ts';
 import { createRoot } from './root.ts';
 import { registerRun } from './run.ts';
@@ -100,6 +101,7 @@ function buildProgram(node: NodeCommands): Command {
   program.commandsGroup('Back up and migrate:');
   registerVolume(program);
   registerBackup(program);
+  registerRestore(program);
   node.registerMigrate(program);
 
   program.commandsGroup('Other commands:');

@@ -26,6 +26,8 @@ test.each([
   'backup --socket /run/ruche.sock status',
   'backup --passphrase-file ./key status',
   'exec web list',
+  'restore shop',
+  'restore shop --from-trash',
   'stack abort shop',
 ])('"ruche %s" does not become another command', (line) => {
   expect(respell(line)).toBe(line);

@@ -125,7 +125,9 @@ export {
   type RevisionChanges,
   type RevisionInfo,
   type StackInfo,
+  type StackRestorePlan,
   type StackSummary,
+  type TrashedStackInfo,
 } from './stacks.ts';
 export {
   type BackupStatus,
@@ -175,6 +177,7 @@ export {
   describeRestorePlan,
   describeSavedSnapshots,
   describeSnapshot,
+  lastStatesOf,
   parseReplica,
   usersOf,
 } from './wording/volumes.ts';

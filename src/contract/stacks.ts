@@ -329,7 +329,47 @@ const variableUpdateResultSchema = named('VariableUpdateResult', {
   ...warningProperties,
 });
 
+const trashedStackSchema = named('TrashedStack', {
+  Name: text(),
+  RemovedAt: time('It identifies the removal among those of its stack.'),
+  ExpiresAt: time('About when it is deleted from the trash.'),
+  Volumes: list(text(), 'The volumes that were removed with it.'),
+});
+export type TrashedStackInfo = Type.Static<typeof trashedStackSchema>;
+
+const stackRestoreRequestSchema = Type.Object(
+  {
+    RemovedAt: text('the time of the removal, as the list of the trash has it'),
+    DryRun: optional(flag('With `true`, nothing changes.')),
+  },
+  { title: 'StackRestoreRequest', additionalProperties: false },
+);
+
+const stackRestorePlanSchema = named('StackRestorePlan', {
+  HasVariables: flag('Whether stored variables are put back.'),
+  Revision: optional(integer('The revision to roll back to once the volumes have been restored.')),
+  Volumes: list(
+    Type.Object({ Name: text(), NodeID: text(), Hostname: text(), Snapshot: text('The ID of its copy on that node.') }),
+    'The volumes that the client must restore.',
+  ),
+  ...warningProperties,
+});
+export type StackRestorePlan = Type.Static<typeof stackRestorePlanSchema>;
+
 export const stackOperations = {
+  'GET /trashed-stacks': {
+    id: 'listTrashedStacks',
+    summary: 'List the removals of stacks that can still be undone, oldest first',
+    permission: ['stack', 'list'],
+    response: list(trashedStackSchema),
+  },
+  'POST /stacks/{name}/restore': {
+    id: 'restoreStack',
+    summary: 'Put back the variables, secrets, configs, volume records and last revision of a removed stack',
+    permission: ['stack', 'update'],
+    request: stackRestoreRequestSchema,
+    response: stackRestorePlanSchema,
+  },
   'GET /stacks': {
     id: 'listStacks',
     summary: 'List the stacks',

@@ -782,6 +782,7 @@ export {
   serviceActions,
   stackId,
 } from './stack/stack.ts';
+export type { TrashedItem, TrashedObject, TrashedRevision } from './stack/trash.ts';
 export {
   MAX_VARIABLES_BYTES,
   type StackVariable,

@@ -15,6 +15,7 @@ import { secretKind } from './secret/secret.ts';
 import { serviceKind } from './service/kind.ts';
 import { stackRevisionKind } from './stack/revision.ts';
 import { stackKind } from './stack/stack.ts';
+import { trashedObjectKind } from './stack/trash.ts';
 import { stackVariablesKind } from './stack/variables.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/kind.ts';
@@ -60,6 +61,7 @@ const registry = {
   recovery: recoveryKind,
   volumeOperation: volumeOperationKind,
   stackVariables: stackVariablesKind,
+  trashedObject: trashedObjectKind,
 };
 
 type Registry = typeof registry;

@@ -372,6 +372,19 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Variables: [{ Name: 'MODE', Value: 'production', Generation: 1, UpdatedAt: meta.UpdatedAt, Authors: [] }],
     },
   },
+  trashedObject: {
+    ID: 'trash:shop:2026-01-01T00:00:00Z:revision',
+    ...meta,
+    Spec: { Stack: 'shop', RemovedAt: meta.UpdatedAt, TrashedAt: 1_000 },
+    Internal: {
+      Revision: 1,
+      Item: {
+        Kind: 'revision',
+        Record: { Number: 1, Origin: 'deploy', CreatedAt: meta.CreatedAt, State: 'succeeded' },
+        Content: { Services: [], Networks: [], Payloads: [] },
+      },
+    },
+  },
   replicatedImage: {
     ID: 'sha256:1',
     ...meta,

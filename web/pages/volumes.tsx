@@ -1,4 +1,5 @@
 import { useQuery } from '@tanstack/react-query';
+import { TRASH_VOLUME_PREFIX } from '../../src/model/volume/copy.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';
 import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, useParam } from '../components/basics.tsx';
@@ -6,14 +7,15 @@ import { Icon } from '../components/icon.tsx';
 import { VolumeOperations } from '../components/moves.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
 import { VolumeLink } from '../components/protection.tsx';
+import { Trash } from '../components/trash.tsx';
 import { get, messageOf, refresh, remove, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { byName, count, quote, sentence } from '../data/format.ts';
-import { denial } from '../data/session.ts';
+import { denial, permissions } from '../data/session.ts';
 import { useSpecs } from '../data/specs.ts';
 import { isActive } from '../data/states.ts';
 import type { NodeSummary, Service, TaskSummary, VolumeRecordInfo } from '../data/types.ts';
-import { RECORDS } from '../data/volumes.ts';
+import { RECORDS, refreshVolumes } from '../data/volumes.ts';
 
 /** Each node lists its own volumes, so a larger cluster is shown one node at a time. */
 const MAX_NODES = 48;
@@ -40,7 +42,9 @@ async function readNode(node: NodeSummary, signal: AbortSignal): Promise<Row[]> 
   if (node.State === 'down') throw new Error('the node is down');
   const list = async (filters: object) => {
     const query = new URLSearchParams({ node: node.ID, filters: JSON.stringify(filters) });
-    return (await get<{ Volumes: Volume[] | null }>(`/volumes?${query}`, signal)).Volumes ?? [];
+    const { Volumes } = await get<{ Volumes: Volume[] | null }>(`/volumes?${query}`, signal);
+    // The trash has its own list.
+    return (Volumes ?? []).filter(({ Name }) => !Name.startsWith(TRASH_VOLUME_PREFIX));
   };
   const volumes = await list({});
   const unused = new Set((volumes.length > 0 ? await list({ dangling: ['true'] }) : []).map(({ Name }) => Name));
@@ -208,6 +212,7 @@ export function Volumes() {
           />
         </Card>
       )}
+      {permissions().operatesAnyStack && <Trash />}
       <VolumeOperations />
       {(backups.length > 0 || rows.length > 0) && <Backups />}
     </Page>
@@ -240,7 +245,7 @@ function ConfirmRemoval({ record: { ID, Name, NodeID, Hostname } }: { record: Vo
       verb="Remove"
       typedName={Name}
       command={`ruche volume rm ${quote(Name)} --node ${quote(Hostname)}`}
-      run={() => submit(plan.Fingerprint).then(refresh('/volumes')).then(refresh(RECORDS))}
+      run={() => submit(plan.Fingerprint).then(refresh('/volumes')).then(refreshVolumes)}
     >
       {plan.Steps.join(' ')}
     </Confirm>

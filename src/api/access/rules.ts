@@ -130,6 +130,7 @@ const v1Rules: { readonly [E in V1Endpoint]?: V1Rule<E> } = {
   'GET /nodes/{id}/drain-preview': anyUser,
   'GET /status': read.status,
   'GET /stacks': stack.list,
+  'GET /trashed-stacks': stack.listTrashed,
   'POST /stacks/{name}/previews': adminOnly,
   'GET /usage': read.clusterUsage,
   'GET /nodes/{id}/usage': read.nodeUsage,

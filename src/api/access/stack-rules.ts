@@ -37,6 +37,11 @@ export const list: V1Rule<'GET /stacks'> =
   (stack) =>
     permissions.views(stack.Name) ? stack : undefined;
 
+export const listTrashed: V1Rule<'GET /trashed-stacks'> =
+  ({ permissions }) =>
+  (stack) =>
+    permissions.operates(stack.Name) ? stack : undefined;
+
 export const read: Rule = ({ permissions, exchange }) => {
   const name = exchange.param('name');
   if (!permissions.views(name)) throw hidden(exchange);

@@ -109,6 +109,7 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   }),
   'POST /stacks/{name}/rollback': stack,
   'DELETE /stacks/{name}': stack,
+  'POST /stacks/{name}/restore': ({ RemovedAt, DryRun }) => ({ removedAt: RemovedAt, dryRun: DryRun }),
   'POST /stacks/{name}/variables': ({ Variables = [] }) => ({
     set: Variables.flatMap(({ Name, Value }) => (Value === null ? [] : Name)).join(','),
     removed: Variables.flatMap(({ Name, Value }) => (Value === null ? Name : [])).join(','),

@@ -101,7 +101,7 @@ export function registerStack(program: Command): void {
       'Remove the services, networks, secrets, configs and revisions of a stack. Its volumes and variables stay, unless it is a preview',
     )
     .argument(...optionalStack)
-    .option('--volumes', 'Also move the volumes of the stack on all nodes to the trash, and delete its variables')
+    .option('--volumes', 'Also move the volumes of the stack on all nodes to the trash, with its variables')
     .option('-y, --yes', 'Do not prompt before deleting volumes, or before removing a stack that is not named')
     .action(async (name: string | undefined, flags: ConnectionOptions & RemoveFlags) => {
       await removeStack(await resolveDaemon(flags), name, flags);

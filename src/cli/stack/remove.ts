@@ -7,7 +7,7 @@ import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
 import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
-import { fetchTrash } from '../volume/trash.ts';
+import { fetchTrash, fetchTrashedStacks } from '../volume/trash.ts';
 import { removePreview } from './previews.ts';
 import { describeResult, followDeployment } from './wait.ts';
 
@@ -32,7 +32,7 @@ export async function removeStack(
   if (parentStackOf(name) !== undefined && (await removePreview(daemon, name, yes === true))) return;
   if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
   if (volumes && !yes)
-    await confirm(`This moves the volumes of ${name} on all nodes to the trash, and deletes its variables. Continue?`);
+    await confirm(`This moves the volumes of ${name} on all nodes to the trash, with its variables. Continue?`);
   else if (givenName === undefined && !yes) await confirm(`Remove the stack ${name}? Its volumes and variables stay.`);
   const exists = await runRemoval(daemon, name, false);
   if (process.exitCode === 1) return;
@@ -41,7 +41,7 @@ export async function removeStack(
   if (!exists && deleted === 0) throw responseError({ status: 404, message: `stack ${name} not found` });
   if (volumes) await runRemoval(daemon, name, true);
   writeOutput(`The stack ${name} is removed.\n`);
-  if (deleted > 0) await printTrashAdvice(daemon, name);
+  if (volumes) await printTrashAdvice(daemon, name);
   for (const { Name } of await fetchApi<Array<{ Name: string }>>(daemon, `/networks?filters=${stackFilter(name)}`))
     writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: docker network rm ${Name}`)}\n`);
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
@@ -55,8 +55,11 @@ export async function removeStack(
 async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<void> {
   const { Snapshots } = await fetchTrash(daemon);
   const names = [...new Set(Snapshots.flatMap(({ Stack, Volume = '' }) => (Stack === stack ? Volume : [])))].sort();
+  if ((await fetchTrashedStacks(daemon)).some(({ Name }) => Name === stack))
+    writeOutput(`It stays in the trash for seven days. To bring it back, run: ruche restore ${stack} --from-trash\n`);
+  else if (names.length > 0)
+    writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
   if (names.length === 0) return;
-  writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
   writeOutput(`${printable(`To free the space now, run: ruche volume rm --purge ${names.join(' ')}`)}\n`);
 }
 

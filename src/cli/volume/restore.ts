@@ -49,7 +49,7 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }
 
-async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
+export async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
   const submit = (options: Omit<RestoreRequest, 'Snapshots'>) => {
     const body = {
       Snapshots: snapshots.map(({ ID }) => ID),

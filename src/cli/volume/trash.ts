@@ -1,5 +1,6 @@
+import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { v1 } from '../../contract/index.ts';
+import { lastStatesOf, type TrashedStackInfo, v1 } from '../../contract/index.ts';
 import type { BackupSnapshot } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
@@ -14,22 +15,29 @@ export async function fetchTrash(daemon: DaemonAddress) {
   return { Snapshots: Snapshots.filter(({ Local }) => Local?.TrashedAt !== undefined), Missing };
 }
 
+/** Returns the removals of stacks that can be undone, oldest first. */
+export async function fetchTrashedStacks(daemon: DaemonAddress): Promise<TrashedStackInfo[]> {
+  try {
+    return await fetchApi(daemon, v1('GET /trashed-stacks'));
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'daemon-too-old') return [];
+    throw error;
+  }
+}
+
 /** Prints the trash. It then fails if a node is missing, so that a script never takes a part for the whole. */
 export async function listTrash(flags: ConnectionOptions & ListFlags): Promise<void> {
-  const trash = await fetchTrash(await resolveDaemon(flags));
-  if (flags.json) printJson(trash);
+  const daemon = await resolveDaemon(flags);
+  const [trash, Stacks] = await Promise.all([fetchTrash(daemon), fetchTrashedStacks(daemon)]);
+  if (flags.json) printJson({ ...trash, Stacks });
   else if (flags.quiet) printPlain(...new Set(trash.Snapshots.map(({ Volume = '' }) => Volume)));
-  else printTrash(trash.Snapshots);
+  else printTrash(trash.Snapshots, Stacks);
   const lines = trash.Missing.map(({ Hostname, Reason }) => printable(`${Hostname}: ${Reason}`));
   if (lines.length > 0) throw volumeCliError('volume-list-incomplete', { lines });
 }
 
-/** A removed volume can have a hundred snapshots, so only the newest state of each generation on a node gets a row. */
-function printTrash(copies: readonly BackupSnapshot[]): void {
-  const keyOf = ({ ID, NodeID, VolumeIDs: [recordId = ID] = [], Local }: BackupSnapshot) =>
-    `${NodeID} ${recordId} ${Local?.Generation}`;
-  const newest = new Map(copies.map((copy) => [keyOf(copy), copy]));
-  const rows = Array.from(newest.values(), ({ ID, Volume = '', Hostname, Time, Local }) => [
+function printTrash(copies: readonly BackupSnapshot[], stacks: readonly TrashedStackInfo[]): void {
+  const rows = lastStatesOf(copies).map(({ ID, Volume = '', Hostname, Time, Local }) => [
     Volume,
     Hostname,
     shortId(ID),
@@ -37,7 +45,9 @@ function printTrash(copies: readonly BackupSnapshot[]): void {
     formatUtcTime(Local?.ExpiresAt),
   ]);
   printTable(['NAME', 'NODE', 'SNAPSHOT', 'TIME', 'EXPIRES'], rows);
-  if (rows.length === 0) return;
-  printNote('To bring one back, run: ruche volume restore --snapshot SNAPSHOT');
-  printNote('To free its space, run: ruche volume rm --purge NAME');
+  for (const { Name, RemovedAt } of stacks) printNote(`The stack ${Name} was removed at ${formatUtcTime(RemovedAt)}.`);
+  if (rows.length + stacks.length === 0) return;
+  printNote('To bring a stack or a volume back, run: ruche restore NAME --from-trash');
+  printNote('To choose the copy of a volume, run: ruche volume restore --snapshot SNAPSHOT');
+  printNote('To free the space of a volume, run: ruche volume rm --purge NAME');
 }

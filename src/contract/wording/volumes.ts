@@ -128,3 +128,16 @@ export function parseReplica(name: string): { Service: string; Slot?: number } {
   const [, Service = name, slot] = /^(.+)\.(\d{1,9})$/.exec(name) ?? [];
   return { Service, ...(slot !== undefined && { Slot: Number(slot) }) };
 }
+
+/**
+ * Returns the copies in the trash that users see. A removed volume can have a hundred snapshots, so only the newest state
+ * of each generation on a node counts.
+ *
+ * @param copies They are sorted, oldest first.
+ */
+export function lastStatesOf(copies: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const keyOf = ({ ID, NodeID, VolumeIDs: [recordId = ID] = [], Local }: BackupSnapshot) =>
+    `${NodeID} ${recordId} ${Local?.Generation}`;
+  const trashed = copies.filter(({ Local }) => Local?.TrashedAt !== undefined);
+  return [...new Map(trashed.map((copy) => [keyOf(copy), copy])).values()];
+}

@@ -155,6 +155,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
         ' ',
       ),
     );
+    await docker('node1', `exec ${await docker('node1', 'ps -q -f volume=orders')} sh -c`, 'echo paid > /a/note');
     await docker('node1', 'service scale -d db=0');
     await expect.poll(() => docker('node1', 'ps -aq -f volume=lost'), { timeout: WAIT_MS }).toBe('');
     await apiCall(swarm.socketOf('node1'), 'DELETE', '/volumes/lost?discard=true');
@@ -181,6 +182,17 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     }
     expect(await docker('node1', 'volume ls -q')).toMatch(/^(ruche-trash-\w+\n)?spare$/);
     expect(await fetchApi(swarm.socketOf('node1'), '/ruche/v1/volume-records')).toMatchObject([{ Name: 'shop_data1' }]);
+  });
+
+  test('show the trash, and restore a volume from it', async () => {
+    await row(/orders node1 A removed volume/).waitFor();
+    await expectAccessible(admin);
+    await button('Restore orders from the trash of node1').click();
+    await button('Restore').click();
+    await see('Restored volume orders on node1.');
+    await button('Done').click();
+    const directory = await docker('node1', 'volume inspect -f {{.Mountpoint}} orders');
+    expect(await succeed('cat', [`${directory}/note`])).toBe('paid');
   });
 
   test('create an operator of one stack, who logs in on a phone and sees only that stack', async () => {

@@ -200,7 +200,9 @@ describe('a service with a standby', requiresBtrfs, () => {
   test('the copy goes to the trash after the label is removed, and a purge deletes only that', async () => {
     await deploy({ 'ruche.volume.snapshots': '1h' });
     const isTrashed = async () =>
-      new RegExp(`shop_data +${standby} +- +trash \\(standby\\)`).test(await ruche('volume snapshot ls shop_data'));
+      new RegExp(`^${findCopy()?.snapshotId.slice(0, 8)} .* ${standby} +- +trash \\(standby\\)`, 'm').test(
+        await ruche('volume snapshot ls shop_data'),
+      );
     await waitFor('the standby has moved its copy to the trash', isTrashed, OPERATION_TIMEOUT_MS);
     expect(findCopy()?.read(0, 'note')).toBe('moved');
     await ruche('volume rm --purge --yes shop_data');
@@ -209,9 +211,7 @@ describe('a service with a standby', requiresBtrfs, () => {
 
   test('a removed stack gets its data back from the trash', async () => {
     expect(await ruche('stack rm --volumes --yes shop')).toContain('ruche volume rm --purge shop_data shop_log');
-    const rows = (await ruche('volume ls --trash')).split('\n').map((row) => row.split(/ +/));
-    const [, , id] = rows.findLast(([name, node]) => name === 'shop_data' && node === primary) ?? [];
-    await ruche(`volume restore --snapshot ${id} --yes`);
+    await ruche('restore shop --from-trash --yes');
     expect(await deploy({ 'ruche.volume.standby': '1s' })).toContain('has a complete copy');
     expect(await inside('cat /data/note')).toBe('moved');
   });

@@ -10,7 +10,14 @@ import {
   lifeOfStandby,
   unresolvedFailure,
 } from '../workload/data.ts';
-import { afterSetUp, lossAfterRestore, lossOfPrimary, lossWithOldCopy, returnWithOlderDisk, faultAfter } from '../workload/failovers.ts';
+import {
+  afterSetUp,
+  faultAfter,
+  lossAfterRestore,
+  lossOfPrimary,
+  lossWithOldCopy,
+  returnWithOlderDisk,
+} from '../workload/failovers.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -178,10 +185,14 @@ export const dataBugs: readonly Bug[] = [
     ...dataBug('sync-without-ancestry', 'a sync does not ask the primary for a proof of its ancestry', {
       standbyTransport: (transport) => ({
         ...transport,
-        takeForStandby: (nodeId, request, signal) => transport.takeForStandby(nodeId, { ...request, copies: [] }, signal),
+        takeForStandby: (nodeId, request, signal) =>
+          transport.takeForStandby(nodeId, { ...request, copies: [] }, signal),
       }),
     }),
-    plan: afterSetUp([...returnWithOlderDisk, faultAfter(25_000, { kind: 'partition', node: 'worker2', forMs: 40_000 })]),
+    plan: afterSetUp([
+      ...returnWithOlderDisk,
+      faultAfter(25_000, { kind: 'partition', node: 'worker2', forMs: 40_000 }),
+    ]),
     seed: 3,
     symptom: 'was replaced by an older one',
   },

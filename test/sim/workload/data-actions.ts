@@ -56,7 +56,8 @@ export async function applyDataAction(world: World, action: DataAction): Promise
     const copies = kind === 'rewind' ? await localSnapshots(world, server.manager.view()) : [];
     const lost = findLostRecord(server.manager.view());
     if (lost?.Problem === 'diverged' && kind === 'promote') world.count('branch diverged copy chosen');
-    if (lost?.Problem === 'diverged' && kind === 'reset') await world.data.reach(lost.NodeID)?.data.marks.forget(lost.Name, never);
+    if (lost?.Problem === 'diverged' && kind === 'reset')
+      await world.data.reach(lost.NodeID)?.data.marks.forget(lost.Name, never);
     await server.process.receive(
       server.manager.update((view, now) => decide(world, view, action, { id, copies }, { now, random }) ?? allOf([])),
     );

@@ -47,6 +47,7 @@ import { updatePreviews } from './previews.ts';
 import { resolveTags } from './resolve-tags.ts';
 import { readHostsForColocation } from './start-checks.ts';
 import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
+import { listTrashedStacks, restoreStack } from './trash.ts';
 import { listVariables, updateVariables } from './variables.ts';
 
 export function stackHandlers(ports: ApiPorts) {
@@ -87,6 +88,8 @@ export function stackHandlers(ports: ApiPorts) {
     'GET /stacks/{name}/deployment': (exchange) => watchDeployment(ports, exchange).then(json),
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
+    'GET /trashed-stacks': async (exchange) => json(listTrashedStacks(await viewOf(exchange))),
+    'POST /stacks/{name}/restore': (exchange, body) => restoreStack(ports, exchange, body).then(json),
     'POST /stacks/{name}/cancel': (exchange) => cancel(ports, exchange).then(json),
     'DELETE /stacks/{name}': (exchange) => remove(ports, submit, exchange).then(json),
   } satisfies Handlers;

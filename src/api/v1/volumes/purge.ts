@@ -1,13 +1,13 @@
 /** `ruche volume rm --purge`, which is the only command that deletes the cluster's data. See docs/design/copies.md. */
 import { formatList, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRemovalRequest } from '../../../contract/index.ts';
-import { findRepository, isDataUnreachable, supportsTrash } from '../../../control/index.ts';
-import { type BackupSnapshot, type Node, nameOf } from '../../../model/index.ts';
+import { findRepository, isDataUnreachable, supportsTrash, trashPurge } from '../../../control/index.ts';
+import { type BackupSnapshot, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { findObject } from '../../lookup/objects.ts';
-import { consistentView } from '../../manager/manager-access.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import { findCopies } from './copies.ts';
@@ -78,6 +78,12 @@ export async function purgeVolume(
     throw refused(
       `some copies of volume ${Name} remain on ${formatList(remaining)}, because a release, a restore or an export uses them, or that node runs Ruche 0.5; try again later`,
     );
+
+  // The passwords of a removed stack stay for as long as a copy of one of its volumes may.
+  const keptIds = new Set(Snapshots.filter((copy) => !isPurged(copy)).flatMap(({ VolumeIDs = [] }) => VolumeIDs));
+  const isGone = (record: VolumeRecord) =>
+    record.Name === Name && !keptIds.has(record.ID) && !Missing.some(({ NodeID }) => NodeID === record.NodeID);
+  await commit(ports.swarm, signal, 'the trash', (latest) => trashPurge(latest, isGone));
   return plan;
 }
 

@@ -39,9 +39,13 @@ export function* imageUses(view: View): Iterable<ImageUse> {
     if (!isCurrentOrRollbackTarget && !hasActiveTask(view, template)) continue;
     yield* usesOf(service.Spec, template);
   }
-  // A stack can return to any revision that it keeps.
-  for (const { Internal } of view.list('stackRevision'))
-    for (const { Spec, Pin } of Internal.Content.Services)
+  // A stack can return to any revision that it keeps, and to one in the trash.
+  const kept = Array.from(view.list('stackRevision'), ({ Internal }) => Internal.Content);
+  const trashed = [...view.list('trashedObject')].flatMap(({ Internal: { Item } }) =>
+    Item.Kind === 'revision' ? Item.Content : [],
+  );
+  for (const { Services } of [...kept, ...trashed])
+    for (const { Spec, Pin } of Services)
       yield* usesOf(Spec, { Spec: Spec.TaskTemplate ?? {}, ...(Pin && { Image: { State: 'pinned', Pin } }) });
 }
 

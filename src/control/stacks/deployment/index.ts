@@ -6,7 +6,7 @@
  * - `revisions/` reads stored revisions, and compares them with the live services.
  *
  * Two other changes to a stack need no deployment: `variables.ts` stores the variables of `ruche env`, and `rotation.ts` rotates a
- * secret or a config.
+ * secret or a config. `trash.ts` brings a removed stack back.
  */
 
 export { type AcceptedRequest, acceptStackRequest } from './plan/accept-request.ts';
@@ -54,6 +54,7 @@ export {
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';
 export { stackVolumeLocations } from './revisions/stack-volumes.ts';
+export { itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { cancelDeployment, stopDeployment } from './rollout/fail-deployment.ts';
@@ -62,4 +63,5 @@ export { stackLoop } from './rollout/loop.ts';
 export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
+export { nextRestoreWrite, trashExpiryLoop, trashPurge } from './trash.ts';
 export { containsValue, decideVariableChange, variableStatuses, withoutVariables } from './variables.ts';

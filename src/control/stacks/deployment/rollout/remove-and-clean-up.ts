@@ -1,6 +1,8 @@
 import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
 import {
+  hasFeatureLevel,
   isHostPath,
+  LEVEL_0_6,
   pinOf,
   type RevisionContent,
   type RevisionRecord,
@@ -8,6 +10,7 @@ import {
   type StoredStack,
   stackRevisionId,
   stackVariablesId,
+  type VolumeRecord,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { timeOfDay } from '../../../runtime/write-context.ts';
@@ -20,6 +23,7 @@ import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import { withNote, withResult } from './fail-deployment.ts';
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
 import { monitorRemaining } from './removal-monitor.ts';
+import { saveToTrash } from './save-to-trash.ts';
 import { stoppingTasks } from './stopping-tasks.ts';
 import type { Batch } from './write-batch.ts';
 import { hasStopped } from './write-service.ts';
@@ -58,12 +62,16 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   assert(Result !== undefined, 'the result is decided before the cleanup', { id: stack.ID });
   const record = latestRecord(stack);
   const isRemoved = record.Origin === 'removal' && Result === 'succeeded';
+  const forgotten = isRemoved && forgetsVolumes ? deletedVolumes(view, stack) : undefined;
+  if (isRemoved) saveToTrash(view, stack, forgotten, batch, now);
+  if (isRemoved && !batch.isEmpty) return stack;
+
   const running = runningRevision(record, Result);
   const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
   if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
   removePayloads(stack, kept, isRemoved, batch);
-  if (isRemoved && forgetsVolumes) {
-    forgetVolumes(view, stack, batch);
+  if (forgotten !== undefined) {
+    for (const volume of forgotten) if (!batch.isFull) batch.add(recordRemoval(view, volume));
     removeVariables(view, stack, batch);
   }
   if (!batch.isEmpty) return stack;
@@ -85,20 +93,21 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
 }
 
 /**
- * Removes the records of a stack's volumes after the user has deleted them. A volume that a service of another stack
+ * Returns the records of a stack's volumes that the user has removed. A volume that a service of another stack
  * still uses keeps its record, so that the loss is reported.
  */
-function forgetVolumes(view: View, stack: StoredStack, batch: Batch): void {
-  for (const record of view.find('volumeRecord', 'stack', stack.Spec.Name)) {
-    const wasDeleted = !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0;
-    if (wasDeleted && !batch.isFull) batch.add(recordRemoval(view, record));
-  }
+function deletedVolumes(view: View, stack: StoredStack): VolumeRecord[] {
+  const records = [...view.find('volumeRecord', 'stack', stack.Spec.Name)];
+  return records.filter((record) => !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0);
 }
 
-/** The variables stay for as long as the volumes, because they may have the only copy of a database's password. */
+/**
+ * The variables may have the only copy of a database's password, so they go to the trash with the volumes. In a cluster
+ * with a node of version 0.5, which cannot store them there, they stay.
+ */
 function removeVariables(view: View, stack: StoredStack, batch: Batch): void {
   const id = stackVariablesId(stack.Spec.Name);
-  if (view.get('stackVariables', id) !== undefined && !batch.isFull)
+  if (view.get('stackVariables', id) !== undefined && hasFeatureLevel(view, LEVEL_0_6) && !batch.isFull)
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackVariables', id }] });
 }
 

@@ -1,0 +1,109 @@
+/** Lists and restores removed stacks. See docs/design/copies.md. */
+import { compareText, formatTimestamp } from '../../../base/index.ts';
+import type { RequestOf, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
+import {
+  allOf,
+  controlError,
+  hostnameOfData,
+  itemsOf,
+  nextRestoreWrite,
+  timeOfDay,
+  trashedRecordsOf,
+  trashedStacks,
+  type Warning,
+  warning,
+} from '../../../control/index.ts';
+import type { BackupSnapshot, VolumeRecord } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { commit, consistentView } from '../../manager/manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { listLocalSnapshots } from '../volumes/local-snapshots.ts';
+import { warningFields } from '../warnings.ts';
+
+export function listTrashedStacks(view: View): TrashedStackInfo[] {
+  const names = new Set(Array.from(view.list('trashedObject'), ({ Spec }) => Spec.Stack));
+  const removals = [...names].flatMap((name) => trashedStacks(view, name));
+  return removals
+    .sort((a, b) => Date.parse(a.removedAt) - Date.parse(b.removedAt))
+    .map((removal) => ({
+      Name: removal.name,
+      RemovedAt: removal.removedAt,
+      ExpiresAt: timeOfDay(view, removal.expiresAt),
+      Volumes: [...new Set(trashedRecordsOf(removal).map(({ Name }) => Name))].sort(),
+    }));
+}
+
+/**
+ * Puts back what the store had of a removed stack, and says which copies have its data. This grants nothing that the
+ * stack's operators lacked before the removal. The restores and the rollback that follow are authorized as usual.
+ *
+ * @throws {RucheError} `stack-conflict` if the stack exists again, or if the node of a volume does not respond.
+ */
+export async function restoreStack(
+  ports: ApiPorts,
+  exchange: Exchange,
+  { RemovedAt, DryRun }: RequestOf<'POST /stacks/{name}/restore'>,
+): Promise<StackRestorePlan> {
+  const { swarm, random } = ports;
+  const name = exchange.param('name');
+  exchange.subject = { id: undefined, name };
+  const view = await consistentView(swarm, exchange.signal);
+  const removal = trashedStacks(view, name).find(({ removedAt }) => removedAt === RemovedAt);
+  if (removal === undefined) throw controlError('object-not-found', { object: 'removed stack', id: name });
+
+  // An earlier attempt may have restored some of the volumes.
+  const lacksData = ({ ID }: VolumeRecord) => {
+    const current = view.get('volumeRecord', ID);
+    return current === undefined || current.Problem !== undefined;
+  };
+  const wanted = trashedRecordsOf(removal).filter(lacksData);
+  const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
+  const silent = Missing.find(({ NodeID }) => wanted.some((record) => record.NodeID === NodeID));
+  if (silent !== undefined) {
+    const reason = `${silent.Hostname} has data of stack ${name}, but it does not respond; wait for it, or remove that node to use the copies on the others`;
+    throw controlError('stack-conflict', { reason });
+  }
+  const choices = wanted.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));
+  const records = choices.flatMap(({ record, copy }) => (copy === undefined ? [] : record));
+
+  let isComplete = nextRestoreWrite(view, removal, records, { now: view.storeTime, random }) === undefined;
+  while (!DryRun && !isComplete)
+    await commit(swarm, exchange.signal, 'the stack', (latest, now) => {
+      const write = nextRestoreWrite(latest, removal, records, { now, random });
+      isComplete = write === undefined;
+      return write ?? allOf([]);
+    });
+
+  const [revision] = itemsOf(removal, 'revision');
+  const Volumes = choices.flatMap(({ record, copy }) =>
+    copy === undefined ? [] : { Name: record.Name, NodeID: copy.NodeID, Hostname: copy.Hostname, Snapshot: copy.ID },
+  );
+  return {
+    HasVariables: itemsOf(removal, 'stackVariables').length > 0,
+    ...(revision && { Revision: revision.Record.Number }),
+    Volumes: Volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Hostname, b.Hostname)),
+    ...warningFields(choices.flatMap(({ record, copy }) => describeLoss(view, record, copy) ?? [])),
+  };
+}
+
+/** Prefers the removed volume itself to the newest snapshot of the same generation. `copies` are sorted, oldest first. */
+function chooseCopy(record: VolumeRecord, copies: readonly BackupSnapshot[]): BackupSnapshot | undefined {
+  const ofRecord = copies.filter(
+    ({ VolumeIDs, Local }) =>
+      VolumeIDs?.includes(record.ID) && (Local?.Generation ?? record.Generation) === record.Generation,
+  );
+  return ofRecord.findLast((copy) => isRemovedVolume(record, copy)) ?? ofRecord.at(-1);
+}
+
+function isRemovedVolume({ NodeID }: VolumeRecord, copy: BackupSnapshot): boolean {
+  return copy.NodeID === NodeID && copy.Local?.Reason === 'removed';
+}
+
+function describeLoss(view: View, record: VolumeRecord, copy: BackupSnapshot | undefined): Warning | undefined {
+  if (copy !== undefined && isRemovedVolume(record, copy)) return undefined;
+  const absence = `the trash does not have volume ${record.Name} from ${hostnameOfData(view, record)}, because it was empty or has been deleted`;
+  const result =
+    copy === undefined ? 'it starts empty' : `it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`;
+  return warning('data-not-restored', record.Name, `${absence}; ${result}`);
+}

@@ -1,0 +1,76 @@
+/** Keeps what a removed stack needs in order to use its data again. See docs/design/copies.md. */
+import type { Instant } from '../../../../base/index.ts';
+import {
+  encodeJson,
+  hasFeatureLevel,
+  LEVEL_0_6,
+  type StoredStack,
+  stackVariablesId,
+  type TrashedItem,
+  type TrashedObject,
+  type VolumeRecord,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { initialMeta } from '../../../runtime/write-context.ts';
+import { isLeftBehind } from '../../../volumes/records/index.ts';
+import { contentOf, latestRecord } from '../revisions/lookup.ts';
+import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
+import type { Batch } from './write-batch.ts';
+
+/** An object of more characters than this gets a transaction of its own, because it can fill an entry of the Raft log. */
+const LARGE_CHARACTERS = 100_000;
+
+/**
+ * Copies some of what a removal is about to delete into the trash. The copies are complete once it adds nothing to an
+ * empty batch. A stack without data keeps only its variables there, and a preview keeps nothing.
+ *
+ * @param forgotten The records that the removal deletes. It is undefined if the volumes and the variables stay.
+ */
+export function saveToTrash(
+  view: View,
+  stack: StoredStack,
+  forgotten: readonly VolumeRecord[] | undefined,
+  batch: Batch,
+  now: Instant,
+): void {
+  if (stack.Preview !== undefined || !hasFeatureLevel(view, LEVEL_0_6)) return;
+  const { Name } = stack.Spec;
+  const RemovedAt = latestRecord(stack).CreatedAt;
+  const items = [
+    ...(stackVolumeLocations(view, Name).length > 0 ? releaseItems(view, stack) : []),
+    ...(forgotten === undefined ? [] : dataItems(view, Name, forgotten)),
+  ];
+  for (const Item of items) {
+    const ID = `trash:${Name}:${RemovedAt}:${Item.Kind === 'revision' ? Item.Kind : Item.Object.ID}`;
+    if (view.get('trashedObject', ID) !== undefined) continue;
+    if (batch.isFull || (!batch.isEmpty && encodeJson(Item).length > LARGE_CHARACTERS)) return;
+    const Spec = { Stack: Name, RemovedAt, TrashedAt: now };
+    const object: TrashedObject = { ID, ...initialMeta(view, now), Spec, Internal: { Revision: 0, Item } };
+    batch.add({ preconditions: [], changes: [{ kind: 'put', table: 'trashedObject', object }] });
+  }
+}
+
+/** Returns the revision that ran before the removal, and the secrets and configs of the stack. */
+function releaseItems(view: View, stack: StoredStack): TrashedItem[] {
+  const { Spec, Current, History, TracksDataSince } = stack;
+  const running = History.find((record) => record.Number === Current);
+  const record = running ?? History.findLast(({ Origin }) => Origin !== 'removal');
+  if (record === undefined) return [];
+  // These fields refer to revisions and snapshots that do not return with this one.
+  const { RollbackTo: _fallback, Snapshots: _snapshots, ...Record } = record;
+  const Content = contentOf(view, stack, record.Number);
+  return [
+    { Kind: 'revision', Record, Content, ...(TracksDataSince !== undefined && { TracksDataSince }) },
+    ...Array.from(view.find('secret', 'stack', Spec.Name), (secret) => ({ Kind: 'secret', Object: secret }) as const),
+    ...Array.from(view.find('config', 'stack', Spec.Name), (config) => ({ Kind: 'config', Object: config }) as const),
+  ];
+}
+
+function dataItems(view: View, stack: string, records: readonly VolumeRecord[]): TrashedItem[] {
+  const variables = view.get('stackVariables', stackVariablesId(stack));
+  const used = records.filter((record) => record.State !== 'new' && !isLeftBehind(record));
+  return [
+    ...(variables === undefined ? [] : [{ Kind: 'stackVariables', Object: variables } as const]),
+    ...used.map((record) => ({ Kind: 'volumeRecord', Object: record }) as const),
+  ];
+}

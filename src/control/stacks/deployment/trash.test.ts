@@ -1,0 +1,118 @@
+import { expect, test } from 'vitest';
+import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { LEVEL_0_5, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
+import { imageUses } from '../../cluster/image-catalog/uses.ts';
+import { type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
+import { nextRestoreWrite, trashPurge } from './trash.ts';
+import { decideVariableChange } from './variables.ts';
+
+const database = service('db', 'db:1', {
+  container: {
+    Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
+    Secrets: [{ SecretName: 'shop_key', File: { Name: 'key', UID: '0', GID: '0', Mode: 0o400 } }],
+  },
+});
+
+class TrashWorld extends StackWorld {
+  get removals(): TrashedStack[] {
+    return trashedStacks(this.view, 'shop');
+  }
+
+  /** Returns the stored password, and the content of each secret. */
+  get credentials() {
+    const variables = this.view.get('stackVariables', stackVariablesId('shop'))?.Internal.Variables ?? [];
+    const secrets = Array.from(this.view.list('secret'), (secret) => atob(payloadOf(secret).Data));
+    return [...variables.map(({ Value }) => Value), ...secrets];
+  }
+
+  deployWith(password: string): void {
+    const change = { values: new Map([['PASSWORD', password]]), keepsExisting: false, author: undefined };
+    this.apply([decideVariableChange(this.view, 'shop', change, this.clock.now()).transaction]);
+    const Secrets = [{ Name: 'shop_key', Labels, Data: btoa(`${password} key`) }];
+    expect(this.deploy([database], { Secrets }).State).toBe('succeeded');
+  }
+
+  /** Sends the two requests of `ruche stack rm --volumes`. */
+  removeWithVolumes(): void {
+    this.remove();
+    this.submit({ kind: 'removal', stack: 'shop', forgetsVolumes: true });
+    this.run(5);
+  }
+
+  restore(removal: TrashedStack = this.removals.at(-1) ?? expect.unreachable()): void {
+    const next = () =>
+      nextRestoreWrite(this.view, removal, trashedRecordsOf(removal), { now: this.clock.now(), random: this.random });
+    for (let write = next(); write !== undefined; write = next()) this.apply([write]);
+  }
+
+  wait(durationMs: number): void {
+    this.clock.advance(durationMs);
+    this.run(1);
+  }
+}
+
+function removed(level?: number): TrashWorld {
+  const world = new TrashWorld(undefined, level);
+  world.deployWith('first');
+  world.removeWithVolumes();
+  return world;
+}
+
+test('a removed stack returns with its credentials, its records and its last revision', () => {
+  const world = removed();
+  expect([world.credentials, world.view.count('volumeRecord'), world.removals.length]).toEqual([[], 0, 1]);
+  expect(Array.from(imageUses(world.view), ({ reference }) => reference)).toEqual(['db:1']);
+
+  world.restore();
+  expect(world.credentials).toEqual(['first', 'first key']);
+  const [record = expect.unreachable()] = world.view.list('volumeRecord');
+  expect(record).toMatchObject({ Name: 'shop_data', Problem: 'missing', IsRequired: true });
+
+  const { Problem: _restored, ...object } = record;
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] }]);
+  expect(world.rollBack(1).State).toBe('succeeded');
+  expect(world.images).toEqual({ db: 'db:1' });
+});
+
+test('a new deployment neither uses nor replaces what the trash has', () => {
+  const world = removed();
+  world.deployWith('second');
+  expect(world.credentials).toEqual(['second', 'second key']);
+  expect(() => world.restore()).toThrow('ruche stack rm shop --volumes && ruche restore shop --from-trash --at');
+
+  world.removeWithVolumes();
+  world.restore(world.removals[0]);
+  expect(world.credentials).toEqual(['first', 'first key']);
+});
+
+test('the seven days count from the removal of the volumes', () => {
+  const world = new TrashWorld();
+  world.deployWith('first');
+  world.remove();
+  world.wait(TRASH_MS / 2);
+  world.removeWithVolumes();
+  world.wait(TRASH_MS);
+  expect(world.removals[0]?.objects).toHaveLength(4);
+  world.wait(3_600_000);
+  expect(world.removals).toEqual([]);
+});
+
+test('nothing expires while the node with the data is away', () => {
+  const world = removed();
+  const [record = expect.unreachable()] = world.removals.flatMap(trashedRecordsOf);
+  world.loseNode(record.NodeID);
+  world.wait(2 * TRASH_MS);
+  expect(world.removals).toHaveLength(1);
+});
+
+test('the purge of its last volume deletes the rest of a stack', () => {
+  const world = removed();
+  expect(trashPurge(world.view, ({ Name }) => Name === 'other').changes).toEqual([]);
+  world.apply([trashPurge(world.view, ({ Name }) => Name === 'shop_data')]);
+  expect(world.view.count('trashedObject')).toBe(0);
+});
+
+test('the variables stay in a cluster that has no trash for them yet', () => {
+  const world = removed(LEVEL_0_5);
+  expect([world.credentials, world.removals]).toEqual([['first'], []]);
+});

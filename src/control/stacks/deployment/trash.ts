@@ -1,0 +1,201 @@
+/** Restores a removed stack from the trash, and ends its time there. See docs/design/copies.md. */
+import { formatList } from '../../../base/index.ts';
+import {
+  equalCanonical,
+  isHostPath,
+  type RevisionRecord,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+  stackVariablesId,
+  type TrashedObject,
+  type TrashedRevision,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { Change, Transaction, View } from '../../../store/index.ts';
+import { controlError } from '../../errors.ts';
+import { keyedLoop } from '../../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps } from '../../runtime/steps.ts';
+import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
+import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
+import { unchanged } from '../../runtime/writes.ts';
+import { describeVolumeRecord, findVolumeRecord, RecordWrites } from '../../volumes/records/index.ts';
+import { revisionCreation } from './plan/revision-history.ts';
+import { servicesOfStack } from './revisions/lookup.ts';
+import { itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
+import { DEFAULT_TIMEOUT_MS } from './rollout/progress.ts';
+
+/** A script that deploys and removes a stack over and over must not fill the memory of the managers. */
+const MAX_REMOVALS_PER_STACK = 20;
+/** How often an expiry that waits for a node is examined. */
+const RECHECK_MS = 3_600_000;
+
+/**
+ * Returns the next write that puts a removed stack back, or `undefined` if none is left. An interrupted restore can
+ * therefore be repeated.
+ *
+ * The result is a stack without services, whose history has its last revision for a rollback. Its volume records say
+ * that their data is missing, so no task starts until a restore has brought that back from the nodes.
+ *
+ * @param records Those of the removal's volume records of which a copy is left.
+ * @throws {RucheError} `stack-conflict` if something else has taken the place of the stack.
+ */
+export function nextRestoreWrite(
+  view: View,
+  removal: TrashedStack,
+  records: readonly VolumeRecord[],
+  context: WriteContext,
+): Transaction | undefined {
+  checkNoSuccessor(view, removal);
+  const [revision] = itemsOf(removal, 'revision');
+  return (
+    nextRecordWrite(view, records, context) ??
+    nextObjectWrite(view, removal) ??
+    (revision && historyWrite(view, removal, revision, context))
+  );
+}
+
+/** Mixing the old data with the passwords of a new deployment would leave neither of them working. */
+function checkNoSuccessor(view: View, removal: TrashedStack): void {
+  const { name, removedAt } = removal;
+  const records = trashedRecordsOf(removal);
+  const [trashedVariables] = itemsOf(removal, 'stackVariables');
+  const variables = view.get('stackVariables', stackVariablesId(name));
+  const isRestored = ({ ID }: VolumeRecord) => records.some((record) => record.ID === ID);
+  const isDeploying = (view.get('stack', stackId(name))?.Deployment.Phase ?? 'ended') !== 'ended';
+  const hasOtherVariables =
+    variables !== undefined &&
+    trashedVariables !== undefined &&
+    !equalCanonical(variables.Internal.Variables, trashedVariables.Object.Internal.Variables);
+  const hasOtherVolumes =
+    records.length > 0 &&
+    [...view.find('volumeRecord', 'stack', name)].some((record) => !isHostPath(record.Name) && !isRestored(record));
+  const obstacles = [
+    ...(isDeploying || servicesOfStack(view, name).size > 0 ? ['services'] : []),
+    ...(hasOtherVariables ? ['other variables'] : []),
+    ...(hasOtherVolumes ? ['other volumes'] : []),
+  ];
+  if (obstacles.length === 0) return;
+  const removalCommand = `ruche stack rm ${name}${records.length > 0 || hasOtherVariables ? ' --volumes' : ''}`;
+  const reason = `stack ${name} has ${formatList(obstacles)} now; to replace it with the stack that was removed, move it to the trash first: ${removalCommand} && ruche restore ${name} --from-trash --at ${removedAt}`;
+  throw controlError('stack-conflict', { reason });
+}
+
+function nextRecordWrite(view: View, records: readonly VolumeRecord[], context: WriteContext): Transaction | undefined {
+  const record = records.find(({ ID }) => view.get('volumeRecord', ID) === undefined);
+  if (record === undefined) return undefined;
+  const occupant = findVolumeRecord(view, record.NodeID, record.Name);
+  if (occupant !== undefined) {
+    const reason = `${describeVolumeRecord(view, occupant)} has other data now; remove it first: ruche volume rm ${record.Name}`;
+    throw controlError('stack-conflict', { reason });
+  }
+  const { Internal: _internal, Version: _version, Standby: _standby, ...fields } = record;
+  const writes = new RecordWrites(view, context);
+  // The leader would drop the record of a missing volume that is not required.
+  writes.create({ ...fields, State: 'marked', Problem: 'missing', IsRequired: true });
+  return writes.transactions()[0];
+}
+
+function nextObjectWrite(view: View, removal: TrashedStack): Transaction | undefined {
+  const items = [...itemsOf(removal, 'stackVariables'), ...itemsOf(removal, 'secret'), ...itemsOf(removal, 'config')];
+  const item = items.find((each) => view.get(each.Kind, each.Object.ID) === undefined);
+  if (item === undefined) return undefined;
+  const { Kind: table, Object: object } = item;
+  const put = { kind: 'put', table, object, newVersion: true } as Change; // An item has an object of its own table.
+  const absent = { kind: 'absent', table, id: object.ID } as const;
+  if (item.Kind === 'stackVariables') return { preconditions: [absent], changes: [put] };
+
+  const { Name: name = '' } = item.Object.Spec;
+  if (view.byName(item.Kind, name).length > 0) {
+    const reason = `there is another ${item.Kind} ${name} now; remove it first: docker ${item.Kind} rm ${name}`;
+    throw controlError('stack-conflict', { reason });
+  }
+  return { preconditions: [absent, { kind: 'nameFree', table: item.Kind, name }], changes: [put] };
+}
+
+/** Gives the stack the history that it had when its removal ended, except that the last revision is still there. */
+function historyWrite(
+  view: View,
+  { name, removedAt }: TrashedStack,
+  { Record: release, Content, TracksDataSince }: TrashedRevision,
+  { now }: WriteContext,
+): Transaction | undefined {
+  const stored = view.get('stack', stackId(name));
+  if (stored?.History.some((record) => equalCanonical(record, release))) return undefined;
+
+  const times = { CreatedAt: removedAt, EndedAt: removedAt };
+  const removal: RevisionRecord = { Number: release.Number + 1, Origin: 'removal', ...times, State: 'succeeded' };
+  const stack: StoredStack = {
+    ID: stackId(name),
+    ...initialMeta(view, now),
+    Spec: { Name: name },
+    History: [release, removal],
+    Deployment: { Phase: 'ended', Services: [], TimeoutMs: DEFAULT_TIMEOUT_MS, Result: 'succeeded' },
+    Volumes: [],
+    ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...(stored?.Previews && { Previews: stored.Previews }),
+    Internal: { Revision: 0 },
+  };
+  const dropped = stored?.History.filter((old) => stack.History.every((kept) => kept.Number !== old.Number)) ?? [];
+  return {
+    preconditions: [
+      stored === undefined ? { kind: 'absent', table: 'stack', id: stack.ID } : unchanged('stack', stored),
+    ],
+    changes: [
+      { kind: 'put', table: 'stack', object: stack, newVersion: true },
+      revisionCreation(view, name, { record: release, content: Content }, now),
+      revisionCreation(view, name, { record: removal, content: { Services: [], Networks: [], Payloads: [] } }, now),
+      ...dropped.map(
+        (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
+      ),
+    ],
+  };
+}
+
+/**
+ * Returns what the purge of a volume deletes in the store: its records in the trash, and the whole removal if it has
+ * no other volume. It scans the trash.
+ */
+export function trashPurge(view: View, isPurged: (record: VolumeRecord) => boolean): Transaction {
+  const stacks = new Set(Array.from(view.list('trashedObject'), ({ Spec }) => Spec.Stack));
+  const removals = [...stacks].flatMap((name) => trashedStacks(view, name));
+  const purged = removals.flatMap((removal) => {
+    const records = trashedRecordsOf(removal);
+    if (records.length > 0 && records.every(isPurged)) return removal.objects;
+    return removal.objects.filter(({ Internal: { Item } }) => Item.Kind === 'volumeRecord' && isPurged(Item.Object));
+  });
+  return removalOf(purged);
+}
+
+function removalOf(objects: readonly TrashedObject[]): Transaction {
+  return { preconditions: [], changes: objects.map(({ ID }) => ({ kind: 'remove', table: 'trashedObject', id: ID })) };
+}
+
+/** Creates the loop that deletes what the trash has had of a stack for seven days. Its keys are the names of stacks. */
+export function trashExpiryLoop(): Loop {
+  const keys = new Worklist<string>('trash-expiry');
+  const loop = keyedLoop({
+    name: 'trash-expiry',
+    keys,
+    start: (view) => eachInSteps(view.list('trashedObject'), ({ Spec }) => keys.mark(Spec.Stack)),
+    mark({ table, before, after }) {
+      const object = table === 'trashedObject' ? (after ?? before) : undefined;
+      if (object !== undefined) keys.mark(object.Spec.Stack);
+    },
+    decide: decideExpiry,
+  });
+  return { ...loop, dependsOn: ({ table }) => table === 'trashedObject' };
+}
+
+function decideExpiry(view: View, name: string, { now }: LoopContext): Decision {
+  const removals = trashedStacks(view, name);
+  if (removals.length === 0) return settled;
+  // The trash of a node that is away does not expire either.
+  const isAway = ({ NodeID }: VolumeRecord) => (view.get('node', NodeID)?.Status.State ?? 'ready') !== 'ready';
+  const isExpired = (removal: TrashedStack) => now >= removal.expiresAt && !trashedRecordsOf(removal).some(isAway);
+  const expired = removals.length > MAX_REMOVALS_PER_STACK ? removals[0] : removals.find(isExpired);
+  if (expired !== undefined) return { transactions: [removalOf(expired.objects)] };
+  const nextTimes = removals.map(({ expiresAt }) => (now < expiresAt ? expiresAt : now + RECHECK_MS));
+  return { transactions: [], recheckAt: Math.min(...nextTimes) };
+}

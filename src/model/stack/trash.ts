@@ -1,0 +1,43 @@
+/** What the cluster keeps of a removed stack, beside the data on its nodes. See docs/design/copies.md. */
+import type { Instant } from '../../base/index.ts';
+import { LEVEL_0_6 } from '../cluster/feature-level.ts';
+import type { Config } from '../config/config.ts';
+import type { Kind } from '../kind.ts';
+import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { Secret } from '../secret/secret.ts';
+import type { VolumeRecord } from '../volume/volume-record.ts';
+import type { RevisionContent } from './revision.ts';
+import type { RevisionRecord } from './stack.ts';
+import type { StackVariables } from './variables.ts';
+
+/** The revision that a stack was running. Its content also refers to the files that the cluster has kept for it. */
+export interface TrashedRevision {
+  readonly Record: RevisionRecord;
+  readonly Content: RevisionContent;
+  readonly TracksDataSince?: number;
+}
+
+export type TrashedItem =
+  | ({ readonly Kind: 'revision' } & TrashedRevision)
+  | { readonly Kind: 'stackVariables'; readonly Object: StackVariables }
+  | { readonly Kind: 'secret'; readonly Object: Secret }
+  | { readonly Kind: 'config'; readonly Object: Config }
+  | { readonly Kind: 'volumeRecord'; readonly Object: VolumeRecord };
+
+/** One object of a removed stack. They are stored one by one, because each can fill an entry of the Raft log. */
+export interface TrashedObject extends Meta {
+  readonly ID: string;
+  readonly Spec: {
+    readonly Stack: string;
+    /** The time of day at which the removal started. It is the same for all objects of one removal. */
+    readonly RemovedAt: Timestamp;
+    /** The store time from which its seven days count. */
+    readonly TrashedAt: Instant;
+  };
+  readonly Internal: InternalMeta & { readonly Item: TrashedItem };
+}
+
+export const trashedObjectKind: Kind<TrashedObject, 'stack'> = {
+  level: LEVEL_0_6,
+  indexes: { stack: ({ Spec }) => Spec.Stack },
+};

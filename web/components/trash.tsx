@@ -1,0 +1,65 @@
+import { lastStatesOf } from '../../src/contract/wording/volumes.ts';
+import { useApi, v1 } from '../data/api.ts';
+import { dateTime, quote } from '../data/format.ts';
+import { denial } from '../data/session.ts';
+import type { BackupSnapshot } from '../data/types.ts';
+import { LOCAL_SNAPSHOTS } from '../data/volumes.ts';
+import { Action } from './action.tsx';
+import { Ago, Card, Command, Notice, Table } from './basics.tsx';
+import { Restore } from './data-actions.tsx';
+
+/** Each reading asks all nodes. */
+const REFRESH_MS = 30_000;
+
+function describeOrigin({ Local }: BackupSnapshot): string {
+  if (Local?.IsStandbyCopy) return 'The copy of a standby';
+  if (Local?.Reason === 'removed') return 'A removed volume';
+  if (Local?.Reason === 'replaced') return 'Replaced data';
+  return Local?.Reason === 'superseded' ? 'Left by a failover or a move' : 'A snapshot';
+}
+
+/** Shows the removed and replaced data that the user can restore. It shows nothing if there is none. */
+export function Trash() {
+  const { data } = useApi(LOCAL_SNAPSHOTS, { everyMs: REFRESH_MS });
+  const stacks = useApi(v1('GET /trashed-stacks'), { everyMs: REFRESH_MS }).data ?? [];
+  const copies = lastStatesOf(data?.Snapshots ?? []).toReversed();
+  if (copies.length === 0) return null;
+  const stackNames = new Set(stacks.filter(({ Volumes }) => Volumes.length > 0).map(({ Name }) => Name));
+  return (
+    <Card title="Trash">
+      {data?.Missing[0] && (
+        <Notice tone="warn">
+          The trash of these nodes is not shown: {data.Missing.map(({ Hostname }) => Hostname).join(', ')}.
+        </Notice>
+      )}
+      <Table
+        // A standby's copy has the ID of its original.
+        rows={copies.map((copy) => ({ ID: `${copy.NodeID}/${copy.ID}`, copy }))}
+        empty="The trash is empty."
+        columns={{
+          Volume: ({ copy }) => copy.Volume,
+          Node: ({ copy }) => copy.Hostname,
+          Contents: ({ copy }) => describeOrigin(copy),
+          Saved: ({ copy }) => <Ago time={copy.Time} />,
+          Expires: ({ copy }) => dateTime(copy.Local?.ExpiresAt ?? ''),
+          Actions: ({ copy }) => (
+            <Action
+              label="Restore"
+              subject={`${copy.Volume} from the trash of ${copy.Hostname}`}
+              kind="quiet"
+              denied={denial.operate(copy.Stack)}
+            >
+              {stackNames.has(copy.Stack ?? '') && (
+                <div className="field">
+                  <small>This restores only the volume. To bring back its removed stack with the passwords, run</small>
+                  <Command text={`ruche restore ${quote(copy.Stack ?? '')} --from-trash`} />
+                </div>
+              )}
+              <Restore volume={copy.Volume ?? ''} snapshot={copy} siblings={[]} dumpTargets={[]} />
+            </Action>
+          ),
+        }}
+      />
+    </Card>
+  );
+}
