@@ -173,7 +173,7 @@ export class VolumeTrash {
     Name: string,
     found: FoundVolume,
     { id, at }: NewEntry,
-    details: Pick<TrashEntry, 'IsReplaced' | 'HeldBy'> = {},
+    details: Pick<TrashEntry, 'IsReplaced' | 'HeldBy'>,
   ): Promise<TrashedVolume> {
     const original = await this.#marks.markOf(name, never);
     await this.#storage.create(Name);
@@ -202,7 +202,7 @@ export class VolumeTrash {
   async #moveToTrash(name: string, found: FoundVolume, entry: NewEntry): Promise<void> {
     const Name = TRASH_VOLUME_PREFIX + entry.id;
     const original = await this.#marks.markOf(name, never);
-    const mark = await this.#createEntry(name, Name, found, entry);
+    const mark = await this.#createEntry(name, Name, found, entry, original?.IsSuperseded ? { IsReplaced: true } : {});
 
     // The volume is empty between the next two steps, so no task may accept it as the data of its record.
     await this.#marks.protect(name, never);

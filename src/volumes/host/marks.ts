@@ -34,7 +34,7 @@ export interface TrashEntry {
   readonly IsPooled?: true;
   /** The volume was that of a former primary. */
   readonly HasLostWrites?: true;
-  /** An operation has put other data in its place. */
+  /** An operation has put other data in its place, on this node or on another. */
   readonly IsReplaced?: true;
   /** The ID of the restore that puts the data back if it fails. A review ends this hold. */
   readonly HeldBy?: string;

@@ -59,9 +59,12 @@ export async function restoreStack(
   };
   const wanted = trashedRecordsOf(removal).filter(lacksData);
   const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
-  const silent = Missing.find(({ NodeID }) => wanted.some((record) => record.NodeID === NodeID));
+  // A node that is down is asked for its copies only if it had reported its trash by then.
+  const isSilent = ({ NodeID }: VolumeRecord) =>
+    view.get('node', NodeID)?.Status.State === 'down' || Missing.some((node) => node.NodeID === NodeID);
+  const silent = wanted.find(isSilent);
   if (silent !== undefined) {
-    const reason = `${silent.Hostname} has data of stack ${name}, but it does not respond; wait for it, or remove that node to use the copies on the others`;
+    const reason = `${hostnameOfData(view, silent)} has data of stack ${name}, but it does not respond; wait for it, or remove that node to use the copies on the others`;
     throw controlError('stack-conflict', { reason });
   }
   const choices = wanted.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));

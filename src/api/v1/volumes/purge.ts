@@ -81,8 +81,10 @@ export async function purgeVolume(
 
   // The passwords of a removed stack stay for as long as a copy of one of its volumes may.
   const keptIds = new Set(Snapshots.filter((copy) => !isPurged(copy)).flatMap(({ VolumeIDs = [] }) => VolumeIDs));
-  const isGone = (record: VolumeRecord) =>
-    record.Name === Name && !keptIds.has(record.ID) && !Missing.some(({ NodeID }) => NodeID === record.NodeID);
+  const hasResponded = (nodeId: string) =>
+    view.get('node', nodeId)?.Status.State !== 'down' && !Missing.some(({ NodeID }) => NodeID === nodeId);
+  const isGone = ({ ID, Name: name, NodeID }: VolumeRecord) =>
+    name === Name && !keptIds.has(ID) && hasResponded(NodeID);
   await commit(ports.swarm, signal, 'the trash', (latest) => trashPurge(latest, isGone));
   return plan;
 }

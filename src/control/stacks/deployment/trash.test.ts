@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { LEVEL_0_5, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
 import { imageUses } from '../../cluster/image-catalog/uses.ts';
 import { type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
@@ -12,6 +12,9 @@ const database = service('db', 'db:1', {
     Secrets: [{ SecretName: 'shop_key', File: { Name: 'key', UID: '0', GID: '0', Mode: 0o400 } }],
   },
 });
+
+const migration = job('migrate', 'job:1', { after: { db: 'started' } });
+const web = service('web', 'web:1', { after: { migrate: 'completed' } });
 
 class TrashWorld extends StackWorld {
   get removals(): TrashedStack[] {
@@ -29,7 +32,7 @@ class TrashWorld extends StackWorld {
     const change = { values: new Map([['PASSWORD', password]]), keepsExisting: false, author: undefined };
     this.apply([decideVariableChange(this.view, 'shop', change, this.clock.now()).transaction]);
     const Secrets = [{ Name: 'shop_key', Labels, Data: btoa(`${password} key`) }];
-    expect(this.deploy([database], { Secrets }).State).toBe('succeeded');
+    expect(this.deploy([database, migration, web], { Secrets }).State).toBe('succeeded');
   }
 
   /** Sends the two requests of `ruche stack rm --volumes`. */
@@ -61,7 +64,7 @@ function removed(level?: number): TrashWorld {
 test('a removed stack returns with its credentials, its records and its last revision', () => {
   const world = removed();
   expect([world.credentials, world.view.count('volumeRecord'), world.removals.length]).toEqual([[], 0, 1]);
-  expect(Array.from(imageUses(world.view), ({ reference }) => reference)).toEqual(['db:1']);
+  expect(Array.from(imageUses(world.view), ({ reference }) => reference)).toEqual(['db:1', 'job:1', 'web:1']);
 
   world.restore();
   expect(world.credentials).toEqual(['first', 'first key']);
@@ -71,7 +74,7 @@ test('a removed stack returns with its credentials, its records and its last rev
   const { Problem: _restored, ...object } = record;
   world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] }]);
   expect(world.rollBack(1).State).toBe('succeeded');
-  expect(world.images).toEqual({ db: 'db:1' });
+  expect(world.images).toMatchObject({ db: 'db:1', web: 'web:1' });
 });
 
 test('a new deployment neither uses nor replaces what the trash has', () => {
