@@ -34,6 +34,7 @@ export {
 } from './errors.ts';
 export { fnv1a64 } from './fnv.ts';
 export { formatBytes, formatList, formatMs, formatShellArgument, formatTimestamp, plural } from './format.ts';
+export { mergeOverlapping, reachable } from './graph.ts';
 export { IdMap } from './id-map.ts';
 export { jsonLineChunks } from './json-lines.ts';
 export { LineBuffer } from './line-buffer.ts';

@@ -180,7 +180,8 @@ export {
   hasSubstitute,
   workingTasks,
 } from './network/ingress/index.ts';
-export { affinityViolations, RuleGraph } from './placement/affinity/index.ts';
+export { affinityViolations } from './placement/affinity/index.ts';
+export { RuleGraph, snapshotGroupOf } from './placement/groups/index.ts';
 export { findObstacle, rebalanceCancellation, rebalanceStart } from './placement/rebalance/index.ts';
 export {
   conditionsAgainst,
@@ -382,7 +383,6 @@ export {
   replicatingService,
   requireNoOperation,
   servicesOfRecord,
-  snapshotGroupOf,
   supportsTrash,
   type VolumeCheckIo,
   volumeMountsOn,

@@ -10,6 +10,7 @@ import {
   type VolumeOperationIo,
   volumeOperationJob,
 } from './data/operations/index.ts';
+import { snapshotJob } from './data/snapshots/snapshot-job.ts';
 import {
   type Retirement,
   retirementJob,
@@ -26,7 +27,6 @@ import { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/remov
 import {
   copyReviewJob,
   type ReviewCopies,
-  snapshotJob,
   type TakeSnapshots,
   type VolumeCheckIo,
   volumeCheckJob,

@@ -537,6 +537,7 @@ export {
   describeAffinityRule,
   hasGroupNode,
   pinnedHostname,
+  requiresSameNode,
   runsOnAnyNode,
 } from './service/affinity.ts';
 export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';

@@ -1,4 +1,4 @@
-import { formatList } from '../../base/index.ts';
+import { formatList, mergeOverlapping } from '../../base/index.ts';
 import {
   affinityRules,
   dataNameOf,
@@ -28,7 +28,7 @@ export function keepSharersTogether(
     services.filter(({ spec }) => serviceModeKind(spec).startsWith('global')).map(({ key }) => key),
   );
   const shared = [...volumes.filter(isShared), ...sharedPaths(services.filter(({ key }) => !globalKeys.has(key)))];
-  const groups = groupsOf(shared.map((volume) => volume.services.filter((key) => !globalKeys.has(key))));
+  const groups = mergeOverlapping(shared.map((volume) => volume.services.filter((key) => !globalKeys.has(key))));
   return services.map((service) => {
     const { key, spec } = service;
     const group = groups.get(key);
@@ -36,7 +36,7 @@ export function keepSharersTogether(
     const place = list.key(key, 'volumes');
     const sharers = shared.filter((volume) => volume.services.includes(key)).flatMap((volume) => volume.services);
     const globalSharers = [...new Set(sharers.filter((other) => globalKeys.has(other)))];
-    const members = group.size > 1 ? [...group].sort() : [];
+    const members = group.length > 1 ? group.toSorted() : [];
     const names = [...members, ...globalSharers].map((other) => affinityTarget(list.translation.model.name, other));
     if (affinityRules(spec).length + names.length > MAX_AFFINITY_TARGETS)
       place.reject('invalid', `at most ${MAX_AFFINITY_TARGETS} services can share local volumes; use an NFS volume`);
@@ -71,17 +71,6 @@ function sharedPaths(services: readonly StackService[]): Array<Pick<StackVolume,
 function isShared({ isLocal, services, name }: StackVolume): boolean {
   // A template can give each service a volume of its own.
   return isLocal && services.length > 1 && !/\{\{[^{}]*\.Service\./.test(name);
-}
-
-/** Merges the lists that have a service in common, and returns the group of each service. */
-function groupsOf(lists: readonly (readonly string[])[]): ReadonlyMap<string, ReadonlySet<string>> {
-  const groups = new Map<string, ReadonlySet<string>>();
-  for (const keys of lists) {
-    const overlapping = new Set(keys.flatMap((key) => groups.get(key) ?? []));
-    const merged = new Set([...keys, ...[...overlapping].flatMap((group) => [...group])]);
-    for (const key of merged) groups.set(key, merged);
-  }
-  return groups;
 }
 
 /** A rule can omit the stack's prefix, unless the service has another name on the cluster. */

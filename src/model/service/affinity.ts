@@ -48,6 +48,11 @@ function declaredRules(spec: ServiceSpec): readonly AffinityRule[] {
   return rules;
 }
 
+/** Reports whether a rule requires the node of the service that it names, as opposed to preferring it or requiring its zone. */
+export function requiresSameNode({ kind, isRequired, topology }: AffinityRule): boolean {
+  return kind === 'with' && isRequired && topology === undefined;
+}
+
 /** Returns the stack within which a service's rules apply. The services without a stack share the empty name. */
 export function affinityScope(spec: ServiceSpec): string {
   return spec.Labels?.[STACK_LABEL] ?? '';

@@ -1,6 +1,6 @@
 import { httpRoutes } from '../ingress/routes.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
-import { affinityRules, affinityTargetNames } from './affinity.ts';
+import { affinityRules, affinityTargetNames, requiresSameNode } from './affinity.ts';
 import { dataMounts, dataNameOf, rebuildsVolumes } from './local-volumes.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
@@ -32,6 +32,6 @@ function staysOnOneNode(spec: ServiceSpec): boolean {
   const constraints = spec.TaskTemplate?.Placement?.Constraints ?? [];
   if (constraints.some((constraint) => /^\s*node\.(id|hostname)\s*==/i.test(constraint))) return true;
   return affinityRules(spec)
-    .filter(({ kind, isRequired, topology }) => kind === 'with' && isRequired && topology === undefined)
+    .filter(requiresSameNode)
     .some((rule) => affinityTargetNames(spec, rule).includes(spec.Name ?? ''));
 }

@@ -1,4 +1,4 @@
-import { relationsOf } from '../../../src/control/placement/affinity/index.ts';
+import { relationsOf } from '../../../src/control/placement/groups/index.ts';
 import type { Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { DISK_LABEL } from '../workload/placement.ts';

@@ -1,7 +1,7 @@
 /** Plans the promotion of a standby's copy. See docs/design/standby.md. */
+
 import { assert, formatList, type Instant } from '../../../base/index.ts';
 import {
-  affinityRules,
   copyHolderOf,
   isExclusive,
   isIgnoredMount,
@@ -16,9 +16,16 @@ import {
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { findUnboundServices } from '../../placement/groups/index.ts';
 import { findUnstoppedWriter, slotKey } from '../../replicas/tasks/index.ts';
 import { warning } from '../../runtime/write-context.ts';
-import { findVolumeLocations, hostnameOfData, locateReplica, placeOf } from '../../volumes/records/index.ts';
+import {
+  findVolumeLocations,
+  hostnameOfData,
+  localMountsOn,
+  locateReplica,
+  placeOf,
+} from '../../volumes/records/index.ts';
 import {
   type FailoverGroup,
   findFailoverGroup,
@@ -28,7 +35,7 @@ import {
   standbyNodeOf,
 } from '../standby/index.ts';
 import { impossible } from './errors.ts';
-import { labelsOf, localMountsOn } from './move-plan.ts';
+import { labelsOf } from './move-plan.ts';
 import type { OperationPlan } from './steps.ts';
 
 /** Returns the replicas that write to a group's volumes, and the first replica of each other member. */
@@ -61,7 +68,7 @@ export function findFailoverObstacle(view: View, group: FailoverGroup): string |
   if (standby === undefined) return 'it has no standby';
   // A job cannot have a lease. What it writes on a lost node is lost like any other write that no sync has copied.
   const unleased = group.services.filter((service) => !isJob(service.Spec) && !hasLeases(view, service, group));
-  if (unleased.length === 0) return findMissingData(group, standby) ?? findUnboundLeader(group);
+  if (unleased.length === 0) return findMissingData(group, standby) ?? describeUnboundMember(view, group);
   const names = formatList(unleased.map((service) => nameOf('service', service)));
   return `nothing stops ${names} on a node that is cut off, which needs the label ruche.unreachable.action=stop`;
 }
@@ -79,16 +86,13 @@ function describeLostDaemon({ Description }: Node): string {
   return 'only its daemon is known to have stopped, so its tasks may still run';
 }
 
-/** A service that others follow, and that follows neither data nor any of them, could restart on a node other than the standby. */
-function findUnboundLeader(group: FailoverGroup): string | undefined {
-  const isFollowing = (service: Service) =>
-    affinityRules(service.Spec).some(
-      ({ kind, isRequired, topology }) => kind === 'with' && isRequired && topology === undefined,
-    );
-  const unbound = replicasOfGroup(group).find(({ service, isWriter }) => !isWriter && !isFollowing(service));
+/** A member that follows neither data nor a member with data could restart on a node other than the standby. */
+function describeUnboundMember(view: View, group: FailoverGroup): string | undefined {
+  const writers = replicasOfGroup(group).flatMap(({ service, isWriter }) => (isWriter ? service : []));
+  const [unbound] = findUnboundServices(view, group.services, writers);
   const writer = mainWriterOf(group);
   if (unbound === undefined || writer === undefined) return undefined;
-  return `${nameOf('service', unbound.service)} would not follow the data; give it the label ruche.placement.with=${nameOf('service', writer.service)}`;
+  return `${nameOf('service', unbound)} would not follow the data; give it the label ruche.placement.with=${nameOf('service', writer.service)}`;
 }
 
 /** A task has a lease only if its service had the label when the task was created. */

@@ -11,7 +11,6 @@ import {
   type Node,
   type NodeId,
   nameOf,
-  projectDirectories,
   type Service,
   STACK_LABEL,
   sourceAs,
@@ -23,13 +22,15 @@ import {
   volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isActive, servicesRunningWith } from '../../placement/affinity/index.ts';
+import { isActive } from '../../placement/affinity/index.ts';
+import { findMovingGroup, type MovingGroup } from '../../placement/groups/index.ts';
 import { findRejection } from '../../placement/scheduler/index.ts';
 import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
 import {
   dataMountsOn,
   findVolumeRecord,
+  localMountsOn,
   nameOfReplica,
   placeOf,
   type Replica,
@@ -67,28 +68,14 @@ export interface MovePlan extends OperationPlan {
   readonly replicas: readonly Replica[];
 }
 
-/** The replicas on one node that are connected by the volumes that they share, or by `ruche.placement.with`. */
-interface Group {
-  readonly replicas: readonly Replica[];
-  /** A mount of each volume that one of them writes to, by the volume's name. */
+interface Group extends MovingGroup {
+  /** A mount of each volume that one of the moving replicas writes to, by the volume's name. */
   readonly written: ReadonlyMap<string, Mount>;
 }
 
 const sourceOf = ({ Source = '' }: Mount) => Source;
 const hasOptions = ({ VolumeOptions }: Mount) => Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0;
 const isGlobalReplica = ({ slot }: Replica) => slot === undefined;
-
-/** Like `dataMountsOn`, but it includes the volumes that the replica only reads. */
-export function localMountsOn({ service, slot }: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
-  const { TaskTemplate } = service.Spec;
-  // Each node fetches the read-only directories of a project for itself.
-  const fetched = projectDirectories(TaskTemplate).flatMap(({ Kind, Volume }) => (Kind === 'content' ? Volume : []));
-  const Mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
-    .filter((mount) => !fetched.includes(sourceOf(mount)))
-    .map((mount) => ({ ...mount, ReadOnly: false }));
-  const Spec = { ...service.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { Mounts } } };
-  return dataMountsOn({ service: { ...service, Spec }, slot }, node);
-}
 
 /** Returns the replicas that would lose their data without a node. It scans the services. */
 export function replicasWithDataOn(view: View, node: Node): Array<Replica & { readonly volumes: string[] }> {
@@ -125,7 +112,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   const all = replicasWithVolumes(view);
   const isHeld = ({ key, nodeId }: Replica) => nodeId === undefined && previous?.HeldSlots.includes(key);
   const neighbors = all.filter((replica) => replica.nodeId === named.nodeId || isHeld(replica));
-  const group = source && findGroup(view, named, neighbors, source);
+  const group = source && withWrittenVolumes(findMovingGroup(view, named, neighbors, { source, target }), source);
   if (candidates.length > 1 && !candidates.every(({ key }) => group?.replicas.some((replica) => replica.key === key)))
     throw impossible(
       `${service.Spec.Name} has several replicas with their own data; name one, such as ${nameOfReplica(named)}`,
@@ -243,17 +230,22 @@ export function planSyncOfMove(view: View, Spec: VolumeOperation['Spec']): SyncP
   return { ...plan, snapshots: { ...plan.snapshots, volumes } };
 }
 
-/** Names the services without data that must run on one node with the group. The move does not hold them or wait for them. */
-function companionWarnings(view: View, { replicas }: Group, target: Node): Warning[] {
-  const moved = new Set(replicas.map(({ service }) => service.ID));
-  const companions = replicas
-    .flatMap(({ service }) => servicesRunningWith(view, service))
-    .filter(({ ID }) => !moved.has(ID) && [...view.tasksOfService(ID)].some(isActive));
-  return companions.map((companion) => {
-    const name = nameOf('service', companion);
-    const message = `${name} is kept with the data, so it also stops, and starts on ${nameOf('node', target)} with any ports of its host; the move does not wait for it`;
+/** Names the members without data. The move does not hold them or wait for them. */
+function companionWarnings(view: View, { replicas, followers, unbound }: Group, target: Node): Warning[] {
+  const namesOfActive = (members: readonly Replica[]) =>
+    members
+      .filter(({ service }) => [...view.tasksOfService(service.ID)].some(isActive))
+      .map(({ service }) => nameOf('service', service));
+  const hostname = nameOf('node', target);
+  const following = namesOfActive(followers).map((name) => {
+    const message = `${name} is kept with the data, so it also stops, and starts on ${hostname} with any ports of its host; the move does not wait for it`;
     return warning('outage', name, message);
   });
+  const staying = namesOfActive(unbound).map((name) => {
+    const message = `${name} does not follow the data to ${hostname}, although a rule requires its node; give it the label ruche.placement.with=${replicas[0]?.service.Spec.Name}`;
+    return warning('placement', name, message);
+  });
+  return [...following, ...staying];
 }
 
 /**
@@ -284,35 +276,9 @@ function findCandidates(view: View, { service, slot, target }: MoveRequest): [Re
   return [first, ...others];
 }
 
-/** Two replicas belong together if they mount the same volume, and some replica on the node writes to it, or if both have data and must run on one node. */
-function findGroup(view: View, first: Replica, neighbors: readonly Replica[], node: Node): Group {
-  const movable = neighbors.filter((replica) => !isGlobalReplica(replica));
-  const writableMounts = movable.flatMap((replica) => dataMountsOn(replica, node));
-  const writable = new Map(writableMounts.map((mount) => [sourceOf(mount), mount]));
-  const volumesOf = new Map(movable.map((replica) => [replica.key, localMountsOn(replica, node).map(sourceOf)]));
-  const writers = movable.filter((replica) => dataMountsOn(replica, node).length > 0);
-  const replicas = new Map([[first.key, first]]);
-  const written = new Map<string, Mount>();
-  // The iteration also visits the replicas that it adds.
-  for (const { key, service } of replicas.values()) {
-    const companions = new Set(companionsOn(view, service, node).map(({ ID }) => ID));
-    const isCompanion = (other: Replica) => companions.size > 1 && companions.has(other.service.ID);
-    for (const other of writers.filter(isCompanion)) replicas.set(other.key, other);
-    for (const name of volumesOf.get(key) ?? []) {
-      const mount = writable.get(name);
-      if (mount === undefined || written.has(name)) continue;
-      written.set(name, mount);
-      for (const other of movable) if (volumesOf.get(other.key)?.includes(name)) replicas.set(other.key, other);
-    }
-  }
-  return { replicas: [...replicas.values()], written };
-}
-
-/** The members of a standby's group change their node together, even where only one of them names the other. */
-function companionsOn(view: View, service: Service, node: Node): readonly Service[] {
-  const record = [...view.find('volumeRecord', 'service', service.ID)].find(({ NodeID }) => NodeID === node.ID);
-  const group = record?.Standby && findStandbyGroup(view, record);
-  return group?.services ?? servicesRunningWith(view, service);
+function withWrittenVolumes(group: MovingGroup, node: Node): Group {
+  const mounts = group.replicas.flatMap((replica) => dataMountsOn(replica, node));
+  return { ...group, written: new Map(mounts.map((mount) => [sourceOf(mount), mount])) };
 }
 
 /**
@@ -392,12 +358,10 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
 function placementRejection(view: View, group: Group, target: Node): string | undefined {
   if (isShuttingDown(target)) return `${nameOf('node', target)} is shutting down`;
   const services = group.replicas.map(({ service }) => service);
-  // The other members of their groups follow them afterward.
-  const members = new Set([...new Set(services)].flatMap((service) => servicesRunningWith(view, service)));
-  const followers = [...members.difference(new Set(services))]
-    .flatMap((service) => replicasOf(view, service))
-    .filter(({ nodeId }) => nodeId !== target.ID);
-  const stuck = followers.find(({ service }) => dataMounts(service.Spec).map(dataNameOf).some(isHostPath));
+  const { followers, unbound } = group;
+  const stuck = [...followers, ...unbound].find(({ service }) =>
+    dataMounts(service.Spec).map(dataNameOf).some(isHostPath),
+  );
   if (stuck !== undefined)
     return `${nameOfReplica(stuck)} must run on the same node, and its data in a host path cannot be moved`;
   const servers = followers.map(({ service }) => service).filter(({ Spec }) => !isJob(Spec));

@@ -23,12 +23,14 @@ import {
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { servicesTiedTo } from '../../placement/groups/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
 import {
   dataMountsOn,
   findClaim,
+  findVolumeLocations,
   hostnameOfData,
   isLeftBehind,
   mountsOfReplica,
@@ -293,8 +295,28 @@ function planSwap(
     services: [...new Set(users.map(({ service }) => service))],
     restarted: local.filter(({ service }) => !isJob(service.Spec)).map(nameOfReplica),
     moved: moved.map(nameOfReplica),
-    warnings: users.filter(writes).flatMap((replica) => warningsFor(replica, node, names, source)),
+    warnings: [
+      ...users.filter(writes).flatMap((replica) => warningsFor(replica, node, names, source)),
+      ...separationWarnings(view, moved, node),
+    ],
   };
+}
+
+/** A restore takes only the replicas of the restored volumes to its node. The other members of their group stay with their own data. */
+function separationWarnings(view: View, moved: readonly Replica[], node: Node): Warning[] {
+  const services = moved.map(({ service }) => service);
+  const hasDataElsewhere = ({ ID }: Service) => {
+    const locations = findVolumeLocations(view, ID);
+    return locations.length > 0 && locations.every(({ NodeID }) => NodeID !== node.ID);
+  };
+  const separated = servicesTiedTo(view, services).filter(
+    (other) => !services.includes(other) && hasDataElsewhere(other),
+  );
+  return separated.map((service) => {
+    const name = nameOf('service', service);
+    const message = `${name} must run on the same node, but stays with its own data; move or restore that to ${nameOf('node', node)} too`;
+    return warning('placement', name, message);
+  });
 }
 
 /** Finds the record of a snapshot by its ID, or else by its name if there is only one such volume. */

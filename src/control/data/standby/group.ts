@@ -1,7 +1,6 @@
 import { compareText } from '../../../base/index.ts';
 import {
   copyHolderOf,
-  isHostPath,
   isJob,
   labelValue,
   type NodeId,
@@ -13,18 +12,11 @@ import {
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { relationsOf, servicesRunningWith } from '../../placement/affinity/index.ts';
-import { canSnapshot, snapshotGroupOf } from '../../volumes/records/index.ts';
+import { describeSnapshots, findGroup, type Group } from '../../placement/groups/index.ts';
+import { canSnapshot, writersOfRecord } from '../../volumes/records/index.ts';
 
-/** The services and the volumes on one node that can only change their node together. */
-export interface FailoverGroup {
-  /** The node with the data, which is called the primary. */
-  readonly nodeId: NodeId;
-  /** They are sorted by name. A volume with which no task has run yet has nothing to copy, so it is left out. */
-  readonly records: readonly VolumeRecord[];
-  /** They include the services without data. The list is empty if no service uses the volumes. */
-  readonly services: readonly Service[];
-}
+/** The members of a group whose volumes are promoted together. */
+export type FailoverGroup = Group;
 
 /** A group that is synced to a standby, because one of its services has the label. */
 export interface StandbyGroup extends FailoverGroup {
@@ -45,7 +37,7 @@ export interface SyncPlan {
 
 /** Returns the group of a volume, or `undefined` if none of its services has the label `ruche.volume.standby`. */
 export function findStandbyGroup(view: View, record: VolumeRecord): StandbyGroup | undefined {
-  const group = connectedGroup(view, record);
+  const group = findGroup(view, record);
   const intervals = group.services.flatMap(({ Spec }) => labelValue(Spec, 'ruche.volume.standby') ?? []);
   if (intervals.length === 0 || !group.records.some(({ ID }) => ID === record.ID)) return undefined;
   return { ...group, intervalMs: Math.min(...intervals) };
@@ -65,7 +57,7 @@ export function findFailoverGroup(view: View, record: VolumeRecord): FailoverGro
 
   const hasSameHolder = (other: VolumeRecord) => copyHolderOf(other) === holder;
   if (!isUnused(view, record)) {
-    const group = connectedGroup(view, record);
+    const group = findGroup(view, record);
     const records = group.records.filter(hasSameHolder);
     return records.some(({ ID }) => ID === record.ID) ? { ...group, records } : undefined;
   }
@@ -78,30 +70,8 @@ export function findFailoverGroup(view: View, record: VolumeRecord): FailoverGro
 }
 
 /** Reports whether no service writes to a volume. A one-off task does not count. */
-export function isUnused(view: View, { Claims }: VolumeRecord): boolean {
-  const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
-  return writers.every(({ Internal }) => Internal.Run !== undefined);
-}
-
-/** Returns the services and the volumes that are connected to a volume by claims or by placement rules. */
-function connectedGroup(view: View, record: VolumeRecord): FailoverGroup {
-  const nodeId = record.NodeID;
-  const writersOf = ({ Claims }: VolumeRecord) =>
-    Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
-  const members = new Set(writersOf(record).filter(canMove));
-  const found = new Map<string, VolumeRecord>();
-  // The iterator also visits the members that the loop adds.
-  for (const service of members) {
-    const own = [...view.find('volumeRecord', 'service', service.ID)].filter(({ NodeID }) => NodeID === nodeId);
-    for (const each of own) found.set(each.ID, each);
-    for (const other of [...companionsOf(view, service), ...own.flatMap(writersOf)])
-      if (canMove(other)) members.add(other);
-  }
-  const services = [...members].sort((a, b) => compareText(a.ID, b.ID));
-  const records = [...found.values()]
-    .filter(({ Name, State }) => State !== 'new' && !isHostPath(Name))
-    .sort((a, b) => compareText(a.Name, b.Name));
-  return { nodeId, records, services };
+export function isUnused(view: View, record: VolumeRecord): boolean {
+  return writersOfRecord(view, record).every(({ Internal }) => Internal.Run !== undefined);
 }
 
 /** Returns the groups whose primary is a node, if they have an assignment. */
@@ -114,32 +84,18 @@ export function failoverGroupsOn(view: View, nodeId: NodeId): FailoverGroup[] {
   return groupsOn(view, nodeId, findFailoverGroup);
 }
 
-function groupsOn<Group extends FailoverGroup>(
+function groupsOn<Found extends FailoverGroup>(
   view: View,
   nodeId: NodeId,
-  findGroup: (view: View, record: VolumeRecord) => Group | undefined,
-): Group[] {
-  const groups: Group[] = [];
+  find: (view: View, record: VolumeRecord) => Found | undefined,
+): Found[] {
+  const groups: Found[] = [];
   for (const record of view.find('volumeRecord', 'node', nodeId)) {
     if (record.Standby === undefined || groups.some(({ records }) => records.includes(record))) continue;
-    const group = findGroup(view, record);
+    const group = find(view, record);
     if (group !== undefined) groups.push(group);
   }
   return groups;
-}
-
-/** A global service already runs on the standby, and a one-off task is never replaced. */
-function canMove({ Spec, Internal }: Service): boolean {
-  return (Spec.Mode?.Global ?? Spec.Mode?.GlobalJob) === undefined && Internal.Run === undefined;
-}
-
-/** Neither side of a rule that requires the same node can change its node alone. */
-function companionsOf(view: View, service: Service): Service[] {
-  const { outgoing = [], incoming = [] } = relationsOf(view, service) ?? {};
-  const links = [...outgoing, ...incoming].filter(
-    ({ rule }) => rule.kind === 'with' && rule.isRequired && rule.topology === undefined,
-  );
-  return [...servicesRunningWith(view, service), ...links.flatMap(({ owner, target }) => [owner, target])];
 }
 
 /** Returns the replica by which commands and messages name a group. It is a job only if nothing else writes to the volumes. */
@@ -175,11 +131,7 @@ export function planSync(view: View, group: StandbyGroup): SyncPlan | undefined 
   const isReady = (record: VolumeRecord) =>
     canSnapshot(record) && record.State === 'marked' && record.Standby?.Obstacle === undefined;
   if (!records.every(isReady)) return undefined;
-  const { volumes: related, retentionMs } = snapshotGroupOf(view, records);
-  const snapshots = {
-    volumes: related.filter(({ recordId }) => records.some(({ ID }) => ID === recordId)),
-    retentionMs,
-  };
+  const snapshots = describeSnapshots(view, records);
   const volumes = records.map(({ ID, Name, Stack, Generation }) => ({
     recordId: ID,
     name: Name,

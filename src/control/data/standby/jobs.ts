@@ -2,10 +2,10 @@
 import type { Instant } from '../../../base/index.ts';
 import type { NodeId, StandbyAssignment, TaskTemplate, VolumeRecord } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
-import { servicesRunningWith } from '../../placement/affinity/index.ts';
+import { nodesAffectedBy } from '../../placement/groups/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { affectedNodes, isBeingReplaced, RecordWrites } from '../../volumes/records/index.ts';
+import { isBeingReplaced, RecordWrites } from '../../volumes/records/index.ts';
 import { storedError } from '../backups/index.ts';
 import {
   findStandbyGroup,
@@ -133,14 +133,10 @@ function keys(view: View): string[] {
 function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
   for (const { table, id, before } of changes) if (table === 'volumeRecord' && before?.Standby !== undefined) yield id;
   if (view.count('volumeRecord') === 0) return;
-  const nodeIds = new Set(changes.flatMap((changed) => affectedNodes(view, changed)));
+  const nodeIds = new Set(changes.flatMap((changed) => nodesAffectedBy(view, changed)));
   for (const { table, id, after } of changes) {
     if (table === 'node') yield* idsWithStandby(view.find('volumeRecord', 'standby', id));
     if (table === 'volumeRecord' && after !== undefined) nodeIds.add(after.NodeID);
-    // A member without data has no records by which its group could be found.
-    if (table === 'service' && after !== undefined)
-      for (const member of servicesRunningWith(view, after))
-        for (const { NodeID } of view.find('volumeRecord', 'service', member.ID)) nodeIds.add(NodeID);
   }
   for (const nodeId of nodeIds) yield* idsWithStandby(view.find('volumeRecord', 'node', nodeId));
 }

@@ -1,4 +1,5 @@
 /** Moves the volumes that a failover, a move or a restore has left on another node to its trash. See docs/design/standby.md. */
+
 import {
   type ExpectedVolume,
   expectedVolumeOf,
@@ -10,10 +11,11 @@ import {
   volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { describeSnapshots } from '../../placement/groups/index.ts';
 import { slotRefOf } from '../../replicas/tasks/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
-import { listOperations, mountsOfTask, snapshotGroupOf } from '../../volumes/records/index.ts';
+import { listOperations, mountsOfTask } from '../../volumes/records/index.ts';
 
 /** Asks a node to move its superseded volume to the trash. One in the pool becomes a snapshot there. */
 export interface Retirement {
@@ -27,7 +29,7 @@ export interface Retirement {
 /** Returns `undefined` unless the node is a former primary that still has its volume. */
 export function planRetirement(view: View, record: VolumeRecord, nodeId: NodeId): Retirement | undefined {
   if (nodeId === record.NodeID || !record.FormerPrimaries?.includes(nodeId)) return undefined;
-  const volumes = snapshotGroupOf(view, [record]).volumes.filter(({ recordId }) => recordId === record.ID);
+  const { volumes } = describeSnapshots(view, [record]);
   return { nodeId, current: expectedVolumeOf(record), snapshots: { volumes, retentionMs: TRASH_MS } };
 }
 

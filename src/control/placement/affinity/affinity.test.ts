@@ -14,8 +14,9 @@ import {
   type TaskSpec,
 } from '../../../model/index.ts';
 import { MAX_OBJECTS_PER_PASS } from '../../runtime/loop.ts';
+import { affinityWarnings } from '../groups/index.ts';
 import { explainNode } from '../scheduler/index.ts';
-import { affinityViolations, affinityWarnings } from './index.ts';
+import { affinityViolations } from './index.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

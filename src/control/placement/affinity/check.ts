@@ -8,8 +8,8 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
+import type { AffinityGroup, Link, Relations } from '../groups/index.ts';
 import { dataLocations, domainOf, domainOfData, keepsTasks, type Locate } from './locate.ts';
-import type { AffinityGroup, Link, Relations } from './relations.ts';
 
 /** A requirement that a node does not meet. */
 export interface Unmet {

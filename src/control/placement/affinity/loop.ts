@@ -28,8 +28,8 @@ import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
+import { type Relations, RuleGraph, relatedServices } from '../groups/index.ts';
 import { isActive, locateInStore } from './locate.ts';
-import { type Relations, RuleGraph, relatedServices } from './relations.ts';
 import { findViolations, type Violation } from './violations.ts';
 
 /** How long a violation must last before a task is replaced, in milliseconds. The other service may be about to return. */

@@ -2,9 +2,9 @@ import { isJob, restartPolicy, type Service, type Task } from '../../../model/in
 import type { View } from '../../../store/index.ts';
 import { isReplicated, slotRefOf } from '../../replicas/tasks/index.ts';
 import { findVolumeLocation } from '../../volumes/records/index.ts';
+import { type Relations, relationsOf } from '../groups/index.ts';
 import { AffinityCheck, type Unmet } from './check.ts';
 import { dataLocations, isActive, keepsTasks, type Locate, locateInStore } from './locate.ts';
-import { type Relations, relationsOf } from './relations.ts';
 
 /** An active task on a node that a required rule excludes. */
 export interface Violation extends Unmet {

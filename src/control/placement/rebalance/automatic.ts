@@ -11,7 +11,7 @@ import {
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { budgetShare, type Decision, earliest } from '../../runtime/worklist.ts';
-import { RuleGraph } from '../affinity/index.ts';
+import { RuleGraph } from '../groups/index.ts';
 import { type PlannedMove, planMoves } from '../scheduler/index.ts';
 import { findObstacle } from './obstacles.ts';
 import { withPlan } from './writes.ts';

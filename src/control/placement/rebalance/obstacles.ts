@@ -11,7 +11,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { isUp, replicasOf } from '../../replicas/state/index.ts';
 import { isLive, isOutdated, isPaused, isReplicated, isRolling, needsPrimary } from '../../replicas/tasks/index.ts';
-import { RuleGraph } from '../affinity/index.ts';
+import { RuleGraph } from '../groups/index.ts';
 
 /** Why the tasks of a service must stay where they are. */
 export interface Obstacle {

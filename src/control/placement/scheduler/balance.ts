@@ -10,7 +10,8 @@
 import { compareText, type Instant } from '../../../base/index.ts';
 import type { Node, NodeId, Service, ServiceId, Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { AffinityCheck, type Relations, RuleGraph } from '../affinity/index.ts';
+import { AffinityCheck } from '../affinity/index.ts';
+import { type Relations, RuleGraph } from '../groups/index.ts';
 import { compareInOrder, locateInServiceStates } from './affinity-chooser.ts';
 import { Candidate, type Reservation } from './candidate.ts';
 import { hasCapacity, isEligible } from './filters.ts';

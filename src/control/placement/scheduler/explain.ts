@@ -25,7 +25,8 @@ import {
   locateData,
   locationOfRecords,
 } from '../../volumes/records/index.ts';
-import { AffinityCheck, locateInStore, type Relations, relatedServices, relationsOf } from '../affinity/index.ts';
+import { AffinityCheck, locateInStore } from '../affinity/index.ts';
+import { type Relations, relatedServices, relationsOf } from '../groups/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { type FilterName, hasCapacity } from './filters.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';

@@ -26,7 +26,7 @@ import { eachInSteps, type Steps } from '../../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../../runtime/worklist.ts';
 import { findHold } from '../../volumes/holds/index.ts';
 import { changedOperation, hostnameOfData } from '../../volumes/records/index.ts';
-import { hasAffinityRules, RuleGraph, relatedServices } from '../affinity/index.ts';
+import { hasAffinityRules, RuleGraph, relatedServices } from '../groups/index.ts';
 import { Assignments } from './assignments.ts';
 import { ChooserCache } from './chooser.ts';
 import { GroupQueue } from './group-queue.ts';

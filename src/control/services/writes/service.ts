@@ -40,7 +40,7 @@ import {
   routeWarnings,
   startTransfer,
 } from '../../network/ingress/index.ts';
-import { affinityWarnings } from '../../placement/affinity/index.ts';
+import { affinityWarnings } from '../../placement/groups/index.ts';
 import { findDisconnection } from '../../replicas/state/index.ts';
 import {
   initialMeta,

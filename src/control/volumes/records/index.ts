@@ -83,6 +83,7 @@ export {
 export { dataRelocation, oldCopyOf, type RelocatedVolume } from './relocation.ts';
 export {
   dataMountsOn,
+  localMountsOn,
   nameOfReplica,
   type Replica,
   referenceOfSlot,
@@ -90,12 +91,5 @@ export {
   replicasWithVolumes,
   volumeMountsOn,
 } from './replicas.ts';
-export {
-  affectedNodes,
-  canSnapshot,
-  isBeingReplaced,
-  snapshotGroupOf,
-  snapshotJob,
-  type TakeSnapshots,
-} from './snapshot-job.ts';
+export { canSnapshot, isBeingReplaced, type TakeSnapshots, writersOfRecord } from './snapshots.ts';
 export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';

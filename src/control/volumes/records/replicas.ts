@@ -4,6 +4,7 @@ import {
   type Node,
   type NodeId,
   nameOf,
+  projectDirectories,
   type Service,
   type Task,
 } from '../../../model/index.ts';
@@ -77,6 +78,18 @@ export function dataMountsOn(replica: Pick<Replica, 'service' | 'slot'>, node: N
   const isLocal = namedMounts(replica.service).map((mount) => local.has(mount));
   const mounts = volumeMountsOn(replica, node).filter((_, at) => isLocal[at]);
   return [...new Map(mounts.map((mount) => [mount.Source, mount])).values()];
+}
+
+/** Like `dataMountsOn`, but it includes the volumes that the replica only reads. */
+export function localMountsOn({ service, slot }: Pick<Replica, 'service' | 'slot'>, node: Node): readonly Mount[] {
+  const { TaskTemplate } = service.Spec;
+  // Each node fetches the read-only directories of a project for itself.
+  const fetched = projectDirectories(TaskTemplate).flatMap(({ Kind, Volume }) => (Kind === 'content' ? Volume : []));
+  const Mounts = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => !fetched.includes(mount.Source ?? ''))
+    .map((mount) => ({ ...mount, ReadOnly: false }));
+  const Spec = { ...service.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec: { Mounts } } };
+  return dataMountsOn({ service: { ...service, Spec }, slot }, node);
 }
 
 function namedMounts({ Spec }: Service): Mount[] {

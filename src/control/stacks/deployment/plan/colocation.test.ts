@@ -7,7 +7,7 @@ import type { StartedPlan } from '../../../../../test/support/control/stack-worl
 import { stackRequestOf } from '../../../../compose/index.ts';
 import type { NodeId } from '../../../../model/index.ts';
 import { planMove } from '../../../data/operations/index.ts';
-import { servicesRunningWith } from '../../../placement/affinity/index.ts';
+import { servicesTiedTo } from '../../../placement/groups/index.ts';
 import { requireAttachable } from '../../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../../runtime/steps.ts';
 import { compareStack } from '../revisions/compare.ts';
@@ -129,7 +129,7 @@ test.each([
 
 test('a proxy and its backends leave a failed node together', () => {
   deploy({ proxy, web: { ...web, scale: 2 }, api: web, db });
-  expect(servicesRunningWith(world.view, world.named('web'))).toHaveLength(3);
+  expect(servicesTiedTo(world.view, [world.named('web')])).toHaveLength(3);
   const [before] = hostsOf('proxy');
   world.loseNode(nodeOf('proxy'));
   world.run(120);

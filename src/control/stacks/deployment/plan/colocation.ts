@@ -21,7 +21,7 @@ import type { View } from '../../../../store/index.ts';
 import { fitsTogether } from '../../../placement/scheduler/index.ts';
 import { findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
-import { type NodeGroup, NodeGroups } from './node-groups.ts';
+import { GroupBuilder, type NodeGroup } from './group-builder.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { findNeeds, isProxyBackend, listNames, type Need, usesHostNetwork, usesSwarmApi } from './single-host-needs.ts';
 import {
@@ -38,7 +38,7 @@ const ROUTES_ADVICE = "Ruche's own routes (ruche.http.host) work across nodes";
 
 interface Context {
   readonly proposed: ProposedRevision;
-  readonly groups: NodeGroups;
+  readonly groups: GroupBuilder;
   readonly localNode: NodeId | undefined;
   readonly hosts: ReadonlyMap<NodeId, HostState>;
 }
@@ -69,7 +69,7 @@ export function withColocation(
   const warningsOf = (placement: readonly string[]) => (isCluster ? warningsAbout(stack, { placement }) : []);
   if (needs.length === 0) return withFindings(proposed, warningsOf(unmet));
 
-  const groups = new NodeGroups(view, stack, specs);
+  const groups = new GroupBuilder(view, stack, specs);
   const context = { proposed, groups, localNode, hosts };
   unmet.push(...needs.flatMap((need) => meetNeed(groups, need)));
   const planned = planGroups(context, needs);
@@ -102,13 +102,13 @@ export function checksBeforeColocation(view: View, specs: readonly ServiceSpec[]
 }
 
 /** Returns the service that the others of a need join. */
-function anchorOf(groups: NodeGroups, { kind, specs }: Need): ServiceSpec {
+function anchorOf(groups: GroupBuilder, { kind, specs }: Need): ServiceSpec {
   const movable = kind === 'host' ? specs.find((spec) => groups.obstacleOf(spec) === undefined) : undefined;
   return movable ?? specs[0] ?? {};
 }
 
 /** Groups as many services of a need as possible, and returns a warning about the rest. */
-function meetNeed(groups: NodeGroups, need: Need): string[] {
+function meetNeed(groups: GroupBuilder, need: Need): string[] {
   const anchor = anchorOf(groups, need);
   const others = need.specs.filter((spec) => spec !== anchor);
   if (others.length === 0) return describeLoneService(groups, anchor, need);
@@ -128,7 +128,7 @@ function meetNeed(groups: NodeGroups, need: Need): string[] {
   ];
 }
 
-function describeLoneService(groups: NodeGroups, spec: ServiceSpec, { kind, reason }: Need): string[] {
+function describeLoneService(groups: GroupBuilder, spec: ServiceSpec, { kind, reason }: Need): string[] {
   if (fixedNodeOf(spec) !== undefined) return [];
   const advice = `accept this with the service label ${NODE_LABEL}=any`;
   if (kind === 'socket') return [`${reason}; make it global, use its Swarm mode, or ${advice}`];
@@ -145,9 +145,9 @@ function fixedNodeOf(spec: ServiceSpec): string | undefined {
   return named ?? pinnedHostname(spec);
 }
 
-function arePlacedTogether(groups: NodeGroups, a: ServiceSpec, b: ServiceSpec): boolean {
+function arePlacedTogether(groups: GroupBuilder, a: ServiceSpec, b: ServiceSpec): boolean {
   if (fixedNodeOf(a) !== undefined && fixedNodeOf(a) === fixedNodeOf(b)) return true;
-  return groups.targetsOf(a, 'with').includes(b) || groups.targetsOf(b, 'with').includes(a);
+  return groups.rules.targetsOf(a, 'with').includes(b) || groups.rules.targetsOf(b, 'with').includes(a);
 }
 
 function planGroups(context: Context, needs: readonly Need[]): PlannedGroup[] {
@@ -254,7 +254,7 @@ function describeLostRedundancy({ groups }: Context, group: PlannedGroup): strin
 /** A partial deployment cannot label the services that it leaves out. */
 function describeKeptMembers({ groups, proposed }: Context, { members }: PlannedGroup): string[] {
   const kept = members.filter((spec) => proposed.kept?.has(nameOfSpec(spec)));
-  const outdated = kept.filter((spec) => new Set(groups.targetsOf(spec, 'with')).size < members.length);
+  const outdated = kept.filter((spec) => new Set(groups.rules.targetsOf(spec, 'with')).size < members.length);
   return outdated.length === 0
     ? []
     : [`${listNames(outdated)}: not kept with the whole group until you deploy all services`];

@@ -2,7 +2,7 @@
 
 import { RucheError } from '../../../../base/index.ts';
 import { type Change, checkFeatureLevel } from '../../../../store/index.ts';
-import { affinityWarnings } from '../../../placement/affinity/index.ts';
+import { affinityWarnings } from '../../../placement/groups/index.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
 import { type Warning, type WriteContext, warningsAbout } from '../../../runtime/write-context.ts';
 import type { ServiceChange } from '../revisions/compare.ts';

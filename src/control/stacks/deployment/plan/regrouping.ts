@@ -6,7 +6,7 @@ import { locateInStore, type Presence } from '../../../placement/affinity/index.
 import { type Warning, warningsAbout } from '../../../runtime/write-context.ts';
 import type { GroupMove, ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
-import { type NodeGroup, NodeGroups } from './node-groups.ts';
+import { GroupBuilder, type NodeGroup } from './group-builder.ts';
 import { findNeeds, listensOnHost, listNames } from './single-host-needs.ts';
 
 /** A member of a group that has active tasks. */
@@ -25,7 +25,7 @@ export function planRegrouping(
 ): { readonly changes: readonly ServiceChange[]; readonly warnings: readonly Warning[] } {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
   if (view.count('node') < 2 || !specs.some(hasGroupNode)) return { changes, warnings: [] };
-  const groups = new NodeGroups(view, stack, specs);
+  const groups = new GroupBuilder(view, stack, specs);
   const running = runningMembers(view, changes);
   // A user who names the node of any other service has asked for the move.
   const assumingOneMachine = new Set(findNeeds(specs).flatMap((need) => need.specs));
@@ -60,14 +60,14 @@ function runningMembers(view: View, changes: readonly ServiceChange[]): RunningM
 }
 
 function getsNewTie(
-  groups: NodeGroups,
+  groups: GroupBuilder,
   { change, spec, liveSpec, presences }: RunningMember,
   members: readonly RunningMember[],
   hostname: string | undefined,
 ): boolean {
   if (change.action === 'none') return false;
   const running = members.map((member) => member.spec);
-  const companions = groups.targetsOf(liveSpec, 'with');
+  const companions = groups.rules.targetsOf(liveSpec, 'with');
   const isSpread = presences.length > 1;
   if (running.some((other) => (other !== spec || isSpread) && !companions.includes(other))) return true;
   const isPinnedAnew = pinnedHostname(spec) !== undefined && pinnedHostname(spec) !== pinnedHostname(liveSpec);
@@ -113,7 +113,7 @@ function describeAbandonedPorts(running: readonly RunningMember[], moves: Readon
   });
 }
 
-function describeOverriddenPins(groups: NodeGroups, specs: readonly ServiceSpec[]): string[] {
+function describeOverriddenPins(groups: GroupBuilder, specs: readonly ServiceSpec[]): string[] {
   return specs.flatMap((spec) => {
     const written = pinnedHostname(spec);
     const [dataHost] = groups.dataHostsOf(groups.of(spec));

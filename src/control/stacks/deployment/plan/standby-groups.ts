@@ -25,10 +25,10 @@ import {
   standbyObstacle,
   TASK_LEASE_MS,
 } from '../../../../model/index.ts';
+import { SpecRules } from '../../../placement/groups/index.ts';
 import { finding, findingsAbout, warning } from '../../../runtime/write-context.ts';
 import { invalidStack } from '../revisions/errors.ts';
-import { nameOfSpec } from '../revisions/lookup.ts';
-import { NodeGroups } from './node-groups.ts';
+import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { isGlobal, listNames } from './single-host-needs.ts';
 
@@ -52,8 +52,8 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   const labeled = specs.filter(hasStandby).sort((a, b) => intervalOf(a) - intervalOf(b));
   if (labeled.length === 0) return proposed;
 
-  const groups = new NodeGroups(view, stack, specs);
-  const targets = new Map(specs.map((spec) => [spec, groups.targetsOf(spec, 'with')]));
+  const groups = new SpecRules(specs).groups();
+  const liveServices = servicesOfStack(view, stack);
   const intervals = new Map<ServiceSpec, string>();
   const leased = new Set<ServiceSpec>();
   const notes: string[] = [];
@@ -63,7 +63,7 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   const isKept = (spec: ServiceSpec) => kept?.has(nameOfSpec(spec)) === true;
   const managers = [...view.list('node')].filter(({ Spec }) => Spec.Role === 'manager').length;
   for (const origin of labeled) {
-    const companions = companionsOf(origin, targets);
+    const companions = (groups.get(origin) ?? []).filter((spec) => spec !== origin);
     for (const spec of companions) {
       followers.add(spec);
       const obstacle = standbyObstacle(spec);
@@ -82,7 +82,7 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     if (managers < MIN_MANAGERS_FOR_LEASES || members.some(({ Labels }) => Labels?.[ACTION_LABEL] === 'keep')) continue;
     const unleased = members.filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec));
     for (const spec of unleased) leased.add(spec);
-    const isNew = unleased.some((spec) => !isExclusive(groups.liveSpec(spec)?.Labels));
+    const isNew = unleased.some((spec) => !isExclusive(liveServices.get(nameOfSpec(spec))?.Spec.Labels));
     if (isNew) notes.push(describeLeases(unleased));
   }
   const Services = content.Services.map((service) => {
@@ -219,15 +219,4 @@ function describeLeases(specs: readonly ServiceSpec[]): string {
 function hasVolumeData(spec: ServiceSpec): boolean {
   const volumes = localVolumeMounts(spec.TaskTemplate);
   return potentialDataMounts(spec).some((mount) => volumes.includes(mount));
-}
-
-/** Follows the rules in both directions, because neither side of one can change its node alone. */
-function companionsOf(origin: ServiceSpec, targets: ReadonlyMap<ServiceSpec, readonly ServiceSpec[]>): ServiceSpec[] {
-  const members = new Set([origin]);
-  // The iterator also visits the members that the loop adds.
-  for (const member of members) {
-    for (const target of targets.get(member) ?? []) members.add(target);
-    for (const [owner, named] of targets) if (named.includes(member)) members.add(owner);
-  }
-  return [...members].filter((spec) => spec !== origin);
 }

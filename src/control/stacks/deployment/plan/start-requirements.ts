@@ -9,7 +9,7 @@ import {
   type ServiceSpec,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { servicesRunningWith } from '../../../placement/affinity/index.ts';
+import { servicesRequiredBy, servicesTiedTo } from '../../../placement/groups/index.ts';
 import { findRejection } from '../../../placement/scheduler/index.ts';
 import { isGlobal, isLive } from '../../../replicas/tasks/index.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
@@ -57,10 +57,13 @@ export function startCheckOf(
   const requirements = requirementsOf(Spec, stack);
   if (isEmpty(requirements)) return undefined;
   const assigned = new Set([...forecast.tasksOfService(service.ID)].filter(isLive).map(({ NodeID }) => NodeID));
-  const members = [service, ...servicesRunningWith(forecast, service)].map((member) => member.Spec);
+  const required = servicesRequiredBy(forecast, service).map((member) => member.Spec);
   const hasFixedNode = (spec: ServiceSpec) => withData.has(nameOfSpec(spec)) || pinnedHostname(spec) !== undefined;
-  const needsAllNodes = isGlobal(service) || members.some(hasFixedNode);
-  const group = members.map(nameOfSpec).sort()[0] ?? '';
+  const needsAllNodes = isGlobal(service) || required.some(hasFixedNode);
+  const group =
+    servicesTiedTo(forecast, [service])
+      .map((member) => nameOfSpec(member.Spec))
+      .sort()[0] ?? '';
   // These filters depend on where the forecast has put other tasks, and the real scheduler may choose differently.
   const ignored = ['resource', 'hostPort', 'maxReplicas', 'affinity'] as const;
   const isAlternative = (node: Node) =>

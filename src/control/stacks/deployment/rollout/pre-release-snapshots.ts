@@ -59,10 +59,7 @@ export function planCheckpoints(view: View, changes: readonly ServiceChange[], s
   for (const { name, action, startsTasks, live, desired } of changes) {
     if (action !== 'update' || !startsTasks || live === undefined || desired === undefined) continue;
     if (!hasSnapshots(desired.Spec) || isJob(desired.Spec)) continue;
-    const recordIds = Array.from(view.find('volumeRecord', 'service', live.ID), ({ ID }) => ID);
-    const Snapshot = snapshots.find(
-      ({ State, Volumes }) => State === 'requested' && Volumes.some(({ RecordID }) => recordIds.includes(RecordID)),
-    );
+    const Snapshot = findOwnSnapshot(view, live, snapshots);
     const others = changes.flatMap((other) => (other.name === name ? [] : (other.desired?.Spec ?? [])));
     const obstacle = Snapshot && findObstacle(view, live, desired.Spec, others, Snapshot);
     if (Snapshot === undefined || obstacle !== undefined) {
@@ -78,6 +75,21 @@ export function planCheckpoints(view: View, changes: readonly ServiceChange[], s
     );
   }
   return { checkpoints, notes };
+}
+
+/** An automatic rollback restores only the failed service's own volumes, because the rest of its group may have served writes. */
+function findOwnSnapshot(
+  view: View,
+  { ID }: Service,
+  snapshots: readonly ReleaseSnapshot[],
+): ReleaseSnapshot | undefined {
+  const recordIds = Array.from(view.find('volumeRecord', 'service', ID), (record) => record.ID);
+  return snapshots
+    .map((snapshot) => ({
+      ...snapshot,
+      Volumes: snapshot.Volumes.filter(({ RecordID }) => recordIds.includes(RecordID)),
+    }))
+    .find(({ State, Volumes }) => State === 'requested' && Volumes.length > 0);
 }
 
 function findObstacle(

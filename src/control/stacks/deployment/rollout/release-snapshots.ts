@@ -1,5 +1,6 @@
 /** Takes the snapshots of a release, and finds them for a rollback. See docs/design/snapshots.md. */
-import { messageOf } from '../../../../base/index.ts';
+
+import { messageOf, reachable } from '../../../../base/index.ts';
 import {
   describeVolumes,
   type ReleaseSnapshot,
@@ -12,9 +13,16 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
+import { pooledRecordsOfGroup } from '../../../placement/groups/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
-import { canSnapshot, servicesOfRecord, snapshotGroupOf, type TakeSnapshots } from '../../../volumes/records/index.ts';
+import {
+  canSnapshot,
+  findClaim,
+  servicesOfRecord,
+  slotOfClaim,
+  type TakeSnapshots,
+} from '../../../volumes/records/index.ts';
 import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { withNote } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
@@ -26,7 +34,12 @@ const ATTEMPTS = 5;
 /** A service can be stopped for this long in each attempt. */
 const TAKE_TIMEOUT_MS = 30_000;
 
-/** Returns a request for each group of pooled volumes that only this stack writes to, and that a restore could replace. */
+/**
+ * Returns a request for the pooled volumes of each group.
+ *
+ * A rollback may replace only the volumes that no other stack writes to, and that no service replicates by itself. If a replica writes
+ * to any other pooled volume, all of its volumes are left out, because it could not work with data from two different times.
+ */
 export function planSnapshots(view: View, stack: string): ReleaseSnapshot[] {
   const isOwned = (record: VolumeRecord) =>
     record.Stack === stack &&
@@ -34,14 +47,22 @@ export function planSnapshots(view: View, stack: string): ReleaseSnapshot[] {
   const requests = new Map<string | undefined, ReleaseSnapshot>();
   for (const record of view.find('volumeRecord', 'stack', stack)) {
     if (!canSnapshot(record) || record.Claims.length === 0) continue;
-    const { volumes } = snapshotGroupOf(view, [record]);
-    const members = volumes.flatMap(({ recordId }) => view.get('volumeRecord', recordId) ?? []);
-    if (members.every(isOwned)) requests.set(members[0]?.ID, snapshotRequest(record.NodeID, members));
+    const pooled = pooledRecordsOfGroup(view, [record]);
+    const excluded = reachable(
+      pooled.filter((member) => !isOwned(member)),
+      (member) => pooled.filter((other) => haveCommonWriter(member, other)),
+    );
+    const members = pooled.filter((member) => !excluded.has(member));
+    if (members.length > 0) requests.set(members[0]?.ID, snapshotRequest(record.NodeID, members));
   }
   return [...requests.values()].map((request) => {
     const disturbance = findDisturbance(view, request);
     return disturbance === undefined ? request : unusable(request, disturbance);
   });
+}
+
+function haveCommonWriter(a: VolumeRecord, b: VolumeRecord): boolean {
+  return a.Claims.some((claim) => findClaim(b, slotOfClaim(a, claim)) !== undefined);
 }
 
 /** Returns the line of a plan about a snapshot. */

@@ -1,18 +1,19 @@
 import {
   affinityRules,
-  affinityTargetNames,
   desiredReplicas,
   hasRequiredData,
   isAutoscaled,
   MAX_AFFINITY_TARGETS,
   type NodeId,
   pinnedHostname,
+  requiresSameNode,
   runsOnAnyNode,
   type Service,
   type ServiceSpec,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { locateInStore } from '../../../placement/affinity/index.ts';
+import { SpecRules } from '../../../placement/groups/index.ts';
 import { findVolumeLocations, hostnameOfData, locateReplica } from '../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { checkedSlots } from '../revisions/stack-volumes.ts';
@@ -21,11 +22,16 @@ import { isGlobal, usesHostNetwork, usesSwarmApi } from './single-host-needs.ts'
 /** Services that run on one node. All members share one object. */
 export type NodeGroup = readonly ServiceSpec[];
 
-/** Divides the specs of a proposed revision into groups. It starts with those that the specs declare, as for shared volumes. */
-export class NodeGroups {
+/**
+ * Decides which services a deployment can tie to one node, and collects the resulting groups.
+ *
+ * The builder starts with the groups in which every member names itself, as those for shared volumes do. It may rewrite the labels of
+ * such a group. Any other rule is the user's own placement, so its service joins no further group.
+ */
+export class GroupBuilder {
+  readonly rules: SpecRules;
   readonly #view: View;
   readonly #specs: readonly ServiceSpec[];
-  readonly #byName: ReadonlyMap<string, ServiceSpec>;
   readonly #live: ReadonlyMap<string, Service>;
   readonly #groups = new Map<ServiceSpec, NodeGroup>();
   /** The services on either side of a rule that keeps them apart. */
@@ -37,13 +43,13 @@ export class NodeGroups {
   constructor(view: View, stack: string, specs: readonly ServiceSpec[]) {
     this.#view = view;
     this.#specs = specs;
-    this.#byName = new Map(specs.map((spec) => [nameOfSpec(spec), spec]));
+    this.rules = new SpecRules(specs);
     this.#live = servicesOfStack(view, stack);
     this.#locate = locateInStore(view);
     for (const spec of specs) this.#groups.set(spec, [spec]);
     for (const spec of specs) {
-      for (const other of this.targetsOf(spec, 'apart')) this.#keptApart.add(spec).add(other);
-      if (this.#declaresGroup(spec)) for (const other of this.targetsOf(spec, 'with')) this.#merge(spec, other);
+      for (const other of this.rules.targetsOf(spec, 'apart')) this.#keptApart.add(spec).add(other);
+      if (this.#declaresGroup(spec)) for (const other of this.rules.targetsOf(spec, 'with')) this.#merge(spec, other);
     }
     this.#obstacles = new Map(specs.map((spec) => [spec, this.#findObstacle(spec)]));
     this.#dataHosts = new Map(specs.map((spec) => [spec, this.#findDataHosts(spec)]));
@@ -66,17 +72,6 @@ export class NodeGroups {
   /** Returns the hostnames of the nodes that have data of a group. */
   dataHostsOf(group: NodeGroup): string[] {
     return [...new Set(group.flatMap((spec) => this.#dataHosts.get(spec) ?? []))];
-  }
-
-  /** Returns the services that the required rules of a spec name. A rule to be together counts only if it means one node. */
-  targetsOf(spec: ServiceSpec, kind: 'with' | 'apart'): ServiceSpec[] {
-    return affinityRules(spec)
-      .filter((rule) => rule.kind === kind && rule.isRequired && (kind === 'apart' || rule.topology === undefined))
-      .flatMap((rule) =>
-        affinityTargetNames(spec, rule)
-          .flatMap((name) => this.#byName.get(name) ?? [])
-          .slice(0, 1),
-      );
   }
 
   /** Returns a clause that says why a deployment must not choose the node of a service, if there is a reason. */
@@ -111,10 +106,7 @@ export class NodeGroups {
 
   /** Reports whether all rules of a service say that it shares one node with itself and with others. */
   #declaresGroup(spec: ServiceSpec): boolean {
-    const isForOneNode = affinityRules(spec).every(
-      ({ kind, isRequired, topology }) => kind === 'with' && isRequired && topology === undefined,
-    );
-    return isForOneNode && this.targetsOf(spec, 'with').includes(spec);
+    return affinityRules(spec).every(requiresSameNode) && this.rules.targetsOf(spec, 'with').includes(spec);
   }
 
   #findObstacle(spec: ServiceSpec): string | undefined {

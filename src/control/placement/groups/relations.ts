@@ -7,6 +7,7 @@ import {
   describeAffinityRule,
   hasGroupNode,
   nameKey,
+  requiresSameNode,
   type Service,
   type ServiceId,
   type ServiceSpec,
@@ -53,14 +54,6 @@ export function relationsOf(view: View, service: Service): Relations | undefined
   return new RuleGraph(view).relationsOf(service);
 }
 
-/**
- * Returns the services that must run on one node with a service, including itself. That covers shared volumes, the API socket, the
- * host's network and the user's own rules, because all of them become `ruche.placement.with`.
- */
-export function servicesRunningWith(view: View, service: Service): readonly Service[] {
-  return relationsOf(view, service)?.groups.find(({ topology }) => topology === undefined)?.members ?? [service];
-}
-
 /** Returns the services whose tasks affect the placement of a service, including the service itself. */
 export function relatedServices({ service, groups, outgoing, incoming }: Relations): readonly ServiceId[] {
   const related = [
@@ -103,7 +96,7 @@ function requiresCompany({ rule }: Link): boolean {
  */
 function effectiveLink(link: Link): Link {
   const { rule, owner, target } = link;
-  if (!hasGroupNode(owner.Spec) || !requiresCompany(link) || rule.topology !== undefined) return link;
+  if (!hasGroupNode(owner.Spec) || !requiresSameNode(rule)) return link;
   const isMutual = companionNames(target.Spec).has(nameKey(owner.Spec.Name ?? ''));
   return isMutual ? link : { ...link, rule: { ...rule, isRequired: false } };
 }

@@ -1,0 +1,279 @@
+// @slow
+
+import { describe, expect, test } from 'vitest';
+import { stackOf } from '../../../../test/support/compose-model.ts';
+import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
+import { stackRequestOf } from '../../../compose/index.ts';
+import { hasStandby, isExclusive, type Service, volumesOfSnapshot } from '../../../model/index.ts';
+import { findFailoverObstacle, planFailover } from '../../data/operations/failover-plan.ts';
+import { planDeparture, planMove, planRestore } from '../../data/operations/index.ts';
+import { planDataRollback } from '../../data/operations/rollback-plan.ts';
+import { snapshotJob } from '../../data/snapshots/snapshot-job.ts';
+import { findStandbyGroup, planSync } from '../../data/standby/index.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
+import { planSnapshots } from '../../stacks/deployment/rollout/release-snapshots.ts';
+import { nodesAffectedBy, SpecRules } from './index.ts';
+
+interface Definition {
+  readonly image?: string;
+  readonly volumes?: readonly string[];
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+const WITH = 'ruche.placement.with';
+const SNAPSHOTS = { 'ruche.volume.snapshots': '24h' };
+const STANDBY = { 'ruche.volume.standby': '10s' };
+const SOCKET = '/var/run/docker.sock:/var/run/docker.sock';
+
+const keyOf = (name = '') => name.replace('shop_', '');
+const keysOf = (services: readonly Pick<Service, 'Spec'>[]) => services.map(({ Spec }) => keyOf(Spec.Name)).sort();
+
+/** Deploys Compose files on one node, so that only their ties decide what belongs together. Each service has a volume with its name. */
+class GroupWorld extends OperationWorld {
+  readonly source;
+
+  constructor(services: Readonly<Record<string, Definition>>) {
+    super();
+    for (const { ID } of [...this.view.list('node')]) this.removeNode(ID);
+    this.source = this.addNode();
+    expect(this.deploy(...requestOf(services)).State).toBe('succeeded');
+    for (const record of [...this.view.list('volumeRecord')])
+      this.apply([putIfUnchanged('volumeRecord', { ...record, State: 'marked', IsPooled: true })]);
+  }
+
+  volume(key: string) {
+    return [...this.view.find('volumeRecord', 'volume', `shop_${key}`)][0] ?? expect.unreachable(`no volume ${key}`);
+  }
+
+  /** Returns the services that have their own volume in a list. */
+  owners(volumes: readonly string[]): string[] {
+    return volumes
+      .map(keyOf)
+      .filter((key) => key in this.images)
+      .sort();
+  }
+
+  standbyGroup(key: string) {
+    this.addNode();
+    this.run(20);
+    return findStandbyGroup(this.view, this.volume(key)) ?? expect.unreachable('no standby');
+  }
+
+  planMove(key: string) {
+    return planMove(this.view, { service: this.named(key), slot: undefined, target: this.addNode() });
+  }
+}
+
+function requestOf(definitions: Readonly<Record<string, Definition>>) {
+  const entries = Object.entries(definitions).map(([key, { image = 'app:1', volumes = [], labels = {} }]) => [
+    key,
+    { image, restart: 'always', volumes, deploy: { labels } },
+  ]);
+  const volumes = { db: {}, app: {}, other: {}, shared: {}, media: { external: true } };
+  const file = JSON.stringify({ services: Object.fromEntries(entries), volumes });
+  const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
+  return [request.Services ?? [], request] as const;
+}
+
+function stateful(key: string, labels: Definition['labels'] = {}, ...volumes: string[]): Definition {
+  return { volumes: [`${key}:/data`, ...volumes], labels };
+}
+
+/** Each operation starts from the service `key`, and returns the services that it keeps together. */
+const operations: Record<string, { labels: object; run(world: GroupWorld, key: string): readonly string[] }> = {
+  'the plan of a deployment': {
+    labels: {},
+    run(world, key) {
+      const specs = Array.from(world.view.list('service'), ({ Spec }) => Spec);
+      const group = new SpecRules(specs).groups().get(world.named(key).Spec) ?? [];
+      return keysOf(group.map((Spec) => ({ Spec })));
+    },
+  },
+  'the scheduler': {
+    labels: {},
+    run(world, key) {
+      // Without its data, each replacement goes to one of the empty nodes unless a tie brings it to another member.
+      const services = [...world.view.list('service')];
+      const withoutData = { 'ruche.volume.affinity': 'none' };
+      for (const { ID } of services)
+        world.updateService(ID, (spec) => ({ ...spec, Labels: { ...spec.Labels, ...withoutData } }));
+      world.addNodes(3);
+      world.setAvailability(world.source.ID, 'drain');
+      world.run(120);
+      const nodeOf = ({ ID }: Service) => world.running(ID)[0]?.NodeID ?? expect.unreachable('no running task');
+      expect(nodeOf(world.named(key))).not.toBe(world.source.ID);
+      return keysOf(services.filter((service) => nodeOf(service) === nodeOf(world.named(key))));
+    },
+  },
+  'a move': {
+    labels: {},
+    run(world, key) {
+      world.startMove(key);
+      world.work(90);
+      expect(world.operation.Phase).toBe('complete');
+      const hasMoved = ({ ID }: Service) => world.running(ID).some(({ NodeID }) => NodeID !== world.source.ID);
+      return keysOf([...world.view.list('service')].filter(hasMoved));
+    },
+  },
+  'a drain': {
+    labels: STANDBY,
+    run(world, key) {
+      const plan = planDeparture(world.view, world.standbyGroup(key)) ?? expect.unreachable();
+      expect([plan.rejection, plan.spec.Source]).toMatchObject([undefined, { UsesStandby: true }]);
+      return keysOf(plan.replicas.map(({ service }) => service));
+    },
+  },
+  'a sync': {
+    labels: STANDBY,
+    run: (world, key) =>
+      world.owners(planSync(world.view, world.standbyGroup(key))?.volumes.map(({ name }) => name) ?? []),
+  },
+  'a failover': {
+    labels: STANDBY,
+    run(world, key) {
+      const { services } = planFailover(world.view, world.standbyGroup(key), world.addNode());
+      expect(services.every(({ Spec }) => hasStandby(Spec))).toBe(true);
+      return keysOf(services);
+    },
+  },
+  'a scheduled snapshot': {
+    labels: SNAPSHOTS,
+    run(world, key) {
+      const job = snapshotJob(() => expect.unreachable());
+      const groups = [...job.keys(world.view)].flatMap((id) => job.input(world.view, id)?.group ?? []);
+      const owners = groups.map(({ volumes }) => world.owners(volumes.map(({ volume }) => volume.Name)));
+      // A volume in two groups would appear twice.
+      return owners.filter((keys) => keys.includes(key)).flat();
+    },
+  },
+  'a rollback of data': {
+    labels: SNAPSHOTS,
+    run(world, key) {
+      const requests = planSnapshots(world.view, 'shop');
+      const request = requests.find((each) => volumesOfSnapshot(each).includes(`shop_${key}`)) ?? expect.unreachable();
+      const IDs = volumesOfSnapshot(request);
+      return keysOf(planDataRollback(world.view, 'shop', { ...request, State: 'taken', At: 0, IDs }).services);
+    },
+  },
+};
+
+/** What each kind of tie adds to the services `db` and `app`, and the resulting group. The service `other` has no tie of its own. */
+const ties: Record<string, { db?: Definition; app?: Definition; members?: string[] }> = {
+  'a shared volume': { db: { volumes: ['shared:/shared'] }, app: { volumes: ['shared:/shared'] } },
+  'a read-only sharer': { app: { volumes: ['db:/db:ro'] } },
+  'a one-way rule': { app: { labels: { [WITH]: 'db' } } },
+  'a mutual rule': { db: { labels: { [WITH]: 'app' } }, app: { labels: { [WITH]: 'db' } } },
+  // A program with the socket may read every container of its stack.
+  'the API socket': { app: { volumes: [SOCKET] }, members: ['app', 'db', 'other'] },
+};
+
+describe.each(Object.entries(ties))('%s', (_tie, { members = ['app', 'db'], ...added }) => {
+  describe.each(['db', 'app'])('seen from %s', (start) => {
+    test.each(Object.entries(operations))('has the same members in %s', (_operation, { labels, run }) => {
+      const define = (key: string, { labels: own, volumes = [] }: Definition = {}) =>
+        stateful(key, { ...own, ...(key === start && labels) }, ...volumes);
+      const world = new GroupWorld({
+        db: define('db', added.db),
+        app: define('app', added.app),
+        other: define('other'),
+      });
+      expect(run(world, start)).toEqual(members);
+    });
+  });
+});
+
+describe('a member without data', () => {
+  const viaProxy = {
+    db: stateful('db', SNAPSHOTS),
+    proxy: { labels: { [WITH]: 'db' } },
+    app: stateful('app', { [WITH]: 'proxy' }),
+  };
+
+  test('connects the members with data, and follows their move', () => {
+    const world = new GroupWorld(viaProxy);
+    expect(world.planMove('app').warnings).toMatchObject([{ code: 'outage', subject: 'shop_proxy' }]);
+    expect(operations['a move']?.run(world, 'app')).toEqual(['app', 'db', 'proxy']);
+  });
+
+  test('makes the leader examine the groups again when it is removed', () => {
+    const world = new GroupWorld(viaProxy);
+    const before = world.named('proxy');
+    world.removeService(before.ID);
+    const changed = { table: 'service', id: before.ID, before } as const;
+    expect(nodesAffectedBy(world.view, changed)).toContain(world.source.ID);
+  });
+
+  test('refuses a move if it cannot run on the target', () => {
+    const world = new GroupWorld(viaProxy);
+    const Placement = { Constraints: [`node.id==${world.source.ID}`] };
+    world.updateService(world.named('proxy').ID, (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, Placement },
+    }));
+    world.run(30);
+    expect(world.planMove('db').rejection).toContain('shop_proxy cannot run on');
+  });
+
+  test('is named by a move and prevents an automatic failover, if it has no rule that makes it follow', () => {
+    const leased = { 'ruche.unreachable.action': 'stop' };
+    const world = new GroupWorld({
+      cache: { labels: leased },
+      db: stateful('db', { ...STANDBY, ...leased, [WITH]: 'cache' }),
+    });
+    expect(isExclusive(world.named('cache').Spec.Labels)).toBe(true);
+    const advice = expect.stringMatching(/^shop_cache .* not follow the data.* ruche.placement.with=shop_db$/);
+    expect(findFailoverObstacle(world.view, world.standbyGroup('db'))).toEqual(advice);
+    expect(world.planMove('db').warnings).toMatchObject([{ message: advice }]);
+  });
+});
+
+test.each(['db:prefer', 'db@zone:prefer'])('the rule %s is no tie', (rule) => {
+  const world = new GroupWorld({ db: stateful('db', SNAPSHOTS), app: stateful('app', { [WITH]: rule }) });
+  for (const name of ['the plan of a deployment', 'a scheduled snapshot', 'a move'])
+    expect(operations[name]?.run(world, 'db'), name).toEqual(['db']);
+});
+
+describe('the exceptions', () => {
+  const tied = { db: stateful('db', SNAPSHOTS), app: stateful('app', { ...SNAPSHOTS, [WITH]: 'db' }) };
+
+  test('an automatic rollback restores only the volumes of the service that failed', () => {
+    const world = new GroupWorld(tied);
+    world.start(...requestOf({ ...tied, app: { ...tied.app, image: 'app:2' } }));
+    expect(world.record.Snapshots?.map(volumesOfSnapshot)).toEqual([['shop_app', 'shop_db']]);
+    expect(world.stack.Deployment.Checkpoints?.map(({ Snapshot }) => volumesOfSnapshot(Snapshot))).toEqual([
+      ['shop_app'],
+    ]);
+  });
+
+  test('a rollback of data leaves out a member that writes to a volume of another stack', () => {
+    const world = new GroupWorld({ ...tied, app: stateful('app', tied.app.labels, 'media:/media') });
+    expect(planSnapshots(world.view, 'shop').map(volumesOfSnapshot)).toEqual([['shop_db']]);
+  });
+
+  test('a reader without a rule is taken along by a move, but does not hold up a failover', () => {
+    const world = new GroupWorld({ db: stateful('db', STANDBY) });
+    const Mounts = [{ Type: 'volume', Source: 'shop_db', Target: '/db', ReadOnly: true }] as const;
+    world.createService({ Name: 'reader', TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts } } });
+    world.run(10);
+    expect(keysOf(world.standbyGroup('db').services)).toEqual(['db']);
+    expect(keysOf(world.planMove('db').services)).toEqual(['db', 'reader']);
+  });
+
+  test('a move leaves a required service that already has a replica on the target', () => {
+    const world = new GroupWorld(tied);
+    const target = world.addNode();
+    world.updateService(world.named('db').ID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 2 } } }));
+    world.run(30);
+    const plan = planMove(world.view, { service: world.named('app'), slot: undefined, target });
+    expect([keysOf(plan.services), plan.rejection, plan.warnings]).toEqual([['app'], undefined, []]);
+  });
+
+  test('a restore on another node names the members that stay with their own data', () => {
+    const world = new GroupWorld(tied);
+    const snapshots = [{ ...world.snapshot('db', 'files'), Volume: 'shop_db' }];
+    const { warnings } = planRestore(world.view, { snapshots, node: world.addNode(), name: undefined });
+    expect(warnings).toMatchObject([
+      { subject: 'shop_app', message: expect.stringContaining('stays with its own data') },
+    ]);
+  });
+});
