@@ -22,6 +22,7 @@ import { withRegistryAuth } from './stack/registry-auth.ts';
 import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
 
 interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
+  readonly allowEmptyVolumes?: true;
   readonly fileConflicts?: ConflictResolution;
   readonly offline?: true;
   readonly pull?: PullPolicy;
@@ -75,6 +76,7 @@ export function registerDeploy(program: Command): void {
         'What happens to a file in a mounted directory that the application has changed too',
       ).choices(conflictResolutions),
     )
+    .option('--allow-empty-volumes', 'Create the missing volumes even if a node that may have them does not respond')
     .option(
       '--remove-untracked <path>',
       'Remove the deployed files at this path in the project that this checkout does not have (repeatable)',
@@ -145,6 +147,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     ),
     ...(NewAbsolutePaths.length > 0 && { NewAbsolutePaths }),
     ...timeout,
+    ...(flags.allowEmptyVolumes && { AllowsEmptyVolumes: true }),
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),

@@ -49,6 +49,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   Unselected: list(string()),
   /** What happens to a file in a project directory that the application has changed too. By default, the request fails. */
   FileConflicts: stringEnum('string', ...conflictResolutions),
+  /** Creates a missing volume even if a node that may have it does not respond. By default, the request fails. */
+  AllowsEmptyVolumes: bool(),
   /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
   UnversionedVolumes: list(string()),
   /** The absolute paths inside the project that become new volumes. The plan reports the nodes that have files there. */

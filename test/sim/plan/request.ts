@@ -141,7 +141,7 @@ export const stackActionSchema = Type.Union([
     services: Type.Array(memberSchema),
     /** Leaves anonymous and existing volumes as they are, as `docker stack deploy` does. */
     ignoresVolumes: Type.Optional(Type.Boolean()),
-    /** The user gives up if the plan could not ask every node for its volumes. */
+    /** The user leaves out `--allow-empty-volumes`, so the plan is refused if a node that may have a volume does not respond. */
     needsAllNodes: Type.Optional(Type.Boolean()),
   }),
   request('rollback', { stack, withData: Type.Optional(Type.Boolean()) }),

@@ -145,7 +145,6 @@ export async function sendStackAction(
     const request = planRequestOf(action);
     const examinesVolumes = request.kind === 'deploy' && !(action.kind === 'deploy' && action.ignoresVolumes);
     const volumes = examinesVolumes ? gatherVolumes(world, manager.view(), request.accepted) : undefined;
-    if (action.kind === 'deploy' && action.needsAllNodes && volumes?.inventory.unreachable.length) return 'declined';
     const inputs = { random, caller: unrestrictedCaller(), timeoutMs: STACK_TIMEOUT_MS, volumes };
     const steps = world.seams.planSteps(PLAN_STEPS);
     const plan = (view: View, now: Instant) => planDeployment(view, request, { ...inputs, now }, steps);
@@ -171,7 +170,7 @@ function planRequestOf(action: Extract<StackAction, { kind: 'deploy' | 'rollback
   const { stack } = action;
   if (action.kind === 'remove') return { kind: 'removal', stack };
   if (action.kind === 'rollback') return { kind: 'rollback', stack, withData: action.withData };
-  const sent = requestOf(stack, action.services);
+  const sent = { ...requestOf(stack, action.services), AllowsEmptyVolumes: !action.needsAllNodes };
   return { kind: 'deploy', accepted: runToCompletion(acceptStackRequest(stack, sent)), sent };
 }
 

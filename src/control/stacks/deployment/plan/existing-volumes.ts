@@ -7,6 +7,7 @@ import {
   desiredReplicas,
   isHostPath,
   type NodeId,
+  parentStackOf,
   recordedMounts,
   type ServiceSpec,
   type VolumeRecord,
@@ -62,7 +63,10 @@ interface VolumeLookup {
   readonly mount: ExpandedMount;
   /** The number of replicas that mount this name. */
   readonly replicas: number;
+  /** Whether the service has already run with this mount. */
   readonly isDeployed: boolean;
+  /** Whether this deployment adds the mount, or the whole service. */
+  readonly isNew: boolean;
 }
 
 /**
@@ -81,14 +85,15 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
     // A service that has run needs no lookup. Its data gets records on the nodes of its tasks, once the service has
     // `ruche.volume.affinity=require`.
     const hasHistory = live !== undefined && [...view.tasksOfService(live.ID)].some(hasRun);
-    const deployed = hasHistory ? mountsOfSpec({ ...live.Spec, Labels: spec.Labels ?? {} }) : [];
+    const liveMounts = live === undefined ? [] : mountsOfSpec({ ...live.Spec, Labels: spec.Labels ?? {} });
     return [...Map.groupBy(mountsOfSpec(spec), ({ name }) => name).values()].flatMap(([mount, ...others]) => {
       if (mount === undefined) return [];
-      const isDeployed = deployed.some(({ name }) => name === mount.name);
+      const isNew = !liveMounts.some(({ name }) => name === mount.name);
+      const isDeployed = hasHistory && !isNew;
       const isKnown = knownCopies(view, mount).length > 0;
       const needsLookup =
         mount.stack === undefined ? !isKnown || others.length > 0 : !isKnown && !isDeployed && mount.isWritable;
-      return needsLookup ? [{ spec, mount, replicas: others.length + 1, isDeployed }] : [];
+      return needsLookup ? [{ spec, mount, replicas: others.length + 1, isDeployed, isNew }] : [];
     });
   });
 }
@@ -99,11 +104,15 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
  * The scheduler knows about data only from these records. Without one, it could place a database on another node, where the
  * engine would create an empty volume with the same name. The records are therefore committed before the revision. If more
  * nodes have a volume than replicas need it, only the user knows which copy is the right one, so the deployment is refused.
+ *
+ * A node that does not respond may have such a volume too. The service would then start empty elsewhere, which looks like a loss
+ * of data, and its new writes would have to be merged with the old ones. So that deployment is refused as well, unless the user
+ * has said that the volumes are new. A question would not be enough, because scripts answer all questions with `--yes`.
  */
 export function withExistingVolumes(
   proposed: ProposedRevision,
   inventory: VolumeInventory,
-  context: WriteContext,
+  { allowsEmptyVolumes, ...context }: WriteContext & { readonly allowsEmptyVolumes: boolean },
 ): ProposedRevision {
   const view = new StagedView(proposed.view);
   const preparations = [...proposed.preparations];
@@ -118,9 +127,8 @@ export function withExistingVolumes(
     if (found.some(({ IsShared }) => IsShared)) continue;
     const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
     const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
-    findings.push(
-      ...warningsAbout(proposed.stack, { setting: describeUncheckedNodes(view, lookup, copies, inventory) }),
-    );
+    const silent = silentCandidates(view, lookup, copies, inventory);
+    if (silent.length > 0) findings.push(describeSilentNodes(proposed.stack, lookup, silent, allowsEmptyVolumes));
     if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
     // A path that has files on every node is probably shared storage, or has been prepared on all of them.
     const isEverywhere =
@@ -151,22 +159,40 @@ function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boole
   return satisfiesConstraints(view, spec, volume) && (declared?.includes(hostname) ?? true);
 }
 
-/** Warns if a service is about to start empty while a node that may have its data cannot be queried. */
-function describeUncheckedNodes(
+/** Returns the hostnames of the nodes that have not responded, and that may have a volume which no other node has. */
+function silentCandidates(
   view: View,
   { spec, mount }: VolumeLookup,
   copies: readonly FoundVolume[],
   { unreachable }: VolumeInventory,
 ): string[] {
-  // A volume without a stack is external. If it is missing, the deployment fails, so it needs no warning.
+  // A volume without a stack is external. If it is missing, the deployment fails, so it cannot start empty.
   if (mount.stack === undefined || copies.some(({ IsEmpty }) => !IsEmpty)) return [];
-  const candidates = unreachable.filter((hostname) =>
+  return unreachable.filter((hostname) =>
     view.byName('node', hostname).some(({ ID }) => isUsableCopy(view, spec, { NodeID: ID, Name: mount.name })),
   );
-  if (candidates.length === 0) return [];
-  return [
-    `${spec.Name}: the ${describeVolumes([mount.name])} starts empty, but ${formatList(candidates)} did not respond and may have data there; if so, wait for that node, or name it in the service label ruche.volume.nodes`,
-  ];
+}
+
+function describeSilentNodes(
+  stack: string,
+  { spec, mount, isNew }: VolumeLookup,
+  hostnames: readonly string[],
+  allowsEmptyVolumes: boolean,
+): Finding {
+  const volume = `${spec.Name}: the ${describeVolumes([mount.name])}`;
+  const doubt = `${formatList(hostnames)} did not respond and may have data there`;
+  const advice = 'wait for that node, or name it in the service label ruche.volume.nodes';
+  // A mount that is not new was accepted by an earlier deployment, and the data of a preview is disposable.
+  if (allowsEmptyVolumes || !isNew || parentStackOf(stack) !== undefined)
+    return finding('warning', 'setting', stack, `${volume} starts empty, but ${doubt}; if so, ${advice}`);
+  const ifNew =
+    'if the data is new, deploy with --allow-empty-volumes, or remove a node that is gone with "ruche node rm"';
+  return finding(
+    'refusal',
+    'data-at-risk',
+    stack,
+    `${volume} would start empty, but ${doubt}; if so, ${advice}; ${ifNew}`,
+  );
 }
 
 /** Ruche cannot know under which hostname a container of Compose has written the data that a service adopts. */

@@ -50,12 +50,17 @@ function resolveNames(proposed: ProposedRevision, { accepted }: DeployRequest, {
 }
 
 /** An anonymous volume gets its name only just before the commit, so the inventory of its node does not list it yet. */
-function adoptExistingVolumes(proposed: ProposedRevision, _: DeployRequest, { now, random, volumes }: PlanInputs) {
+function adoptExistingVolumes(
+  proposed: ProposedRevision,
+  { sent }: DeployRequest,
+  { now, random, volumes }: PlanInputs,
+) {
   if (volumes === undefined) return proposed;
   const { anonymous, inventory } = volumes;
   const named = anonymous.map(({ nodeId, volume }) => ({ NodeID: nodeId, Name: volume.Name, Stack: proposed.stack }));
   const others = inventory.volumes.filter(
     ({ Name, NodeID }) => !named.some((volume) => volume.Name === Name && volume.NodeID === NodeID),
   );
-  return withExistingVolumes(proposed, { ...inventory, volumes: [...named, ...others] }, { now, random });
+  const context = { now, random, allowsEmptyVolumes: sent.AllowsEmptyVolumes === true };
+  return withExistingVolumes(proposed, { ...inventory, volumes: [...named, ...others] }, context);
 }
