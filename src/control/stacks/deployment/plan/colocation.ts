@@ -22,8 +22,9 @@ import { fitsTogether } from '../../../placement/scheduler/index.ts';
 import { findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { GroupBuilder, type NodeGroup } from './group-builder.ts';
+import { usesHostNetwork } from './node-local-calls.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
-import { findNeeds, isProxyBackend, listNames, type Need, usesHostNetwork, usesSwarmApi } from './single-host-needs.ts';
+import { findNeeds, isProxyBackend, listNames, type Need, usesSwarmApi } from './single-host-needs.ts';
 import {
   type HostState,
   hasStartRequirements,
@@ -122,7 +123,7 @@ function meetNeed(groups: GroupBuilder, need: Need): string[] {
   }
   if (obstacles.size === 0) return [];
   const causes = [...new Set(obstacles.values())].join('; ');
-  const routes = need.specs.some(isProxyBackend) ? `; ${ROUTES_ADVICE}` : '';
+  const routes = need.kind !== 'call' && need.specs.some(isProxyBackend) ? `; ${ROUTES_ADVICE}` : '';
   return [
     `${need.reason}, but ${anchor.Name} is not kept with ${listNames([...obstacles.keys()])} (${causes}); give them the same node, or accept this with the service label ${NODE_LABEL}=any${routes}`,
   ];
@@ -226,7 +227,7 @@ function reasonsOf({ needs }: PlannedGroup): string {
 
 /** Returns the services without which there would be no group. */
 function causesOf({ needs }: PlannedGroup): ServiceSpec[] {
-  return [...new Set(needs.flatMap(({ kind, specs }) => (kind === 'socket' ? specs.slice(0, 1) : specs)))];
+  return [...new Set(needs.flatMap(({ kind, specs }) => (kind === 'host' ? specs : specs.slice(0, 1))))];
 }
 
 function describeGroup(group: PlannedGroup): string {

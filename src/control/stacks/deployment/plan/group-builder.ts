@@ -17,7 +17,8 @@ import { SpecRules } from '../../../placement/groups/index.ts';
 import { findVolumeLocations, hostnameOfData, locateReplica } from '../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { checkedSlots } from '../revisions/stack-volumes.ts';
-import { isGlobal, usesHostNetwork, usesSwarmApi } from './single-host-needs.ts';
+import { usesHostNetwork } from './node-local-calls.ts';
+import { isGlobal, usesSwarmApi } from './single-host-needs.ts';
 
 /** Services that run on one node. All members share one object. */
 export type NodeGroup = readonly ServiceSpec[];

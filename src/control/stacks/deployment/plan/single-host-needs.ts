@@ -11,15 +11,18 @@ import {
   runsOnAnyNode,
   type ServiceSpec,
   serviceModeKind,
-  taskNetworks,
 } from '../../../../model/index.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { dnsNamesOf, settingsOf } from '../revisions/service-names.ts';
+import { findLocalCalls, gatewayNamesOf, usesHostNetwork } from './node-local-calls.ts';
 
 /** Services that work only if they are on one node. */
 export interface Need {
-  /** With `socket`, the first service must see the others. With `host`, all are equal, and their node must not change. */
-  readonly kind: 'host' | 'socket';
+  /**
+   * With `socket`, the first service must see the others. With `call`, the others must reach the first one through their own node.
+   * With `host`, all are equal, and their node must not change.
+   */
+  readonly kind: 'host' | 'call' | 'socket';
   readonly specs: readonly ServiceSpec[];
   /** A clause that can follow "because". */
   readonly reason: string;
@@ -35,7 +38,6 @@ const containerOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {
 
 export const isGlobal = (spec: ServiceSpec) => serviceModeKind(spec).startsWith('global');
 export const listNames = (specs: readonly ServiceSpec[]) => formatList(specs.map(nameOfSpec).sort());
-export const usesHostNetwork = (spec: ServiceSpec) => taskNetworks(spec).some(({ Target }) => Target === 'host');
 
 /** Returns the needs of a stack, with the one that matters most first. Services that have opted out are in none. */
 export function findNeeds(stack: readonly ServiceSpec[]): Need[] {
@@ -46,8 +48,10 @@ export function findNeeds(stack: readonly ServiceSpec[]): Need[] {
   // Any other program may read every container. A global one does that on each node.
   const readers = watchers.filter((spec) => !proxies.includes(spec) && !isGlobal(spec));
   const servers = specs.filter((spec) => !isJob(spec));
+  const onHost = hostNeeds(specs);
   return [
-    ...hostNeeds(specs),
+    ...onHost,
+    ...callNeeds(specs, onHost),
     ...proxies.map((proxy) => socketNeed(proxy, [...backends, ...proxies])),
     ...readers.map((reader) => socketNeed(reader, servers)),
   ];
@@ -58,11 +62,20 @@ function socketNeed(watcher: ServiceSpec, watched: readonly ServiceSpec[]): Need
   return { kind: 'socket', specs: [...new Set([watcher, ...watched])], reason };
 }
 
+function callNeeds(specs: readonly ServiceSpec[], onHost: readonly Need[]): Need[] {
+  const isCovered = (need: Need) => onHost.some((other) => need.specs.every((spec) => other.specs.includes(spec)));
+  // A global service serves the calls on every node.
+  return findLocalCalls(specs)
+    .filter(({ server }) => !isGlobal(server))
+    .map(({ server, clients, reason }): Need => ({ kind: 'call', specs: [server, ...clients], reason }))
+    .filter((need) => !isCovered(need));
+}
+
 function hostNeeds(stack: readonly ServiceSpec[]): Need[] {
   // A global service is already on whichever node the others get.
   const candidates = stack.filter((spec) => !isGlobal(spec));
   const hasHostNetwork = candidates.some(usesHostNetwork);
-  const callsHost = (spec: ServiceSpec) => containerOf(spec).Hosts?.some((entry) => entry.startsWith('host-gateway '));
+  const callsHost = (spec: ServiceSpec) => gatewayNamesOf(spec).length > 0;
   const specs = candidates.filter((spec) => listensOnHost(spec) || (hasHostNetwork && callsHost(spec)));
   const reason = hasHostNetwork
     ? 'each node has its own host network and loopback address'
@@ -91,7 +104,7 @@ function hasProxyLabels(labels: Readonly<Record<string, string>> = {}): boolean 
 }
 
 /** A proxy that the project builds has no telling image, so the name of its service counts too. A socket proxy serves any program. */
-function isProxy(spec: ServiceSpec): boolean {
+export function isProxy(spec: ServiceSpec): boolean {
   const description = `${imageReferenceOf(spec)} ${spec.Name}`;
   return !isSocketProxy(spec) && (PROXY_PROGRAM.test(imageReferenceOf(spec)) || /_(reverse-)?proxy$/.test(description));
 }

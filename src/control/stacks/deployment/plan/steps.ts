@@ -1,5 +1,6 @@
 import { withColocation } from './colocation.ts';
 import { withComposeStartup } from './compose-startup.ts';
+import { withConnectionWarnings } from './connections.ts';
 import { withExistingVolumes } from './existing-volumes.ts';
 import { nameImplicitVolumes } from './implicit-volumes.ts';
 import { withAuthors } from './input-authors.ts';
@@ -27,6 +28,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'resolve-names', run: resolveNames },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
   { name: 'colocate-services', run: (proposed, _, { localNode, hosts }) => withColocation(proposed, localNode, hosts) },
+  { name: 'check-connections', run: withConnectionWarnings },
   { name: 'assign-standbys', run: withStandbyGroups },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },

@@ -1,0 +1,122 @@
+/**
+ * Warns about services that need each other, but cannot connect. Each check stays silent if the file has another plausible
+ * explanation, because a warning about a file that works teaches users to ignore warnings.
+ *
+ * The Compose translation already checks the host names in variables and commands, where it can name their lines.
+ */
+import {
+  httpRoutes,
+  isJob,
+  isPredefinedNetwork,
+  mountsApiSocket,
+  type RevisionContent,
+  type RevisionService,
+  type ServiceSpec,
+  taskNetworks,
+} from '../../../../model/index.ts';
+import { type Warning, warning } from '../../../runtime/write-context.ts';
+import { mountsOf } from '../../../volumes/records/index.ts';
+import { nameOfSpec } from '../revisions/lookup.ts';
+import { dnsNamesOf, settingsOf } from '../revisions/service-names.ts';
+import { gatewayNamesOf, isLoopbackHost, logAddressOf, usesHostNetwork } from './node-local-calls.ts';
+import { type ProposedRevision, withFindings } from './proposed-revision.ts';
+import { isProxy, isProxyBackend, listNames } from './single-host-needs.ts';
+
+/** Each dependency without a common network is compared with all services, and a request can have thousands of them. */
+const MAX_EXAMINED_DEPENDENCIES = 100;
+
+export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevision {
+  const { content, kept } = proposed;
+  const warnings = [...dependencyWarnings(content), ...proxyWarnings(content), ...logAddressWarnings(content)];
+  return withFindings(
+    proposed,
+    warnings.filter(({ subject }) => !kept?.has(subject)),
+  );
+}
+
+/** Returns the IDs of the networks on which a service can reach others by name. */
+function networksOf(spec: ServiceSpec): string[] {
+  return taskNetworks(spec).flatMap(({ Target = '' }) => (isPredefinedNetwork(Target) ? [] : Target));
+}
+
+function shareNetwork(a: ServiceSpec, b: ServiceSpec): boolean {
+  return !new Set(networksOf(a)).isDisjointFrom(new Set(networksOf(b)));
+}
+
+function dependencyWarnings({ Services, Networks }: RevisionContent): Warning[] {
+  const byName = new Map(Services.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
+  const hasNetwork = (spec: ServiceSpec) => networksOf(spec).length > 0;
+  const separated = Services.filter(({ Spec }) => hasNetwork(Spec)).flatMap((client) =>
+    client.DependsOn.flatMap(({ Service }) => byName.get(Service) ?? [])
+      .filter((server) => !isJob(server) && hasNetwork(server) && !shareNetwork(client.Spec, server))
+      .map((server) => ({ client, server })),
+  );
+  return separated
+    .slice(0, MAX_EXAMINED_DEPENDENCIES)
+    .filter(
+      ({ client, server }) => !hasOtherChannel(client.Spec, server) && !isUsedIndirectly(client, server, Services),
+    )
+    .map(({ client: { Spec }, server }) => {
+      const network = Networks.find(({ ID }) => networksOf(Spec).includes(ID));
+      const message = `${Spec.Name} depends on ${server.Name}, but they share no network, so it cannot connect; put both on one network, such as ${network?.Name}`;
+      return warning('setting', nameOfSpec(Spec), message);
+    });
+}
+
+/** Reports whether two services can work together through a node's ports, a route, the API socket or shared files. */
+function hasOtherChannel(client: ServiceSpec, server: ServiceSpec): boolean {
+  const isPublished = (server.EndpointSpec?.Ports ?? []).length > 0 || httpRoutes(server.Labels ?? {}).length > 0;
+  // A file that both only read, such as /etc/localtime, passes nothing between them.
+  const sharesFiles = mountsOf(client).some((own) =>
+    mountsOf(server).some((other) => own.Source && own.Source === other.Source && !(own.ReadOnly && other.ReadOnly)),
+  );
+  return isPublished || isProxyBackend(server) || sharesFiles || [client, server].some(mountsApiSocket);
+}
+
+/** A proxy often waits for a database that only the application behind it uses. That dependency just orders their starts. */
+function isUsedIndirectly(client: RevisionService, server: ServiceSpec, stack: readonly RevisionService[]): boolean {
+  const dependsOn = ({ DependsOn }: RevisionService, { Name }: ServiceSpec) =>
+    DependsOn.some(({ Service }) => Service === Name);
+  const namesServer = (spec: ServiceSpec) =>
+    settingsOf(spec)
+      .split(/[^\w.-]+/)
+      .some((word) => dnsNamesOf(server).includes(word));
+  return stack
+    .filter(({ Spec }) => shareNetwork(Spec, client.Spec) && shareNetwork(Spec, server))
+    .some((middle) => dependsOn(client, middle.Spec) || dependsOn(middle, server) || namesServer(middle.Spec));
+}
+
+/** With Compose, a proxy on the host's network reaches every container. The node has no route into an overlay network. */
+function proxyWarnings({ Services, Networks }: RevisionContent): Warning[] {
+  const specs = Services.map(({ Spec }) => Spec);
+  const proxies = specs.filter(isProxy);
+  if (!proxies.some(mountsApiSocket)) return [];
+  const external = Networks.filter(({ Spec }) => Spec === undefined).map(({ ID }) => ID);
+  const isServed = (backend: ServiceSpec) => {
+    const networks = networksOf(backend);
+    // A proxy of another stack can be on an external network, and a label can give any address.
+    const labels = Object.keys(backend.TaskTemplate?.ContainerSpec?.Labels ?? {});
+    const mayBeElsewhere = networks.some((id) => external.includes(id)) || labels.some((key) => key.endsWith('.url'));
+    return networks.length === 0 || mayBeElsewhere || proxies.some((proxy) => shareNetwork(proxy, backend));
+  };
+  const cause = proxies.some(usesHostNetwork) ? ', and the host network does not reach those of a stack' : '';
+  return specs
+    .filter((spec) => isProxyBackend(spec) && !isServed(spec))
+    .map((backend) => {
+      const message = `${backend.Name} announces itself to a proxy, but shares no network with ${listNames(proxies)}${cause}; put both on one network`;
+      return warning('setting', nameOfSpec(backend), message);
+    });
+}
+
+function logAddressWarnings({ Services }: RevisionContent): Warning[] {
+  const specs = Services.map(({ Spec }) => Spec);
+  return specs.flatMap((spec) => {
+    const address = logAddressOf(spec);
+    if (address === undefined || 'path' in address || isLoopbackHost(address.host)) return [];
+    // A name with a dot may also exist in the node's DNS.
+    const isService = !address.host.includes('.') && specs.some((other) => dnsNamesOf(other).includes(address.host));
+    if (!isService && !gatewayNamesOf(spec).includes(address.host)) return [];
+    const message = `${spec.Name} sends its logs to ${address.host}, but the node connects for the log driver, and cannot resolve that name; publish the collector's port, and use 127.0.0.1`;
+    return warning('setting', nameOfSpec(spec), message);
+  });
+}
