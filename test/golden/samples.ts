@@ -341,7 +341,6 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       TimeoutMs: 600_000,
       ProgressAt: 1_000,
     },
-    Volumes: [],
     Internal: { Revision: 1 },
   },
   stackRevision: {

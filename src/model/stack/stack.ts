@@ -151,8 +151,6 @@ export interface StoredStack extends Meta {
   readonly History: readonly RevisionRecord[];
   /** The deployment of the last entry of `History`. */
   readonly Deployment: Deployment;
-  /** Always empty, and never read. The volume records say where the data of a stack is. */
-  readonly Volumes: readonly [];
   /**
    * The first revision that was deployed with all its services. Earlier ones keep services of `docker stack deploy`, whose
    * anonymous volumes and host paths do not count as data.

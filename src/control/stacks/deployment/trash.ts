@@ -132,7 +132,6 @@ function historyWrite(
     Spec: { Name: name },
     History: [release, removal],
     Deployment: { Phase: 'ended', Services: [], TimeoutMs: DEFAULT_TIMEOUT_MS, Result: 'succeeded' },
-    Volumes: [],
     ...(TracksDataSince !== undefined && { TracksDataSince }),
     ...(stored?.Previews && { Previews: stored.Previews }),
     Internal: { Revision: 0 },

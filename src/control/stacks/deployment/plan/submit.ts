@@ -145,7 +145,6 @@ export function decideSubmission(
       ...data.deployment,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
     },
-    Volumes: [],
     ...(TracksDataSince !== undefined && { TracksDataSince }),
     ...previews,
     Internal: { Revision: 0 },
