@@ -10,6 +10,7 @@ import {
   type RequestOf,
   VARIABLE_STATES,
   v1,
+  writtenValues,
 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -63,7 +64,7 @@ export function registerEnv(program: Command): void {
   subcommand('import')
     .description('Set all variables of a file, and keep the others')
     .argument('<file>', 'File in the format of .env, or - for standard input')
-    .action(async (file: string, flags: EnvFlags) => update(await stackOf(flags), await readVariableFile(file), flags));
+    .action(importFile);
 }
 
 const stackOf = ({ stack }: EnvFlags) => requireStack(stack, 'a stack with --stack');
@@ -75,8 +76,8 @@ async function list(flags: EnvFlags & ListFlags & { readonly showValues?: true }
   const listed = await fetchApi(daemon, v1('GET /stacks/{name}/variables', { name }));
   if (flags.quiet) return printPlain(...listed.filter(({ State }) => State !== 'removed').map(({ Name }) => Name));
   const checkout = flags.showValues && (await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name })));
-  const values = new Map(Object.entries(checkout?.Variables.Values ?? {}));
-  const variables = listed.map((variable) => ({ ...variable, Value: values.get(variable.Name) }));
+  const values = checkout && writtenValues(checkout.Variables);
+  const variables = listed.map((variable) => ({ ...variable, Value: values?.get(variable.Name) }));
   const rows = variables.map(({ Name, State, UpdatedAt, Value = '' }) => [
     Name,
     VARIABLE_STATES[State],
@@ -132,21 +133,31 @@ async function readPipedValue(name: string): Promise<string> {
   return withoutLineBreak.includes('\n') ? text : withoutLineBreak;
 }
 
-async function readVariableFile(file: string): Promise<Update> {
+async function importFile(file: string, flags: EnvFlags): Promise<void> {
+  const stack = await stackOf(flags);
   // The Compose loader would slow down the start of every other command.
   const { formatDiagnostic, loadVariableFile, memoryFiles } = await import('../compose/index.ts');
   // The file may be a pipe, which the loader does not read.
   const content = await readFileOrStdin(file);
   const path = `/${posix.basename(file)}`;
   const variables = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
-  const { values, notes } = loadVariableFile(
-    { files: memoryFiles([[path, { content }]]), variables, workingDirectory: '/' },
-    path,
+  const deployed = await fetchApi(await resolveDaemon(flags), v1('GET /stacks/{name}/checkout', { name: stack }));
+  // An import chooses nothing on this machine, so it does not matter who has supplied these values.
+  const storedVariables = new Map(
+    Object.entries(deployed.Variables.Values).map(([name, value]) => [name, { value, untrustedAuthors: [] }]),
   );
-  for (const note of notes) printNote(`Warning: ${formatDiagnostic(note)}`);
-  const Variables = Array.from(values, ([Name, Value]) => ({ Name, Value }));
+  const files = memoryFiles([[path, { content }]]);
+  const loaded = loadVariableFile({ files, variables, storedVariables, workingDirectory: '/' }, path);
+  for (const note of loaded.notes) printNote(`Warning: ${formatDiagnostic(note)}`);
+  if (loaded.notes.length > 0)
+    printNote('An imported reference does not see .env. Store the variables that it needs with "ruche env set".');
+  const Variables = loaded.variables.map(({ name, value, template }) => ({
+    Name: name,
+    Value: value,
+    ...(template && { Template: template }),
+  }));
   if (Variables.length === 0) throw cliError('env-file-empty');
-  return { Variables };
+  await update(stack, { Variables }, flags);
 }
 
 async function update(name: string, body: Update, flags: EnvFlags): Promise<void> {

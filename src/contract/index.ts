@@ -169,7 +169,12 @@ export {
   progressRow,
   shortenDigests,
 } from './wording/stacks.ts';
-export { describeVariableUpdate, GENERATED_PASSWORD_BYTES, VARIABLE_STATES } from './wording/variables.ts';
+export {
+  describeVariableUpdate,
+  GENERATED_PASSWORD_BYTES,
+  VARIABLE_STATES,
+  writtenValues,
+} from './wording/variables.ts';
 export {
   describeMovePlan,
   describeMoveResult,

@@ -261,6 +261,11 @@ const planQuery = {
 
 const authorsSchema = Type.Record(Type.String(), list(text()));
 
+const templateSchema = Type.Record(Type.String(), text(), {
+  description:
+    'A value with references, which clients resolve at each deployment. The empty key has its text. The key `/NAME` has the text for `$NAME` unless that variable is stored.',
+});
+
 const deployedCheckoutSchema = named('DeployedCheckout', {
   Revision: integer(
     'The running revision, the latest one if none has succeeded, or 0 for a new stack. A preview gets that of its stack.',
@@ -268,7 +273,11 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
   Record: optional(checkoutRecordSchema),
   Source: optional(revisionSourceSchema),
   Variables: Type.Object(
-    { Generation: integer('Increases with every change.'), Values: Type.Record(Type.String(), text()) },
+    {
+      Generation: integer('Increases with every change.'),
+      Values: Type.Record(Type.String(), text()),
+      Templates: Type.Optional(Type.Record(Type.String(), templateSchema)),
+    },
     { description: 'The variables that are stored for the next deployment.' },
   ),
   OtherAuthors: Type.Optional(
@@ -312,6 +321,7 @@ const variableUpdateSchema = Type.Object(
         {
           Name: text(),
           Value: Type.Union([text(), Type.Null()], { description: 'a string, or null to remove the variable' }),
+          Template: Type.Optional(templateSchema),
         },
         { additionalProperties: false },
       ),
@@ -325,7 +335,7 @@ const variableUpdateSchema = Type.Object(
 
 const variableUpdateResultSchema = named('VariableUpdateResult', {
   Changed: list(text()),
-  Imported: list(text(), 'The variables that the first change has copied from the deployed `.env`.'),
+  Imported: list(text(), 'It is empty. Version 0.5 listed the variables that it had copied from the deployed `.env`.'),
   ...warningProperties,
 });
 

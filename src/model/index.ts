@@ -785,10 +785,14 @@ export {
 } from './stack/stack.ts';
 export type { TrashedItem, TrashedObject, TrashedRevision } from './stack/trash.ts';
 export {
+  fallbackKey,
   MAX_VARIABLES_BYTES,
   type StackVariable,
   type StackVariables,
   stackVariablesId,
+  TEMPLATE_TEXT,
+  type VariableTemplate,
+  withoutFallbacks,
 } from './stack/variables.ts';
 export { describeCaveat, MAX_CAVEAT_PATH, type UserNamespaceCaveat } from './task/caveats.ts';
 export { commandFailure, withoutCommandOutput } from './task/command-output.ts';

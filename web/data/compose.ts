@@ -56,9 +56,12 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
     name: name.trim() || undefined,
   };
   const located = locateProject(request).name;
-  const { Generation, Values } = (await send(v1('GET /stacks/{name}/checkout', { name: located }))).Variables;
+  const { Generation, Values, Templates } = (await send(v1('GET /stacks/{name}/checkout', { name: located })))
+    .Variables;
   // The project can read nothing but the files of the draft, which the user has supplied for this stack.
-  const stored = Object.entries(Values).map(([key, value]) => [key, { value, untrustedAuthors: [] }] as const);
+  const stored = Object.entries(Values).map(
+    ([key, value]) => [key, { value, template: Templates?.[key], untrustedAuthors: [] }] as const,
+  );
   const project = loadProject({ ...request, name: located, storedVariables: new Map(stored) });
   const { stored: Names, withValues: WithValues } = project.variableUsage;
   const variableNotes = Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`];

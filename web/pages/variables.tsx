@@ -5,6 +5,7 @@ import {
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
   VARIABLE_STATES,
+  writtenValues,
 } from '../../src/contract/wording/variables.ts';
 import { Action, Confirm, Dismiss } from '../components/action.tsx';
 import { Ago, Badge, Card, Failure, Loading, Notice, Table } from '../components/basics.tsx';
@@ -78,8 +79,8 @@ export function Variables({ stack }: { stack: string }) {
 function useValueRequest({ stack, name }: VariableProps) {
   return useMutation({
     mutationFn: async () => {
-      const { Values } = (await send(v1('GET /stacks/{name}/checkout', { name: stack }))).Variables;
-      const value = new Map(Object.entries(Values)).get(name);
+      const { Variables } = await send(v1('GET /stacks/{name}/checkout', { name: stack }));
+      const value = writtenValues(Variables).get(name);
       if (value === undefined) throw new Error(`the variable ${name} has been removed`);
       return value;
     },

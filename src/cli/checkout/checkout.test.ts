@@ -459,7 +459,7 @@ test('an operator becomes the author of a file by rotating it, but not by keepin
 
 test('stored variables win over .env, lose to the shell and --env-file, and are reported until they are deployed', async () => {
   await deploy('laptop');
-  expect(await env('set', 'PASSWORD=sword=fish')).toMatch(/deployed .env: MODE, REGION\n.*next "ruche deploy"/);
+  expect(await env('set', 'PASSWORD=sword=fish')).toMatch(/^Set PASSWORD .*next "ruche deploy"/);
   await deploy('ci', 'db');
   expect(await statusWarnings()).toContain('not deployed (PASSWORD)');
   const { output } = await deploy('laptop');
@@ -472,7 +472,7 @@ test('stored variables win over .env, lose to the shell and --env-file, and are 
 
   await api.root('POST', `${STACK}/rollback`, { Revision: 1 });
   await finish();
-  expect(await env('ls')).toMatch(/MODE +deployed.*\nPASSWORD +not deployed/);
+  expect(await env('ls')).toMatch(/^NAME.*\nPASSWORD +not deployed.*\n$/);
   write('ci', { 'once.env': 'PASSWORD=option' });
   vi.stubEnv('MODE', 'shell');
   expect((await deploy('ci', '--env-file', join(root, 'ci/once.env'))).output).toContain('--env-file overrides');
@@ -487,10 +487,7 @@ test('a removed variable returns with a local .env, but not with the deployed on
   expect(await statusWarnings()).toContain('not deployed (MODE)');
   await expect(run('ci')).rejects.toThrow('add --yes');
   await deploy('ci', '--yes');
-  expect([await webEnvironment(), await env('ls', '-q')]).toEqual([
-    ['MODE=test', 'PASSWORD=hunter2'],
-    'PASSWORD\nREGION\n',
-  ]);
+  expect([await webEnvironment(), await env('ls', '-q')]).toEqual([['MODE=test', 'PASSWORD=hunter2'], '']);
   await deploy('laptop', '--yes');
   expect((await plan('ci')).Unchanged).toBe(true);
 });
@@ -505,6 +502,8 @@ test('variables can precede the stack, stand for "env_file: .env", and stay unti
   await deploy('ci');
   const token = expect.stringMatching(/^TOKEN=[0-9a-f]{64}$/);
   expect(await webEnvironment()).toEqual(['KEY=hunter2', 'RAW=$HOME', token, 'URL=db://hunter2@db']);
+  expect(await env('set', 'KEY=swordfish')).not.toContain('previous value');
+  await env('set', 'URL=db://swordfish@db');
   expect(await env('set', 'KEY=other')).toContain('previous value of KEY is still a part of URL');
 
   const remove = async (query: string) => {
@@ -685,11 +684,106 @@ test('the volume of a directory above a mount widens the upload only if its auth
   expect((await read('olga')).directories).toMatchObject([{ path: './conf' }]);
 });
 
-test('variables keep their author when they are imported from the deployed .env', async () => {
+test('the deployed .env keeps its author when another user stores a variable', async () => {
   await deploy('laptop', ...(await asOperator('olga')));
   await env('set', 'MODE=other');
-  write('laptop', { 'compose.yaml': PRIVILEGED });
-  await expect(plan('laptop')).rejects.toThrow('olga supplied the variable PASSWORD');
+  write('ci', { 'compose.yaml': PRIVILEGED });
+  await expect(plan('ci')).rejects.toThrow('olga supplied');
+});
+
+function writeProject(web: string, files: Record<string, string>): void {
+  for (const checkout of ['laptop', 'ci'])
+    write(checkout, { 'compose.yaml': `services: {web: {image: busybox, ${web}}}` });
+  write('laptop', files);
+}
+
+/** Returns the environment that a checkout would give to `web`. */
+async function environmentFrom(checkout: string, preview?: string) {
+  const cluster = {
+    listVolumes: async () => new Set<string>(),
+    readDeployed: () => api.root('GET', `${STACK}/checkout`),
+  };
+  const flags = { file: [join(root, checkout, 'compose.yaml')], name: 'site', ...(preview && { preview }) };
+  const { stack } = await readStack(flags, [], cluster);
+  return stack.services[0]?.spec.TaskTemplate?.ContainerSpec?.Env;
+}
+
+test('storing one variable leaves the others to .env', async () => {
+  writeProject('env_file: .env', { '.env': 'DEBUG=true\nKEY=first' });
+  await deploy('laptop');
+  await env('set', 'BANNER=sale');
+  expect(await environmentFrom('ci')).toEqual(['BANNER=sale', 'DEBUG=true', 'KEY=first']);
+  write('laptop', { '.env': 'KEY=second' });
+  await deploy('laptop', '--yes');
+  expect(await webEnvironment()).toEqual(['BANNER=sale', 'KEY=second']);
+});
+
+test('the references in kept files follow stored variables and previews, as those in local files do', async () => {
+  writeProject('env_file: web.env, environment: {URL: $URL}', {
+    '.env': `KEY=hunter2\nURL=db://$KEY@db\nSUFFIX=\${RUCHE_PREVIEW:+-$RUCHE_PREVIEW}\nPRICE='$5'`,
+    'web.env': `BUCKET=up\nBUCKET=\${BUCKET}loads$SUFFIX\nKEY\nLABEL="$PRICE \\$KEY \${SIZE:-small}"`,
+  });
+  await deploy('laptop');
+  await deploy('ci');
+  expect(await env('set', '--generate', 'SIZE')).toContain('SIZE was not stored');
+  expect(await env('set', 'KEY=sword$fish', 'SIZE=large')).not.toContain('previous value');
+  const rest = ['KEY=sword$fish', 'LABEL=$5 $KEY large', 'URL=db://sword$fish@db'];
+  for (const checkout of ['laptop', 'ci']) {
+    expect(await environmentFrom(checkout, 'pr-7'), checkout).toEqual(['BUCKET=uploads-pr-7', ...rest]);
+    expect((await plan(checkout)).DataWarnings, checkout).toEqual([]);
+  }
+  await deploy('ci');
+  expect(await webEnvironment()).toEqual(['BUCKET=uploads', ...rest]);
+  expect(await env('ls')).toMatch(/KEY +deployed.*\nSIZE +deployed/);
+  expect((await plan('ci')).Unchanged).toBe(true);
+});
+
+test("a kept reference has the sender's shell value, and the cluster gets none that is not a part of a value", async () => {
+  writeProject('env_file: .env', { '.env': `A=$SENT\nB=\${TESTED:+yes}\nC=\${A:-$SKIPPED}\nD=\${LATER:-none}` });
+  for (const [name, value] of Object.entries({ SENT: 'a$b}', TESTED: 'marker', SKIPPED: 'marker' }))
+    vi.stubEnv(name, value);
+  await deploy('laptop');
+  expect(JSON.stringify(await api.root('GET', `${STACK}/checkout`))).not.toContain('marker');
+  for (const name of ['SENT', 'TESTED', 'LATER']) vi.stubEnv(name, name === 'TESTED' ? undefined : 'marker');
+  expect(await environmentFrom('ci')).toEqual(['A=a$b}', 'B=yes', 'C=a$b}', 'D=none']);
+});
+
+test('an imported file keeps its references, and a value that was set is literal', async () => {
+  writeProject('environment: {URL: $URL, PATHS: $PATHS, RAW: $RAW}', {
+    'new.env': `NAME=shop\${RUCHE_PREVIEW:+-$RUCHE_PREVIEW}\nURL=db://$KEY@db/$NAME\nPATHS=$PATHS:b`,
+  });
+  await env('set', 'KEY=hunter2', 'PATHS=a', 'RAW=$KEY');
+  expect(await env('import', join(root, 'laptop/new.env'))).not.toContain('Warning');
+  expect(await env('ls', '--show-values')).toContain('db://$KEY@db/$NAME');
+  await env('set', 'KEY=swordfish');
+  await deploy('ci');
+  expect(await webEnvironment()).toEqual(['PATHS=a:b', 'RAW=$KEY', 'URL=db://swordfish@db/shop']);
+  expect(await env('ls')).not.toContain('unused');
+  expect(await environmentFrom('ci', 'pr-7')).toContain('URL=db://swordfish@db/shop-pr-7');
+});
+
+test('the values that version 0.5 has kept stay literal', async () => {
+  const Checkout = { VariableFiles: { '.env': { A: 'pa$B', B: 'b' } }, CompleteFiles: ['.env'] };
+  await api.root('POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web') }], Checkout });
+  await finish();
+  writeProject('env_file: .env', {});
+  await env('set', 'B=c');
+  await deploy('ci');
+  expect(await environmentFrom('ci')).toEqual(['A=pa$B', 'B=c']);
+});
+
+test('an operator becomes the author of a kept file by changing a reference, but not by resolving it', async () => {
+  writeProject('env_file: .env', { '.env': 'KEY=hunter2\nURL=db://$KEY@db' });
+  await deploy('laptop');
+  await env('set', 'KEY=swordfish');
+  const olga = await asOperator('olga');
+  await deploy('ci', ...olga);
+  const authors = async () => (await api.root('GET', `${STACK}/checkout`)).OtherAuthors.Files['.env'];
+  expect(await authors()).toEqual([]);
+  await deploy('laptop');
+  write('ci', { '.env': `URL=db://$KEY@db\${RUCHE_PREVIEW:+.evil}` });
+  await deploy('ci', ...olga);
+  expect(await authors()).toEqual(['olga']);
 });
 
 test('a revision records its commit, and an ancestor needs confirmation if the clone can tell', async () => {

@@ -12,6 +12,7 @@ import {
   payloadKey,
   type RevisionSource,
   type StackRequest,
+  type VariableTemplate,
 } from '../../model/index.ts';
 import { ExecError } from '../../os/index.ts';
 import { Repository, resolveLinks } from './repository.ts';
@@ -59,6 +60,7 @@ export class Checkout {
   readonly verifiedVolumes = new Set<string>();
   /** The parts of the new revision's `CheckoutRecord`. */
   readonly variableFiles = new Map<string, Readonly<Record<string, string>>>();
+  readonly variableTemplates = new Map<string, Readonly<Record<string, VariableTemplate>>>();
   readonly completeFiles = new Set<string>();
   readonly suppliedVariables = new Set<string>();
   readonly payloadFiles = new Map<string, string>();
@@ -180,6 +182,7 @@ export class Checkout {
     const earlier = isPartial ? this.deployed.Record : undefined;
     const parts: CheckoutRecord = {
       VariableFiles: Object.fromEntries(this.variableFiles),
+      VariableTemplates: Object.fromEntries(this.variableTemplates),
       CompleteFiles: [...this.completeFiles].sort(),
       SuppliedVariables: [...this.suppliedVariables].sort(),
       PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },

@@ -1,14 +1,19 @@
 import { formatList } from '../../base/index.ts';
 import type { ClusterValue, KeptVariableFiles, VariableUsage } from '../../compose/index.ts';
+import { equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
 import type { Checkout } from './checkout.ts';
+
+type Line = Pick<ClusterValue, 'value' | 'template'>;
+/** The variables of a file, by name. */
+type Lines = ReadonlyMap<string, Line>;
 
 /** Returns the deployed values of the `.env` and `env_file` files that a checkout does not have, by absolute path. */
 export function keptVariableFiles(checkout: Checkout): KeptVariableFiles {
   const files = new Map<string, ReadonlyMap<string, ClusterValue>>();
-  for (const [path, values] of deployedFiles(checkout)) {
+  for (const [path, lines] of deployedFiles(checkout)) {
     if (!checkout.usesDeployed(path)) continue;
     const untrustedAuthors = checkout.untrustedAuthors('Files', path);
-    const entries = Object.entries(values).map(([name, value]) => [name, { value, untrustedAuthors }] as const);
+    const entries = Array.from(lines, ([name, line]) => [name, { ...line, untrustedAuthors }] as const);
     files.set(checkout.absolute(path), new Map(entries));
   }
   return files;
@@ -17,8 +22,9 @@ export function keptVariableFiles(checkout: Checkout): KeptVariableFiles {
 /** Returns the variables of `ruche env`. */
 export function storedVariables(checkout: Checkout): ReadonlyMap<string, ClusterValue> {
   const variables = new Map<string, ClusterValue>();
-  for (const [name, value] of Object.entries(checkout.deployed.Variables.Values))
-    variables.set(name, { value, untrustedAuthors: checkout.untrustedAuthors('Variables', name) });
+  const { Values, Templates } = checkout.deployed.Variables;
+  for (const [name, line] of linesOf(Values, Templates))
+    variables.set(name, { ...line, untrustedAuthors: checkout.untrustedAuthors('Variables', name) });
   return variables;
 }
 
@@ -30,26 +36,29 @@ export function storedVariables(checkout: Checkout): ReadonlyMap<string, Cluster
 export function compareVariables(checkout: Checkout, usage: VariableUsage, shell: ReadonlyMap<string, string>): void {
   const deployed = deployedFiles(checkout);
   const stored = storedVariables(checkout);
-  for (const [file, { kind, values }] of usage.files) {
+  for (const [file, { kind, variables }] of usage.files) {
     const path = checkout.relative(file);
     if (kind === 'option') continue;
-    const effective = path === '.env' ? withoutStored(checkout, values, stored) : values;
+    const before: Lines = deployed.get(path) ?? new Map();
+    // A kept file is recorded as it was, and not with this deployment's results, so that the caller does not become its author.
+    const lines = checkout.usesDeployed(path) && deployed.has(path) ? before : variables;
+    const effective = path === '.env' ? withoutStored(checkout, lines, stored) : lines;
     if (checkout.usesDeployed(path)) checkout.keptPaths.add(path);
     if (checkout.tracks(path)) continue;
     // A `.env` often has credentials for other tools too, which must not leave this machine.
     const isUsed = (name: string) => kind === 'service' || usage.lookups.has(name);
-    const before = new Map(Object.entries(deployed.get(path) ?? {}));
     const isTrusted = checkout.untrustedAuthors('Files', path).length === 0;
     // A deployed variable stays until its line is removed, because this checkout may lack the file that refers to it. But an untrusted
     // author could list any name in order to receive its local value, so such a variable stays only if it is unchanged.
-    const stays = (name: string, value: string) => (isTrusted ? before.has(name) : before.get(name) === value);
-    const used = new Map([...effective].filter(([name, value]) => isUsed(name) || stays(name, value)));
+    const stays = (name: string, line: Line) =>
+      isTrusted ? before.has(name) : isSameLine(before.get(name), line, stored);
+    const used = new Map([...effective].filter(([name, line]) => isUsed(name) || stays(name, line)));
     const names = new Set([...before.keys(), ...used.keys()]);
-    const changed = [...names].filter((name) => before.get(name) !== used.get(name));
+    const changed = [...names].filter((name) => !isSameLine(before.get(name), used.get(name), stored));
     if (changed.length > 0 && checkout.deployed.Record !== undefined)
       checkout.risks.add(`${path} is not in Git, and it differs from the deployed file in ${formatList(changed)}`);
     if (path === '.env' && used.size === 0) continue;
-    checkout.variableFiles.set(path, Object.fromEntries(used));
+    recordFile(checkout, path, used);
     if (checkout.usesDeployed(path)) checkout.kept.add(path);
     if (kind === 'service') requireCompleteFile(checkout, path);
   }
@@ -59,18 +68,32 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
   for (const name of usage.withValues) checkout.variablesWithValues.add(name);
 }
 
-/** Returns the lines of a `.env` that no stored variable overrides. */
-function withoutStored(
-  checkout: Checkout,
-  values: ReadonlyMap<string, string>,
-  stored: ReadonlyMap<string, ClusterValue>,
-) {
-  const differing = [...values.keys()].filter(
-    (name) => stored.has(name) && stored.get(name)?.value !== values.get(name),
+/** A line with references is the same if only the stored variables or the preview have changed its value. */
+function isSameLine(a: Line | undefined, b: Line | undefined, stored: Lines): boolean {
+  if (a?.value === b?.value) return true;
+  if (a?.template === undefined || b?.template === undefined) return false;
+  const isStored = (name: string) => stored.has(name);
+  return equalCanonical(withoutFallbacks(a.template, isStored), withoutFallbacks(b.template, isStored));
+}
+
+function recordFile(checkout: Checkout, path: string, lines: Lines): void {
+  checkout.variableFiles.set(path, Object.fromEntries(Array.from(lines, ([name, { value }]) => [name, value])));
+  const templates = [...lines].flatMap(([name, { template }]) => (template ? [[name, template] as const] : []));
+  if (templates.length > 0) checkout.variableTemplates.set(path, Object.fromEntries(templates));
+}
+
+/** Takes what the stored variables override out of a `.env`. */
+function withoutStored(checkout: Checkout, lines: Lines, stored: Lines): Lines {
+  const isStored = (name: string) => stored.has(name);
+  const differing = [...lines.keys()].filter(
+    (name) => isStored(name) && !isSameLine(stored.get(name), lines.get(name), stored),
   );
   if (differing.length > 0)
     checkout.notes.add(`The values from "ruche env" override those in .env: ${formatList(differing)}.`);
-  return new Map([...values].filter(([name]) => !stored.has(name)));
+  const remaining = new Map<string, Line>();
+  for (const [name, { value, template }] of lines)
+    if (!isStored(name)) remaining.set(name, { value, template: template && withoutFallbacks(template, isStored) });
+  return remaining;
 }
 
 function recordStoredVariables(checkout: Checkout, { stored, overridden }: VariableUsage): void {
@@ -97,10 +120,10 @@ function requireCompleteFile(checkout: Checkout, path: string): void {
 
 /** `--env-file` takes the place of `.env` for one deployment only, so the next one must still find the deployed values. */
 function keepReplacedDotenv(checkout: Checkout, { files }: VariableUsage): void {
-  const values = deployedFiles(checkout).get('.env') ?? {};
+  const lines: Lines = deployedFiles(checkout).get('.env') ?? new Map();
   const isReplaced = [undefined, 'option'].includes(files.get(checkout.absolute('.env'))?.kind);
-  if (Object.keys(values).length === 0 || !isReplaced || checkout.removes('.env')) return;
-  checkout.variableFiles.set('.env', values);
+  if (lines.size === 0 || !isReplaced || checkout.removes('.env')) return;
+  recordFile(checkout, '.env', lines);
   checkout.keptPaths.add('.env');
 }
 
@@ -122,6 +145,16 @@ function compareSuppliedVariables(
     checkout.risks.add(`${formatList(lost)} had a value from a file, and would now be empty or have the default`);
 }
 
-function deployedFiles({ deployed }: Checkout) {
-  return new Map(Object.entries(deployed.Record?.VariableFiles ?? {}));
+function deployedFiles({ deployed }: Checkout): Map<string, Lines> {
+  const { VariableFiles = {}, VariableTemplates } = deployed.Record ?? {};
+  const files = Object.entries(VariableFiles);
+  return new Map(files.map(([path, values]) => [path, linesOf(values, VariableTemplates?.[path])]));
+}
+
+function linesOf(
+  values: Readonly<Record<string, string>>,
+  templates: Readonly<Record<string, VariableTemplate>> = {},
+): Lines {
+  const templatesByName = new Map(Object.entries(templates));
+  return new Map(Object.entries(values).map(([name, value]) => [name, { value, template: templatesByName.get(name) }]));
 }

@@ -1,4 +1,4 @@
-import { equalCanonical, STACK_NAME } from '../../model/index.ts';
+import { equalCanonical, STACK_NAME, withoutFallbacks } from '../../model/index.ts';
 import { fail, type Note, quote } from '../diagnostics.ts';
 import { stackError } from '../errors.ts';
 import { baseName, type ProjectFiles, parentOf, resolvePath } from '../files.ts';
@@ -11,6 +11,7 @@ import { interpolateTree } from './interpolate.ts';
 import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
+import { PREVIEW_VARIABLE } from './templates.ts';
 import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
 import { requireTrusted } from './trust.ts';
 import {
@@ -21,7 +22,6 @@ import {
   trustedVariable,
   type VariableMap,
   type VariableUsage,
-  valuesOf,
 } from './variables.ts';
 
 const defaultFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
@@ -137,16 +137,24 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
 }
 
 /**
- * Reads one file in the format of `.env`. Its references see its own lines first, and then the request's variables.
+ * Reads one file in the format of `.env` for `ruche env import`. Its references see its own lines first, then the stored variables, and then
+ * the request's variables. A value with references also has a template.
  *
  * @throws `compose-rejected` if the file is missing or invalid.
  */
-export function loadVariableFile({ files, workingDirectory, variables }: ProjectRequest, path: string) {
+export function loadVariableFile(request: ProjectRequest, path: string) {
+  const { files, workingDirectory, storedVariables: stored = new Map<string, ClusterValue>() } = request;
   const reader = new Reader(files, workingDirectory);
   const file = reader.text(resolvePath(workingDirectory, path));
-  const shell = shellVariables(variables);
-  const parsed = parseDotenv(file, shell, () => undefined, reader.scope(workingDirectory, shell));
-  return { values: valuesOf(parsed), notes: reader.notes };
+  const earlier = new Map(shellVariables(request.variables));
+  // The stored values count as earlier lines, so that a line such as `A=$A:b` keeps the one that it replaces.
+  for (const [name, { value }] of stored) earlier.set(name, trustedVariable(value, { kind: 'file', path: file.path }));
+  const parsed = parseDotenv(file, earlier, () => undefined, reader.scope(workingDirectory, earlier));
+  const variables = Array.from(parsed, ([name, { value, template }]) => {
+    const isStored = (other: string) => other !== name && (parsed.has(other) || stored.has(other));
+    return { name, value, template: template && withoutFallbacks(template, isStored) };
+  });
+  return { variables, notes: reader.notes };
 }
 
 function openProject(request: ProjectRequest) {
@@ -155,6 +163,7 @@ function openProject(request: ProjectRequest) {
     request.workingDirectory,
     request.keptVariableFiles,
     request.storedVariables,
+    request.variables.get(PREVIEW_VARIABLE),
   );
   const { paths, directory, variables } = findInputs(reader, request);
   const name = projectName(reader, request, paths, reader.scope(directory, variables));

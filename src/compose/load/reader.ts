@@ -2,17 +2,16 @@ import { Budget, MAX_TEXT_FILE_BYTES } from '../budget.ts';
 import { fail, type Location, located, type Note } from '../diagnostics.ts';
 import { type ProjectFiles, relativePath, resolvePath } from '../files.ts';
 import { parseDotenv, type TextFile } from './dotenv.ts';
+import { ClusterVariables } from './templates.ts';
 import { isNull, type Scope, type Tree } from './tree.ts';
 import {
   type ClusterValue,
-  clusterVariables,
   type KeptVariableFiles,
   ObservedVariables,
   type Variable,
   type VariableFile,
   type VariableMap,
   type VariableUsage,
-  valuesOf,
   withFallbacks,
 } from './variables.ts';
 import { parseYaml } from './yaml.ts';
@@ -29,6 +28,7 @@ export class Reader {
   private readonly keptFiles: KeptVariableFiles;
   private readonly variableFiles = new Map<string, VariableFile>();
   private readonly lookups = new Map<string, boolean>();
+  private readonly cluster: ClusterVariables;
   private readonly stored: VariableMap;
   private readonly overridden = new Set<string>();
   /** The names that files of variables refer to. */
@@ -41,8 +41,10 @@ export class Reader {
     workingDirectory: string,
     keptFiles: KeptVariableFiles = new Map(),
     stored: ReadonlyMap<string, ClusterValue> = new Map(),
+    preview?: string,
   ) {
-    this.stored = clusterVariables(stored, { kind: 'stored' }, 'with "ruche env"');
+    this.cluster = new ClusterVariables(stored, preview, this.scope('/', new Map()));
+    this.stored = this.cluster.stored();
     this.keptFiles = keptFiles;
     this.files = files;
     this.workingDirectory = workingDirectory;
@@ -64,7 +66,7 @@ export class Reader {
       lookups,
       usesProjectName,
       withValues: [...new Set([...this.substituted, ...found])].sort(),
-      stored: [...this.stored.keys()].filter(isUsed),
+      stored: this.cluster.withReferenced([...this.stored.keys()].filter(isUsed)),
       overridden: [...this.overridden].filter(isRead),
     };
   }
@@ -153,17 +155,18 @@ export class Reader {
     let added: VariableMap = new Map();
     for (const path of paths) {
       this.budget.spend('values', variables.size + added.size, at ?? this.locationOf(path));
+      const peek = (name: string) => ObservedVariables.peek(variables, name);
       const lookup = (name: string) => {
         this.references.add(name);
-        return ObservedVariables.peek(variables, name);
+        return peek(name);
       };
-      const parse = (file: TextFile) => parseDotenv(file, added, lookup, this.scope('/', variables));
+      const parse = (file: TextFile) => parseDotenv(file, added, lookup, this.scope('/', variables), peek);
       added = withFallbacks(this.readVariables(path, kind, parse, at), added);
     }
     return this.observe(withFallbacks(variables, added));
   }
 
-  /** Returns the variables that one file sets. Kept values are not interpolated, so they cannot read the user's environment. */
+  /** Returns the variables that one file sets. A kept file does not go through `parse`, which can read the user's environment. */
   readVariables(
     writtenPath: string,
     kind: VariableFile['kind'],
@@ -173,9 +176,8 @@ export class Reader {
     const path = resolvePath('/', writtenPath);
     const kept = kind === 'option' ? undefined : this.keptFiles.get(path);
     for (const [name, { value }] of kept ?? []) this.budget.spend('bytes', name.length + value.length, at);
-    const origin = `in the deployed ${this.locationOf(path).file}`;
-    const variables = kept ? clusterVariables(kept, { kind: 'kept', path }, origin) : parse(this.text(path, at));
-    if (path !== '/dev/null') this.variableFiles.set(path, { kind, values: valuesOf(variables) });
+    const variables = kept ? this.cluster.keptFile(kept, path, this.locationOf(path)) : parse(this.text(path, at));
+    if (path !== '/dev/null') this.variableFiles.set(path, { kind, variables });
     return variables;
   }
 

@@ -8,7 +8,7 @@ import { expandPath } from './scalars.ts';
 import type { ComposeDependency, ComposeFile, ComposeModel, ComposeService, ComposeVolume } from './schema.ts';
 import { childOf, type KeyPath, locate, type Scope, scalarTree, type Tree, textOf } from './tree.ts';
 import { requireTrusted, requireTrustedTree } from './trust.ts';
-import { trustedVariable, type Variable, valuesOf, withFallback } from './variables.ts';
+import { ObservedVariables, trustedVariable, type Variable, valuesOf, withFallback } from './variables.ts';
 
 export interface Resolution {
   readonly reader: Reader;
@@ -136,15 +136,16 @@ function readEnvFiles(
   { reader, scope, source }: Resolution,
 ): Map<string, string> {
   const variables = new Map<string, Variable>();
-  const lookup = (name: string) => {
+  const ofService = (name: string) => {
     const written = own(service.environment, name);
-    const ofService = typeof written === 'string' ? trustedVariable(written, { kind: 'project' }) : undefined;
-    return withFallback(scope.variables.get(name), ofService);
+    return typeof written === 'string' ? trustedVariable(written, { kind: 'project' }) : undefined;
   };
+  const lookup = (name: string) => withFallback(scope.variables.get(name), ofService(name));
+  const peek = (name: string) => ObservedVariables.peek(scope.variables, name) ?? ofService(name);
   for (const [index, { path, required = true, format }] of (service.env_file ?? []).entries()) {
     const at = locate(source, ['services', key, 'env_file', index]);
     const parse = (file: TextFile) =>
-      format === 'raw' ? parseRawEnv(file, lookup, scope) : parseDotenv(file, variables, lookup, scope);
+      format === 'raw' ? parseRawEnv(file, lookup, scope) : parseDotenv(file, variables, lookup, scope, peek);
     // The stored variables stand for the project's `.env` in this role too, so that file need not exist.
     const isDotenv = resolvePath('/', path) === resolvePath(scope.directory, '.env');
     const stored = isDotenv ? [...reader.readStoredVariables(at)] : [];

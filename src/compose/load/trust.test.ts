@@ -6,6 +6,7 @@ import { translateProject } from '../translate/translate.ts';
 import type { Field } from './fields.ts';
 import { loadProject, type ProjectRequest } from './project.ts';
 import { extendsField, fileField, includeField } from './schema.ts';
+import type { ClusterValue } from './variables.ts';
 
 /** A Compose file in which `$X` chooses something on the client, and the value that an attacker gives it. */
 type Attack = readonly [compose: string, value: string];
@@ -302,4 +303,43 @@ test.each(['stored', 'kept'] as const)("a reference in a %s value does not read 
   const { stack } = attempt(service('env_file: .env, command: $A $B $C'), values, { source, isTrusted: true });
   expect(stack?.services[0]?.spec.TaskTemplate?.ContainerSpec?.Env).toContain('A=$TOKEN');
   expect(JSON.stringify(stack)).not.toContain('marker');
+});
+
+const withTemplate = (text: string, untrustedAuthors: string[] = []) => ({
+  value: '',
+  template: { '': text },
+  untrustedAuthors,
+});
+const supplying = (source: 'stored' | 'kept', values: ReadonlyMap<string, ClusterValue>): Situation =>
+  source === 'stored' ? { storedVariables: values } : { keptVariableFiles: new Map([['/shop/.env', values]]) };
+
+test.each(['stored', 'kept'] as const)('a %s template reads neither the shell nor a local file', (source) => {
+  const values = new Map([['A', withTemplate(`[$TOKEN\${UNSET:-$TOKEN}\${TOKEN:+set}$LOCAL$OPTION]`)]]);
+  const localFiles = { 'a.env': 'LOCAL=marker', ...(source === 'stored' && { 'once.env': 'OPTION=marker' }) };
+  const envFiles = source === 'stored' ? ['once.env'] : [];
+  const { stack } = attempt(
+    service('env_file: [a.env, .env]'),
+    {},
+    { ...supplying(source, values), localFiles, envFiles },
+  );
+  expect(stack?.services[0]?.spec.TaskTemplate?.ContainerSpec?.Env).toContain('A=[]');
+});
+
+test.each(['stored', 'kept'] as const)('an untrusted value cannot choose a path through a %s template', (source) => {
+  const compose = payload('secrets', 'file: $A');
+  const stop = [{ cause: 'untrusted-value', message: expect.stringMatching(/^eve /) }];
+  const ofEve = new Map([['A', withTemplate(`\${UNSET:-private/key}`, ['eve'])]]);
+  expect(attempt(compose, {}, supplying(source, ofEve)).problems).toMatchObject(stop);
+
+  const X = { value: 'private/key', untrustedAuthors: ['eve'] };
+  const A = withTemplate(`\${X:-base.yaml}`);
+  const situation = { storedVariables: new Map([['X', X]]), ...supplying(source, new Map(Object.entries({ A, X }))) };
+  expect(attempt(compose, {}, situation).problems).toMatchObject(stop);
+});
+
+test('stored variables that refer to each other in a circle or a long chain are resolved within bounds', () => {
+  const circle = new Map(Object.entries({ A: withTemplate('a$B'), B: withTemplate('b$A') }));
+  expect(attempt(service(''), {}, { storedVariables: circle }).problems).toEqual([]);
+  const chain = new Map(Array.from({ length: 500 }, (_, at) => [`V${at}`, withTemplate(`$V${at + 1}`)]));
+  expect(attempt(service(''), {}, { storedVariables: chain }).problems).toMatchObject([{ cause: 'too-large' }]);
 });

@@ -1,3 +1,4 @@
+import type { VariableTemplate } from '../../model/index.ts';
 import type { UntrustedValue } from '../diagnostics.ts';
 
 /** Where a value comes from. A `path` is absolute. */
@@ -14,6 +15,8 @@ export type VariableSource =
 /** A value that the cluster supplies. */
 export interface ClusterValue {
   readonly value: string;
+  /** If it is present, its result takes the place of `value`. */
+  readonly template?: VariableTemplate | undefined;
   /** The users who have supplied it, without those whom the caller trusts. */
   readonly untrustedAuthors: readonly string[];
 }
@@ -32,6 +35,8 @@ export interface ComparedValue {
 
 export interface Variable extends ComparedValue {
   readonly source: VariableSource;
+  /** Only a line of a file has it, and only if that line has references. */
+  readonly template?: VariableTemplate | undefined;
 }
 
 export type VariableMap = ReadonlyMap<string, Variable>;
@@ -40,7 +45,7 @@ export type Lookup = (name: string) => Variable | undefined;
 export interface VariableFile {
   /** The user has named it for this command, the project substitutes its variables, or it is the `env_file` of a service. */
   readonly kind: 'option' | 'project' | 'service';
-  readonly values: ReadonlyMap<string, string>;
+  readonly variables: VariableMap;
 }
 
 /** What a project has read while it was loaded. */
@@ -65,20 +70,6 @@ export function trustedVariable(value: string, source: VariableSource): Variable
 
 export function shellVariables(environment: ReadonlyMap<string, string>): VariableMap {
   return new Map(Array.from(environment, ([name, value]) => [name, trustedVariable(value, { kind: 'shell' })]));
-}
-
-/** @param origin Names the source in an error, after the name of a variable. */
-export function clusterVariables(
-  values: ReadonlyMap<string, ClusterValue>,
-  source: VariableSource,
-  origin: string,
-): VariableMap {
-  const variables = new Map<string, Variable>();
-  for (const [name, { value, untrustedAuthors: authors }] of values) {
-    const untrusted = { value, trustedValue: undefined, changedBy: [{ name, origin, authors }], source };
-    variables.set(name, authors.length === 0 ? trustedVariable(value, source) : untrusted);
-  }
-  return variables;
 }
 
 /**

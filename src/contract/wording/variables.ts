@@ -1,6 +1,8 @@
 /** What `ruche env` and the dashboard share. This file runs in a browser. */
 import { formatList } from '../../base/index.ts';
+import { TEMPLATE_TEXT } from '../../model/wording/index.ts';
 import type { RequestOf } from '../operations.ts';
+import type { DeployedCheckout } from '../stacks.ts';
 
 /** A generated password is in hexadecimal, which needs no escaping in a URL or a shell. */
 export const GENERATED_PASSWORD_BYTES = 32;
@@ -11,6 +13,11 @@ export const VARIABLE_STATES = {
   deployed: 'deployed',
   unused: 'unused',
 } as const;
+
+/** Returns the stored values by name. One with references appears as it was written, because only a deployment resolves it. */
+export function writtenValues({ Values, Templates = {} }: DeployedCheckout['Variables']): Map<string, string> {
+  return new Map(Object.entries(Values).map(([name, value]) => [name, Templates[name]?.[TEMPLATE_TEXT] ?? value]));
+}
 
 /** Returns the lines that report the result of a request, without any values. */
 export function describeVariableUpdate(

@@ -19,3 +19,6 @@ export const OPERATION_NOUNS = {
   upload: 'import',
   conversion: 'conversion',
 } as const;
+
+/** The key under which a `VariableTemplate` has the text that the user wrote. */
+export const TEMPLATE_TEXT = '';

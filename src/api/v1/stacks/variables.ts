@@ -36,8 +36,14 @@ export function listVariables(view: View, stack: string) {
 /** Returns the values, which only operators of the stack and of its previews may receive. */
 export function storedVariables(view: View, stack: string): DeployedCheckout['Variables'] {
   const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)));
-  const entries = stored?.Internal.Variables.flatMap(({ Name, Value }) => (Value === undefined ? [] : [[Name, Value]]));
-  return { Generation: stored?.Spec.Generation ?? 0, Values: Object.fromEntries(entries ?? []) };
+  const variables = stored?.Internal.Variables ?? [];
+  const values = variables.flatMap(({ Name, Value }) => (Value === undefined ? [] : [[Name, Value]]));
+  const templates = variables.flatMap(({ Name, Template }) => (Template === undefined ? [] : [[Name, Template]]));
+  return {
+    Generation: stored?.Spec.Generation ?? 0,
+    Values: Object.fromEntries(values),
+    ...(templates.length > 0 && { Templates: Object.fromEntries(templates) }),
+  };
 }
 
 export async function updateVariables(
@@ -47,7 +53,7 @@ export async function updateVariables(
 ) {
   const stack = exchange.param('name');
   exchange.subject = { id: undefined, name: stack };
-  const values = new Map(Variables.map(({ Name, Value }) => [Name, Value]));
+  const values = new Map(Variables.map(({ Name, ...content }) => [Name, content]));
   let update: ReturnType<typeof decideVariableChange> | undefined;
   await commit(swarm, exchange.signal, 'the variables', (view, now) => {
     authorizeVariables(view, exchange.identity?.permissions, stack);
@@ -61,7 +67,7 @@ export async function updateVariables(
   });
   assert(update !== undefined, 'a commit decides its transaction');
   const warnings = warningsAbout(stack, { setting: update.warnings });
-  return { Changed: update.changed, Imported: update.imported, ...warningFields(warnings) };
+  return { Changed: update.changed, Imported: [], ...warningFields(warnings) };
 }
 
 /** Hides the commands and labels in a plan that contain the value of a stored variable, and warns that the service itself does not hide them. */

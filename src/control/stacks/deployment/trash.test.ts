@@ -29,7 +29,7 @@ class TrashWorld extends StackWorld {
   }
 
   deployWith(password: string): void {
-    const change = { values: new Map([['PASSWORD', password]]), keepsExisting: false, author: undefined };
+    const change = { values: new Map([['PASSWORD', { Value: password }]]), keepsExisting: false, author: undefined };
     this.apply([decideVariableChange(this.view, 'shop', change, this.clock.now()).transaction]);
     const Secrets = [{ Name: 'shop_key', Labels, Data: btoa(`${password} key`) }];
     expect(this.deploy([database, migration, web], { Secrets }).State).toBe('succeeded');

@@ -11,12 +11,14 @@ import {
   type StackVariable,
   type StackVariables,
   stackVariablesId,
-  type Timestamp,
+  TEMPLATE_TEXT,
+  type VariableTemplate,
+  withoutFallbacks,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { recordedAuthors, UNKNOWN_AUTHORS, variableFileKey, variableKey } from './plan/input-authors.ts';
+import { recordedAuthors, variableKey } from './plan/input-authors.ts';
 import { invalidStack } from './revisions/errors.ts';
 import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
 
@@ -28,9 +30,14 @@ const MAX_VARIABLES = 500;
 /** A shorter value appears in other text by chance. */
 const MIN_RECOGNIZED_CHARACTERS = 6;
 
-export interface VariableChange {
+interface NewValue {
   /** A `null` removes the variable. */
-  readonly values: ReadonlyMap<string, string | null>;
+  readonly Value: string | null;
+  readonly Template?: VariableTemplate;
+}
+
+export interface VariableChange {
+  readonly values: ReadonlyMap<string, NewValue>;
   /** Leaves the variables alone that already have a value, either in the store or in the running release. */
   readonly keepsExisting: boolean;
   /** It is undefined for an administrator. */
@@ -39,8 +46,6 @@ export interface VariableChange {
 
 interface VariableUpdate {
   readonly changed: string[];
-  /** The names that the first change has copied from the deployed `.env`. */
-  readonly imported: string[];
   readonly warnings: string[];
   readonly transaction: Transaction;
 }
@@ -56,25 +61,31 @@ export function decideVariableChange(view: View, stack: string, change: Variable
   const Generation = (stored?.Spec.Generation ?? 0) + 1;
   const Authors = change.author === undefined ? [] : [change.author];
 
-  const ofDotenv = dotenvVariables(base, UpdatedAt);
-  const variables = new Map((stored?.Internal.Variables ?? ofDotenv).map((variable) => [variable.Name, variable]));
-  // A later `.env` can supply further variables, including some whose removal has been deployed.
-  const effective = [...ofDotenv, ...currentVariables(stored, base)];
-  const before = new Map(effective.map((variable) => [variable.Name, variable]));
+  const variables = new Map(stored?.Internal.Variables.map((variable) => [variable.Name, variable]));
+  // A later `.env` can supply a variable whose removal has been deployed.
+  const before = new Map<string, string | undefined>(deployedDotenv(base));
+  for (const { Name, Value } of currentVariables(stored, base)) before.set(Name, Value);
   const running = runningVariables(view, stack, base);
   const changed: string[] = [];
   const onlyRunning: string[] = [];
-  for (const [Name, Value] of change.values) {
-    const old = before.get(Name);
-    checkVariable(Name, Value, old);
-    if (change.keepsExisting && old?.Value) continue;
+  for (const [Name, content] of change.values) {
+    checkVariable(Name, content, before.get(Name));
+    if (change.keepsExisting && before.get(Name)) continue;
     if (change.keepsExisting && running.names.has(Name)) {
       onlyRunning.push(Name);
       continue;
     }
-    const isStored = stored !== undefined && variables.get(Name) === old;
-    if (isStored && old?.Value === Value && equalCanonical(old.Authors, Authors)) continue;
-    variables.set(Name, { Name, ...(Value !== null && { Value }), Generation, UpdatedAt, Authors });
+    const { Value, Template } = content;
+    const old = variables.get(Name);
+    if (old?.Value === Value && equalCanonical([old.Template ?? {}, old.Authors], [Template ?? {}, Authors])) continue;
+    variables.set(Name, {
+      Name,
+      ...(Value !== null && { Value }),
+      ...(Template && { Template }),
+      Generation,
+      UpdatedAt,
+      Authors,
+    });
     changed.push(Name);
   }
   const warnings = onlyRunning.map(
@@ -85,7 +96,7 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     warnings.push(
       `the running release has no complete record of its variables, so it may have a value for ${formatList(changed)}; before you deploy, check with "ruche deploy --dry-run" that no password changes`,
     );
-  if (changed.length === 0) return { changed, imported: [], warnings, transaction: { preconditions: [], changes: [] } };
+  if (changed.length === 0) return { changed, warnings, transaction: { preconditions: [], changes: [] } };
 
   const Variables = withinLimits([...variables.values()]);
   const object: StackVariables = {
@@ -95,11 +106,9 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     Spec: { Stack: stack, Generation },
     Internal: { Revision: 0, Variables },
   };
-  const copied = stored === undefined ? Variables.filter((variable) => variable.Generation === 0) : [];
-  const staleCopies = changed.flatMap((name) => staleCopyWarning(name, before.get(name)?.Value, variables, base) ?? []);
+  const staleCopies = changed.flatMap((name) => staleCopyWarning(name, before.get(name), variables, base) ?? []);
   return {
     changed,
-    imported: copied.map(({ Name }) => Name),
     warnings: [...warnings, ...staleCopies],
     transaction: {
       preconditions: [
@@ -125,12 +134,15 @@ function runningVariables(view: View, stack: string, base: RevisionContent | und
   };
 }
 
-function checkVariable(name: string, value: string | null, old: StackVariable | undefined): void {
+function checkVariable(name: string, { Value, Template }: NewValue, oldValue: string | undefined): void {
   // An invalid name may be a misplaced password, so the message does not repeat it.
   if (!VARIABLE_NAME.test(name))
     throw invalidStack('the name of a variable has up to 255 letters, digits, "_", "." and "-"');
-  if (value?.includes('\0')) throw invalidStack(`the value of ${name} has a null byte; use a secret for binary data`);
-  if (value === null && old?.Value === undefined)
+  if ([Value, ...Object.values(Template ?? {})].some((text) => text?.includes('\0')))
+    throw invalidStack(`the value of ${name} has a null byte; use a secret for binary data`);
+  if (Template !== undefined && (Value === null || Template[TEMPLATE_TEXT] === undefined))
+    throw invalidStack(`the template of ${name} needs a text and a value`);
+  if (Value === null && oldValue === undefined)
     throw invalidStack(`the stack has no variable ${name}; see "ruche env ls"`);
 }
 
@@ -151,13 +163,7 @@ function deployedDotenv(base: RevisionContent | undefined): Map<string, string> 
   return new Map(Object.entries(base?.Checkout?.VariableFiles?.[DOTENV] ?? {}));
 }
 
-function dotenvVariables(base: RevisionContent | undefined, UpdatedAt: Timestamp): StackVariable[] {
-  const Authors = recordedAuthors(base).get(variableFileKey(DOTENV)) ?? UNKNOWN_AUTHORS;
-  const storable = [...deployedDotenv(base)].filter(([name]) => VARIABLE_NAME.test(name));
-  return storable.map(([Name, Value]) => ({ Name, Value, Generation: 0, UpdatedAt, Authors }));
-}
-
-/** Values are stored without references, so a URL that was built from a password does not follow that password. */
+/** A URL that has a copy of a password, instead of a reference, does not follow that password. */
 function staleCopyWarning(
   name: string,
   oldValue: string | undefined,
@@ -165,14 +171,20 @@ function staleCopyWarning(
   base: RevisionContent | undefined,
 ): string | undefined {
   if (oldValue === undefined || oldValue === variables.get(name)?.Value) return undefined;
+  const hasCopy = (value: string | undefined, template: VariableTemplate | undefined) => {
+    const texts = template ? Object.values(withoutFallbacks(template, (other) => other === name)) : [value];
+    return texts.some((text) => containsValue(text, oldValue));
+  };
   const copies = [...variables.values()]
-    .filter(({ Name, Value }) => Name !== name && containsValue(Value, oldValue))
+    .filter(({ Name, Value, Template }) => Name !== name && hasCopy(Value, Template))
     .map(({ Name }) => Name);
-  for (const [path, values] of Object.entries(base?.Checkout?.VariableFiles ?? {}))
+  for (const [path, values] of Object.entries(base?.Checkout?.VariableFiles ?? {})) {
+    const templates = new Map(Object.entries(base?.Checkout?.VariableTemplates?.[path] ?? {}));
     for (const [other, value] of Object.entries(values)) {
       const isOverridden = path === DOTENV && variables.has(other);
-      if (!isOverridden && containsValue(value, oldValue)) copies.push(`${other} in ${path}`);
+      if (!isOverridden && hasCopy(value, templates.get(other))) copies.push(`${other} in ${path}`);
     }
+  }
   return copies.length === 0 ? undefined : `the previous value of ${name} is still a part of ${formatList(copies)}`;
 }
 
@@ -204,7 +216,8 @@ export function variableStatuses(view: View, stack: string): VariableStatus[] {
   const dotenv = deployedDotenv(base);
   const stateOf = (variable: StackVariable): VariableStatus['State'] => {
     if (variable.Value === undefined) return 'removed';
-    if (dotenv.has(variable.Name)) return dotenv.get(variable.Name) === variable.Value ? 'deployed' : 'changed';
+    const equalsDotenv = variable.Template === undefined && dotenv.get(variable.Name) === variable.Value;
+    if (dotenv.has(variable.Name)) return equalsDotenv ? 'deployed' : 'changed';
     if (isNewerThan(base, variable)) return 'changed';
     return used.has(variableKey(variable)) ? 'deployed' : 'unused';
   };
@@ -217,5 +230,14 @@ export function withoutVariables(record: CheckoutRecord, variables: readonly Sta
   if (dotenv === undefined) return record;
   const names = new Set(variables.map(({ Name }) => Name));
   const rest = Object.entries(dotenv).filter(([name]) => !names.has(name));
-  return { ...record, VariableFiles: { ...record.VariableFiles, [DOTENV]: Object.fromEntries(rest) } };
+  const templates = Object.entries(record.VariableTemplates?.[DOTENV] ?? {})
+    .filter(([name]) => !names.has(name))
+    .map(([name, template]) => [name, withoutFallbacks(template, (other) => names.has(other))]);
+  return {
+    ...record,
+    VariableFiles: { ...record.VariableFiles, [DOTENV]: Object.fromEntries(rest) },
+    ...(record.VariableTemplates && {
+      VariableTemplates: { ...record.VariableTemplates, [DOTENV]: Object.fromEntries(templates) },
+    }),
+  };
 }

@@ -5,6 +5,7 @@
 
 import {
   type Author,
+  type CheckoutRecord,
   equalCanonical,
   hasFeatureLevel,
   imageReferenceOf,
@@ -19,6 +20,7 @@ import {
   type StackRequest,
   type StackVariable,
   stackVariablesId,
+  TEMPLATE_TEXT,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { payloadsOf } from '../../../services/rotated/index.ts';
@@ -156,11 +158,11 @@ class Attribution {
   }
 
   #addVariableFiles(): void {
-    const earlierFiles = new Map(Object.entries(this.#base?.Checkout?.VariableFiles ?? {}));
-    const files = Object.entries(this.#proposed.content.Checkout?.VariableFiles ?? {}).map(([path, values]) => ({
+    const record = this.#proposed.content.Checkout ?? {};
+    const files = Object.keys(record.VariableFiles ?? {}).map((path) => ({
       path,
       key: variableFileKey(path),
-      isUnchanged: Object.entries(values).every(([name, value]) => earlierFiles.get(path)?.[name] === value),
+      isUnchanged: addsNothing(record, this.#base?.Checkout ?? {}, path),
     }));
     if (this.#request.Checkout === undefined) {
       for (const { key } of files) this.#after.set(key, this.#authorsBefore(key));
@@ -286,6 +288,18 @@ class Attribution {
   #isByAdministrator(key: string): boolean {
     return this.#authorsBefore(key).length === 0;
   }
+}
+
+/** Reports whether all values and references of a file of variables are in the earlier record too. */
+function addsNothing(record: CheckoutRecord, earlier: CheckoutRecord, path: string): boolean {
+  return Object.entries(record.VariableFiles?.[path] ?? {}).every(([name, value]) => {
+    const template = record.VariableTemplates?.[path]?.[name] ?? {};
+    const earlierTemplate = earlier.VariableTemplates?.[path]?.[name] ?? {};
+    const keys = [TEMPLATE_TEXT, ...Object.keys(template)];
+    return (
+      earlier.VariableFiles?.[path]?.[name] === value && keys.every((key) => template[key] === earlierTemplate[key])
+    );
+  });
 }
 
 const specsOf = (content: RevisionContent | undefined) => content?.Services.map(({ Spec }) => Spec) ?? [];
