@@ -62,7 +62,11 @@ function volumeStorage(engines: HostEngines): VolumeStorage {
       const containers = (await volumes.containersOf(name)).map(({ Id }) => Id);
       if (containers.length > 0) throw volumeError('volume-in-use', { name, containers: containers.join(', ') });
     },
-    create: async (Name) => void (await createVolume(engines, { Name, Labels: {} }, never)),
+    async create(Name) {
+      // An interrupted swap can leave its volume in the trash without a directory.
+      if ((await engine.findVolume(Name, never)) === undefined)
+        await createVolume(engines, { Name, Labels: {} }, never);
+    },
     async moveData(from, to) {
       const source = await volumes.mountPoint(from, never);
       await moveData(pool, source, await volumes.mountPoint(to, never));
