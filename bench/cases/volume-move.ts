@@ -1,6 +1,6 @@
 import type { VolumeOperationInfo } from '../../src/contract/index.ts';
 import { commandsOn } from '../../test/support/backups.ts';
-import { succeed } from '../../test/support/command.ts';
+import { succeed, waitFor } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
 import { type Bench, timed } from '../runner/bench.ts';
 import { cpuTimeMs } from '../runner/process-stat.ts';
@@ -58,10 +58,9 @@ export const bench: Bench = {
           const moves: VolumeOperationInfo[] = JSON.parse(await ruche('volume move --json'));
           samples.stop.push(moves.at(-1)?.StoppedMs ?? Number.NaN);
         };
-        const source = (await runningTask('db')).node;
         samples.gap.push(await gapDuring(move));
-        await on(source).docker('container prune --force');
-        await on(source).docker('volume rm data');
+        await waitFor('the old copy is in the trash', async () => (await ruche('volume ls --trash -q')) !== '');
+        await ruche('volume rm --purge --yes data');
       }
       if (signal.aborted) return;
       const named = (what: string) => ({ bench: 'volume-move', case: `${sizeMiB} MiB: ${what}`, unit: 'ms' }) as const;

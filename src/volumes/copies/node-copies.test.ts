@@ -289,6 +289,13 @@ describe('replaced data', () => {
     ]);
   });
 
+  test('of a preview is deleted with its volume', async () => {
+    const node = await FakeNode.marked();
+    await replace(node, 'restore');
+    await node.copies.deletePreviewVolume('data', never);
+    expect([...node.volumes.keys()]).toEqual([]);
+  });
+
   test('is neither purged nor given up for space while its restore can be reverted', async () => {
     const node = await FakeNode.marked();
     await replace(node, 'restore');

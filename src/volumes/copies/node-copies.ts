@@ -166,8 +166,9 @@ export class NodeCopies {
   async deletePreviewVolume(name: string, signal: AbortSignal): Promise<void> {
     const { marks, snapshots, trash, volumes } = this.#options;
     const mark = await marks.markOf(name, signal);
-    for (const { Trash } of trash.list().filter(({ ID }) => mark !== undefined && ID === mark.ID && ID !== ''))
-      await disposeOf('preview', () => trash.deleteIf(Trash.ID, (each) => !this.#ofTrashedVolume(each).isHeld));
+    // A preview cannot be removed during the restore of a dump, so the hold of one no longer matters.
+    for (const { Trash } of trash.list().filter(({ Trash }) => Trash.Volume === name))
+      await disposeOf('preview', () => trash.deleteIf(Trash.ID, () => !this.#isBeingRead(Trash.ID)));
     for (const { id } of snapshots.list().filter(({ recordId }) => recordId === mark?.ID))
       await disposeOf('preview', () => snapshots.deleteIf(id, ({ holds }) => holds.length === 0));
     await disposeOf('preview', () => volumes.deleteVolume(name));
@@ -328,6 +329,10 @@ export class NodeCopies {
     };
   }
 
+  #isBeingRead(trashId: string): boolean {
+    return [...this.#readers].some(({ id }) => id === trashId);
+  }
+
   #ofTrashedVolume({ ID, Generation, Trash }: TrashedVolume): StoredCopy {
     return {
       id: Trash.ID,
@@ -337,7 +342,7 @@ export class NodeCopies {
       form: 'volume',
       place: Trash.IsPooled ? 'pool' : 'disk',
       time: Trash.At,
-      isHeld: Trash.HeldBy !== undefined || [...this.#readers].some(({ id }) => id === Trash.ID),
+      isHeld: Trash.HeldBy !== undefined || this.#isBeingRead(Trash.ID),
       isInTrash: true,
       trashedAt: Trash.At,
       trashStart: Trash.Start,

@@ -96,7 +96,8 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       expect(await runningTask(name)).toEqual(first);
 
       await ruche(`exec -n ${name} sh -c`, ['rm /data/random; touch /data/newer']);
-      const kept = /ruche volume rm (\S+)/.exec(await ruche(restore, '--yes'))?.[1] ?? '';
+      expect(await ruche(restore, '--yes')).toContain(`ruche restore ${name} --from-trash`);
+      const kept = (await volumesOn(node)).find((each) => each.startsWith('ruche-trash-') && each.endsWith(name)) ?? '';
       const second = await runningTask(name, first.id);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(node, name))).toBe(original);
       expect(await ruche(`exec -n ${name} ls /data`)).not.toContain('newer');
