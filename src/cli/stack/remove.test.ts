@@ -1,0 +1,50 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { serveJson } from '../../../test/support/json-server.ts';
+import { removeStack } from './remove.ts';
+
+const TIME = '2030-01-01T00:00:00Z';
+
+/** Removes a stack that has one volume, against a daemon on which the removal ends with `outcome`. */
+async function removeWithVolumes(outcome: object) {
+  const Revision = { Number: 2, Origin: 'removal', Notes: [], CreatedAt: TIME, ...outcome };
+  const responses: Record<string, unknown> = {
+    'DELETE /stacks/shop': { Revision: 2 },
+    'GET /stacks/shop/deployment': { Revision, Services: [], Rollback: [], URLs: [] },
+    'GET /nodes': [{ ID: 'n1', Spec: {}, Description: { Hostname: 'node1' } }],
+    'GET /volumes': { Volumes: [{ Name: 'shop_data' }] },
+    'DELETE /volumes/shop_data': {},
+    'GET /local-snapshots': { Snapshots: [], Missing: [] },
+    'GET /trashed-stacks': [],
+    'GET /networks': [],
+  };
+  const deletions: string[] = [];
+  const daemon = await serveJson(({ method, url = '' }, response) => {
+    const path = new URL(url, 'http://daemon').pathname.replace(/^.*\/v1[.\d]*/, '');
+    if (method === 'DELETE') deletions.push(path);
+    const body = responses[`${method} ${path}`];
+    if (body === undefined) response.statusCode = 404;
+    return body ?? { message: 'not found' };
+  });
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  onTestFinished(() => {
+    write.mockRestore();
+    process.exitCode = undefined;
+  });
+  await removeStack(daemon, 'shop', { volumes: true, yes: true });
+  return { deletions, output: write.mock.calls.map(([text]) => text).join('') };
+}
+
+test('removes the volumes of a stack after its services, and then their records', async () => {
+  const { deletions, output } = await removeWithVolumes({ State: 'succeeded' });
+  expect(deletions).toEqual(['/stacks/shop', '/volumes/shop_data', '/stacks/shop']);
+  expect(output).toContain('The stack shop is removed.');
+  expect(process.exitCode).toBeUndefined();
+});
+
+test('keeps the volumes and reports no success if the removal of the stack fails', async () => {
+  const { deletions, output } = await removeWithVolumes({ State: 'failed', Failure: { Message: 'it timed out' } });
+  expect(deletions).toEqual(['/stacks/shop']);
+  expect(output).toContain('failed: it timed out');
+  expect(output).not.toContain('is removed');
+  expect(process.exitCode).toBe(1);
+});
