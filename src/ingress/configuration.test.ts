@@ -30,6 +30,16 @@ test("does not use HAProxy's HTTP client, which verifies no certificates", () =>
   expect(uses.map((line) => line.trim())).toEqual(['httpclient.ssl.verify none']);
 });
 
+test("removes a visitor's identity headers before it asks the authentication service", () => {
+  const records = new IngressRecords({});
+  records.putService('web', { host: 'a.test', port: 80, 'forward-auth': 'http://web' });
+  const configuration = renderConfiguration(plan(records), host).get(paths.configuration) ?? '';
+
+  const backends = configuration.split(/^backend /m);
+  const protectedBackend = backends.find((backend) => backend.includes('lua.authenticate'));
+  expect(protectedBackend).toMatch(/del-header .*x\.auth\.request.*lua\.authenticate/s);
+});
+
 test('HAProxy accepts every option at its limit', skipUnless(existsSync(HAPROXY), 'requires HAProxy'), async () => {
   const ranges = Array.from({ length: 100 }, (_, index) =>
     index % 2 ? `10.${index}.0.0/16` : `2001:db8:${index}::/48`,
