@@ -229,6 +229,8 @@ describe('volume moves', () => {
       'service create --no-resolve-image --name fresh --stop-grace-period 0s --mount src=fresh,dst=/data',
       '--label ruche.volume.nodes=node1 fresh:1 sleep 86400',
     );
+    // An empty volume is deleted instead of going to the trash.
+    await ruche('exec -n fresh touch /data/note');
     const [, removal] = (await ruche('volume move fresh node4')).split('run: ruche ');
     await expect.poll(() => ruche('volume ls --trash')).toMatch(/^fresh +node1 /m);
     await ruche(`${removal} --yes`);
