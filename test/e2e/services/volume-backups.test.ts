@@ -180,7 +180,11 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       120_000,
     );
     expect((await snapshots('embedded-dump')).map(({ SizeBytes }) => SizeBytes)).toEqual([30_000_000, 6]);
-    const remaining = await snapshots('embedded');
+    const copies = await snapshots('embedded');
+    // The list also has the data that the two restores have replaced.
+    const trashed = copies.filter(({ Local }) => Local?.TrashedAt !== undefined);
+    expect(trashed.map(({ Hostname }) => Hostname)).toEqual(['node4', 'node4']);
+    const remaining = copies.filter((copy) => !trashed.includes(copy));
     expect(remaining.map(({ Hostname, SizeBytes }) => [Hostname, SizeBytes > 3_000_000])).toEqual([
       ['node4', true],
       ['node5', false],
