@@ -9,7 +9,7 @@ import { summarize } from '../runner/statistics.ts';
 const MOVES = 4;
 /** The first move waits until the standby has all the data. */
 const MOVE_TIMEOUT_MS = 30 * 60_000;
-/** Each last pass has some changes to send. */
+/** Each last sync has some changes to send. */
 const WRITER = 'while sleep 1; do dd if=/dev/urandom of=/data/busy bs=1M count=1 conv=notrunc; done';
 
 export const bench: Bench = {

@@ -24,7 +24,7 @@ export const bench: Bench = {
       const names = Array.from({ length: VOLUMES }, (_, at) => `idle${at}`);
       const labels = `--label ruche.volume.snapshots=1h --label ruche.volume.standby=${INTERVAL_MS}ms`;
       progress('making the first copies');
-      // The manager is the standby, and it also runs the passes.
+      // The manager is the standby, and it also runs the syncs.
       const options = `--detach --no-resolve-image --stop-signal SIGKILL ${labels}`;
       await docker('node update --availability pause node1');
       for (const name of names)

@@ -39,7 +39,7 @@ export type ProblemCause =
   | 'missing-variable'
   /** A value from the cluster would choose what the client reads or runs. */
   | 'untrusted-value'
-  /** A relative bind mount cannot travel with the stack. */
+  /** A relative bind mount cannot be uploaded with the stack. */
   | 'relative-bind-mount'
   /** The key cannot work on a cluster. */
   | 'unsupported';

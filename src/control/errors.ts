@@ -253,7 +253,7 @@ export const controlError = defineErrors({
   'canary-absent': {
     kind: 'conflict',
     message: ({ service }: { service: string }) =>
-      `service ${service} has no canary; after a promotion, you can return to the previous version with: docker service rollback ${service}`,
+      `service ${service} has no canary; after a promotion, you can roll back to the previous version with: docker service rollback ${service}`,
   },
   'canary-paused': {
     kind: 'conflict',

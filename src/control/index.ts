@@ -94,9 +94,9 @@ export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts
 export {
   chooseCopy,
   describeReturn,
+  findAutomaticFailoverObstacle,
   findDepartureObstacle,
   findFailoverObstacle,
-  findFailoverRefusal,
   findOriginal,
   findStartObstacle,
   handoverProgress,

@@ -37,7 +37,7 @@ import { volumeRecordLoop } from './volumes/records/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Primaries, root CA rotation, the feature level, the
- * deployments of stacks, the transfers of routes, recoveries, conversions, standbys, their takeovers and the expiry of one-off tasks and of the trash have separate loops.
+ * deployments of stacks, the transfers of routes, recoveries, conversions, standbys, their failovers and the expiry of one-off tasks and of the trash have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [

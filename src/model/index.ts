@@ -571,7 +571,7 @@ export type {
 } from './service/container-spec.ts';
 export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
-export { checkExclusiveSpec, isExclusive, TAKEOVER_DELAY_MS, TASK_LEASE_MS } from './service/exclusive.ts';
+export { checkExclusiveSpec, FENCING_DELAY_MS, isExclusive, TASK_LEASE_MS } from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export { hostnamePatternOf, MAX_HOSTNAME_LENGTH, matchesHostname } from './service/hostname-pattern.ts';
 export {
@@ -744,9 +744,9 @@ export {
   previewStackName,
 } from './stack/preview-name.ts';
 export {
-  type Checkpoint,
   type DataRollback,
   isOfRelease,
+  type PreReleaseSnapshot,
   type ReleaseSnapshot,
   type TakenSnapshot,
   volumesOfSnapshot,

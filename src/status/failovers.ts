@@ -6,8 +6,8 @@ import {
   describeReturn,
   type FailoverGroup,
   failoverGroupsOn,
+  findAutomaticFailoverObstacle,
   findDepartureObstacle,
-  findFailoverRefusal,
   findLockHolder,
   findOperation,
   findStandbyGroup,
@@ -29,10 +29,10 @@ import {
   clockOffsetMs,
   copyHolderOf,
   describeVolumes,
+  FENCING_DELAY_MS,
   hasOperationEnded,
   nameOf,
   type Permissions,
-  TAKEOVER_DELAY_MS,
   type Task,
   type Timestamp,
   type VolumeRecord,
@@ -183,9 +183,9 @@ export function describeOutage(
   const decision = group.records[0]?.Standby?.Failover;
   const startObstacle = standby && findStartObstacle(view, group, standby);
   if (decision?.DownSince !== DownSince) {
-    const refusal = findFailoverRefusal(view, group, primary);
+    const refusal = findAutomaticFailoverObstacle(view, group, primary);
     if (refusal !== undefined) return { kind: 'refused', reason: refusal };
-    const remainingMs = DownSince + TAKEOVER_DELAY_MS - now;
+    const remainingMs = DownSince + FENCING_DELAY_MS - now;
     if (remainingMs > 0) return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
     return {
       kind: 'waiting',

@@ -30,7 +30,7 @@ test('a copy that is behind is a problem, and a first copy is not', () => {
   });
 });
 
-test('failing passes are a problem before the copy is behind', () => {
+test('failing syncs are a problem before the copy lags', () => {
   const world = new StandbyWorld();
   world.changeRecord({ Standby: { NodeID: world.standby, PassError: 'the disk is full' } });
   for (const ageMs of [8_000, undefined])

@@ -75,7 +75,7 @@ export function standbysByRecord(source: ProtectionSource): Map<string, StandbyS
   );
 }
 
-/** Returns a problem for each standby that is missing, behind or failing, and a note for each other one that would not take over. */
+/** Returns a problem for each standby that is missing, lagging or failing, and a note for each other one that would not be promoted. */
 export function standbyWarnings(view: View, standbys: readonly AssessedStandby[]): ClusterStatus['Warnings'] {
   return standbys.flatMap(({ group, summary: { Services, Stack, Hostname, Standby } }): ClusterStatus['Warnings'] => {
     // `failoverFindings` reports the outage.
@@ -169,7 +169,7 @@ function assessCopy(
   }
   const age = { CopiedAt: timeOfDay(view, report.copy.confirmedAt), AgeMs: Math.ceil(report.ageMs) };
   if (report.state === 'current') return { State: 'current', ...age };
-  return { State: 'behind', ...age, defect: `the copy on ${host} is ${formatCopyAge(report.ageMs)} behind` };
+  return { State: 'behind', ...age, defect: `the copy on ${host} has a lag of ${formatCopyAge(report.ageMs)}` };
 }
 
 /** Returns the store time at which the primary was lost, if it was. Tasks outlive their daemon, so that loss does not count. */

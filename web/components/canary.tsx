@@ -38,7 +38,7 @@ export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service:
       </Action>
       <Action label="Cancel canary" subject={Name} denied={denial.operate(Stack)}>
         <Confirm verb="Cancel canary" isDestructive command={`ruche rollout cancel ${Name}`} run={decide('abort')}>
-          The service returns to its previous spec, with {data.Previous?.Image}.
+          The service is rolled back to its previous spec, with {data.Previous?.Image}.
         </Confirm>
       </Action>
     </span>

@@ -149,7 +149,7 @@ function ProgressTable({
 
 function Cancel({ name, revision: { State, RollbackTo } }: { name: string; revision: RevisionInfo }) {
   const effect =
-    RollbackTo === undefined ? 'Its services stay as they are.' : `The stack returns to revision ${RollbackTo}.`;
+    RollbackTo === undefined ? 'Its services stay as they are.' : `The stack is rolled back to revision ${RollbackTo}.`;
   return (
     // The key closes the dialog when a rollback starts, because the same request would then stop that rollback.
     <Action key={State} label="Cancel" subject="the deployment" denied={denial.operate(name)}>

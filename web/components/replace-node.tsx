@@ -59,7 +59,7 @@ export function ReplaceNode({ node }: { node: NodeSummary }) {
 function describeItem({ Name, Snapshot }: RecoveryPlan['Items'][number]): string {
   if (Snapshot === undefined)
     return `${Name} has no backup. Its services wait until you supply the data or give it up.`;
-  return `${Name} returns to its backup of ${dateTime(Snapshot.Time)}.`;
+  return `${Name} is restored from its backup of ${dateTime(Snapshot.Time)}.`;
 }
 
 /** Makes a node a worker, and waits until it has left the Raft group. */

@@ -349,7 +349,7 @@ test('only operators get the variables, and the cluster has neither unused ones 
 test.each([
   0o002, 0o077,
 ])('files that were deployed with the umask %i, as version 0.4 did, restart nothing', async (umask) => {
-  // Without a repository, files travel with the attributes on the disk, and directories get no record.
+  // Without a repository, files are uploaded with the attributes on the disk, and directories get no record.
   fs.rmSync(join(root, 'laptop/data/seed'));
   fs.renameSync(join(root, 'laptop/.git'), join(root, 'saved'));
   reattribute('laptop', umask, 1000, 0);

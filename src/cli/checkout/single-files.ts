@@ -33,7 +33,7 @@ function keptFiles(checkout: Checkout): Map<string, FileInfo> {
   const { Directories = {}, PayloadFiles = {} } = checkout.deployed.Record ?? {};
   const files = new Map<string, FileInfo>();
   for (const [path, { Untracked = [], IsFile }] of Object.entries(Directories)) {
-    // An empty file travels as a directory does, so the step for directories supplies its content.
+    // An empty file is uploaded as a directory is, so the step for directories supplies its content.
     if (Untracked.length > 0) files.set(path, { kind: IsFile ? 'file' : 'directory', sizeBytes: 0, mode: 0o755 });
   }
   // Without a record, the step for directories keeps what Git ignores, and asks about the rest.

@@ -45,7 +45,7 @@ export interface PackedStack {
   readonly directories: readonly PackedDirectory[];
 }
 
-/** @throws {RucheError} `compose-rejected` with the location of a mount whose files cannot travel. */
+/** @throws {RucheError} `compose-rejected` with the location of a mount whose files cannot be uploaded. */
 export async function attachDirectories(
   stack: Stack,
   projectDirectory: string,

@@ -1,4 +1,4 @@
-/** Lists the files of a project directory that travel with a revision. */
+/** Lists the files of a project directory that are uploaded with a revision. */
 import { createHash } from 'node:crypto';
 import {
   createReadStream,
@@ -25,7 +25,7 @@ import type { GitFiles, GitStatus } from './git.ts';
 const MAX_PRIVATE_FILES = 100;
 const MAX_PRIVATE_BYTES = 2 * 1024 * 1024;
 
-/** The paths in a directory at which something else is mounted. They travel empty. */
+/** The paths in a directory at which something else is mounted. They are uploaded empty. */
 export type MountPoints = ReadonlyMap<string, 'file' | 'directory'>;
 
 export interface PrivateFile extends FileOwner {
@@ -45,14 +45,14 @@ export interface Scan {
   readonly isVersioned: boolean;
   /** Whether this is a writable directory that exists in a Git checkout. */
   readonly isInCheckout: boolean;
-  /** Describes the content of a writable directory that does not travel. */
+  /** Describes the content of a writable directory that is not uploaded. */
   readonly localData: string | undefined;
 }
 
 export interface ScanContext {
   readonly git: GitFiles;
   readonly comparison: DirectoryComparison;
-  /** The owner of the project's directory. It differs between checkouts, so it does not travel. */
+  /** The owner of the project's directory. It differs between checkouts, so it is not uploaded. */
   readonly projectUid: number;
 }
 
@@ -69,7 +69,7 @@ export async function scanDirectory(
   } catch (error) {
     if (!(error instanceof RucheError) || error.code !== 'directory-unsuitable') throw error;
     // That is typical of the directory of a database.
-    const localData = `files that are not in Git and cannot travel with the stack (${error.message})`;
+    const localData = `files that are not in Git and cannot be uploaded with the stack (${error.message})`;
     return { ...(await scan('ignored', 'untracked')), isVersioned: false, localData };
   }
 }
@@ -185,7 +185,7 @@ class Scanner {
     }
   }
 
-  /** Reports whether an entry travels, and notes its Git status. */
+  /** Reports whether an entry is uploaded, and notes its Git status. */
   async #admit(file: string, path: string): Promise<boolean> {
     if (this.#directory.kind === 'content') return true;
     const status = await this.#context.git.statusOf(file);

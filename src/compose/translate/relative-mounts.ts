@@ -100,13 +100,13 @@ export class RelativeMounts {
       return [];
     }
     if (info?.kind !== 'file') {
-      if (info !== undefined) place.note(`The files in ${displayed} travel with the stack.`);
+      if (info !== undefined) place.note(`The files in ${displayed} are uploaded with the stack.`);
       else if (nested.length === 0) place.warn(`${displayed} does not exist, so ${target} is an empty directory.`);
       return [this.#mountContent(bind, '', place), ...nested];
     }
     const fitsPayload = info.sizeBytes > 0 && info.sizeBytes <= maxPayloadBytes[kindOf(info)];
-    const travels = `The file ${displayed} travels with the stack${fitsPayload ? ` as a ${kindOf(info)}` : ''}`;
-    place.note(`${travels}.`);
+    const description = `The file ${displayed} is uploaded with the stack${fitsPayload ? ` as a ${kindOf(info)}` : ''}`;
+    place.note(`${description}.`);
     const singleFile = { path: cleanPath(target), isWritable: decideWritable(bind, info, place) };
     const translated = fitsPayload
       ? this.#mountPayload(bind, info, hasUser, place)

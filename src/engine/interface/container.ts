@@ -177,7 +177,7 @@ export interface ContainerLogRecord {
 }
 
 /**
- * The consecutive records from one read, at least one. Logs travel in batches, because awaiting each line in every
+ * The consecutive records from one read, at least one. Logs are passed in batches, because awaiting each line in every
  * layer would cost more than all other work on it.
  */
 export type ContainerLogBatch = readonly ContainerLogRecord[];

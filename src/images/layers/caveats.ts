@@ -7,7 +7,7 @@ import type { TarHeader } from '../tar/header.ts';
 /** One file is enough for a warning. The others are there in case a higher layer deletes it. */
 const MAX_PATHS_PER_KIND = 8;
 
-interface FileFacts {
+interface FileAttributes {
   readonly path: string;
   readonly uid: number;
   readonly gid: number;
@@ -16,7 +16,13 @@ interface FileFacts {
 }
 
 /** Returns why a file of an image may not work in a user namespace, if there is a reason. */
-export function caveatOfFile({ path, uid, gid, mode, isFile }: FileFacts): UserNamespaceCaveat['Kind'] | undefined {
+export function caveatOfFile({
+  path,
+  uid,
+  gid,
+  mode,
+  isFile,
+}: FileAttributes): UserNamespaceCaveat['Kind'] | undefined {
   const isProgram = isFile && (mode & 0o111) !== 0;
   if (isProgram && posix.basename(path) === 'fping') return 'fping';
   return Math.max(uid, gid) >= ID_MAPPING.size ? 'large-id' : undefined;

@@ -111,6 +111,6 @@ export interface CertificateUpdate {
   readonly put: readonly ServedCertificate[];
   /** If present, the node has been sent the certificates of all these host names, and it discards any others. */
   readonly hosts?: readonly string[];
-  /** These travel with the certificates, because they need the same protection as private keys. */
+  /** The password files are distributed with the certificates, because they need the same protection as private keys. */
   readonly passwordFiles?: readonly PasswordFile[];
 }

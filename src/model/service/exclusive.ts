@@ -11,7 +11,7 @@ export const TASK_LEASE_MS = 20_000;
  * A replacement starts this long after the node was marked down. Beyond the lease, it allows 7 seconds for a manager
  * that is cut off with the node to notice that, and 8 seconds for the kill.
  */
-export const TAKEOVER_DELAY_MS = TASK_LEASE_MS + 15_000;
+export const FENCING_DELAY_MS = TASK_LEASE_MS + 15_000;
 
 /** Reports whether a slot of the service must never have two running tasks, even during a partition. */
 export function isExclusive(Labels: Labels | undefined): boolean {

@@ -21,8 +21,11 @@ export type ReleaseSnapshot =
   | TakenSnapshot
   | (ReleaseVolumes & ({ readonly State: 'requested' } | { readonly State: 'unusable'; readonly Reason: string }));
 
-/** The snapshot between a service's old task and its new one. It is usable only while no write can have been served since. */
-export interface Checkpoint {
+/**
+ * The snapshot that a release takes after a service's old task has stopped and before its new task starts. An automatic
+ * rollback may restore the snapshot only while the new task cannot have served a write.
+ */
+export interface PreReleaseSnapshot {
   readonly Service: string;
   readonly ServiceID: ServiceId;
   /** The version of the task template before the release, and the tasks that existed then. */
@@ -48,6 +51,6 @@ export interface DataRollback {
 export const volumesOfSnapshot = ({ Volumes }: ReleaseSnapshot): string[] => Volumes.map(({ Name }) => Name);
 
 /** Reports whether a task runs the release. The version does not suffice, because a repeated release gets its earlier one again. */
-export function isOfRelease({ ID, Internal }: Task, { SpecVersion, EarlierTasks }: Checkpoint): boolean {
+export function isOfRelease({ ID, Internal }: Task, { SpecVersion, EarlierTasks }: PreReleaseSnapshot): boolean {
   return Internal.SpecVersion !== SpecVersion && !EarlierTasks.includes(ID);
 }

@@ -5,7 +5,7 @@ import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { PreviewSettings, PreviewState } from './preview.ts';
 import { parentStackOf } from './preview-name.ts';
-import type { Checkpoint, DataRollback, ReleaseSnapshot } from './release-data.ts';
+import type { DataRollback, PreReleaseSnapshot, ReleaseSnapshot } from './release-data.ts';
 import type { RevisionSource } from './source.ts';
 
 /** The number of revisions that a stack keeps. */
@@ -125,7 +125,8 @@ export interface Deployment {
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
   readonly FailureLog?: FailureLog;
-  readonly Checkpoints?: readonly Checkpoint[];
+  /** The pre-release snapshots. The stored field has an older name. */
+  readonly Checkpoints?: readonly PreReleaseSnapshot[];
   readonly Data?: DataRollback;
   /** Makes a removal forget where the volumes are, because the user has deleted them. */
   readonly ForgetsVolumes?: true;

@@ -2,7 +2,7 @@ import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
 import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
 import { crashesAmong } from '../../control/replicas/state/index.ts';
-import { isKnownToRun, isLive, newestOf, takeoverObstacles } from '../../control/replicas/tasks/index.ts';
+import { findUnfencedTasks, isKnownToRun, isLive, newestOf } from '../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
   closedPortProblem,
@@ -226,8 +226,8 @@ function causeOfWait(view: View, task: Task, now: Instant): Cause | undefined {
       Hint: fixConditions(conditions),
     };
   }
-  const takeover = task.DesiredState === 'ready' ? describeTakeover(view, task, now) : undefined;
-  if (takeover !== undefined) return takeover;
+  const fencingWait = task.DesiredState === 'ready' ? describeFencingWait(view, task, now) : undefined;
+  if (fencingWait !== undefined) return fencingWait;
   return Err === '' ? { Reason: 'waiting', Message: describeWait(task, now) } : undefined;
 }
 
@@ -257,9 +257,9 @@ export function probeProblemOf(view: View, service: Service, now: Instant): Prob
 }
 
 /** Explains why an exclusive task waits for a node that is down. */
-function describeTakeover(view: View, task: Task, now: Instant): Cause | undefined {
+function describeFencingWait(view: View, task: Task, now: Instant): Cause | undefined {
   const service = view.get('service', task.ServiceID);
-  for (const { node, stoppedBy } of service === undefined ? [] : takeoverObstacles(view, service, task)) {
+  for (const { node, stoppedBy } of service === undefined ? [] : findUnfencedTasks(view, service, task)) {
     if (node?.Status.State !== 'down') continue;
     const name = nameOf('node', node);
     if (stoppedBy === undefined)

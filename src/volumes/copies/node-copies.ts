@@ -228,9 +228,9 @@ export class NodeCopies {
 
   /** Deletes copies that are in the trash. Returns the IDs of those that remain, because they are held or not there. */
   async purge(ids: readonly string[]): Promise<string[]> {
-    const wanted = new Set(ids);
+    const requested = new Set(ids);
     const remaining: string[] = [];
-    for (const stored of this.#stored().filter(({ id }) => wanted.has(id)))
+    for (const stored of this.#stored().filter(({ id }) => requested.has(id)))
       if (!(await this.#delete(stored, (copy) => ({ cause: 'purge', copy })))) remaining.push(stored.id);
     return remaining;
   }
@@ -294,10 +294,10 @@ export class NodeCopies {
   /** Returns the snapshots and the volumes in the trash, of one record or of all. */
   #stored(recordId?: string): StoredCopy[] {
     const { snapshots, trash } = this.#options;
-    const isWanted = (id: string) => recordId === undefined || id === recordId;
+    const isRequested = (id: string) => recordId === undefined || id === recordId;
     return [
-      ...snapshots.list().flatMap((snapshot) => (isWanted(snapshot.recordId) ? this.#ofSnapshot(snapshot) : [])),
-      ...trash.list().flatMap((mark) => (isWanted(mark.ID) ? this.#ofTrashedVolume(mark) : [])),
+      ...snapshots.list().flatMap((snapshot) => (isRequested(snapshot.recordId) ? this.#ofSnapshot(snapshot) : [])),
+      ...trash.list().flatMap((mark) => (isRequested(mark.ID) ? this.#ofTrashedVolume(mark) : [])),
     ];
   }
 

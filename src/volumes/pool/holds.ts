@@ -4,7 +4,7 @@ import type { LocalSnapshot } from './retention.ts';
 
 /**
  * A hold ends when the leader's lists have omitted its holder for this long. That exceeds the deadline for taking a
- * release's snapshot, and the deadline for sending a list. A list that is late, or that comes from a deposed leader,
+ * release's snapshot, and the deadline for sending a list. A list that is late, or that comes from a former leader,
  * therefore releases nothing.
  */
 const RELEASE_DELAY_MS = 45_000;

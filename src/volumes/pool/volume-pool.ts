@@ -46,7 +46,7 @@ export interface VolumePoolOptions {
 }
 
 /** Decides which of the pool's copies are deleted. See `NodeCopies`. */
-export interface PoolKeeper {
+export interface PoolCleaner {
   applyRetention(): Promise<void>;
   canFreeSpace(place: 'pool'): boolean;
   freeSpace(place: 'pool'): Promise<unknown>;
@@ -63,11 +63,11 @@ export class VolumePool {
   readonly #root: string;
   /** Guards the creation, the mount and the size. */
   readonly #lock = new Semaphore(1);
-  /** The keeper can wait for the engine, which can wait for `#lock`, so maintenance has a lock of its own. */
+  /** The cleaner can wait for the engine, which can wait for `#lock`, so maintenance has a lock of its own. */
   readonly #maintaining = new Semaphore(1);
   readonly #closing = new AbortController();
   #watching: Promise<void> | undefined;
-  #keeper: PoolKeeper | undefined;
+  #cleaner: PoolCleaner | undefined;
   /** The flush in progress, and the one that waits for it. */
   #flushing: Promise<unknown> = Promise.resolve();
   #nextFlush: Promise<unknown> | undefined;
@@ -99,8 +99,8 @@ export class VolumePool {
   }
 
   /** The pool opens before the engine, which has the volumes. Until this call, it deletes no snapshot. */
-  attach(keeper: PoolKeeper): void {
-    this.#keeper = keeper;
+  attach(cleaner: PoolCleaner): void {
+    this.#cleaner = cleaner;
   }
 
   /** What is wrong with the pool, and what to do. It has no amounts, because every change is a Raft write. */
@@ -244,7 +244,7 @@ export class VolumePool {
     await this.snapshots.sweep();
     await this.inbox.sweep();
     try {
-      await this.#keeper?.applyRetention();
+      await this.#cleaner?.applyRetention();
     } finally {
       // Moving a snapshot to the trash is a write, which fails in a full pool.
       await this.#freeSpace();
@@ -346,11 +346,11 @@ export class VolumePool {
   async #freeSpace(): Promise<void> {
     const mustFree = async () =>
       (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
-      this.#keeper?.canFreeSpace('pool') === true;
+      this.#cleaner?.canFreeSpace('pool') === true;
     // Earlier deletions may be enough.
     if (await mustFree()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     while (await mustFree()) {
-      await this.#keeper?.freeSpace('pool');
+      await this.#cleaner?.freeSpace('pool');
       await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     }
   }

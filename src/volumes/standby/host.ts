@@ -108,8 +108,8 @@ export class StandbyHost {
     // A failed attempt may have left a record with this ID.
     await pool.snapshots.sweep();
     // The primary chooses both IDs, so they must not name the snapshots of another volume.
-    const isOfVolume = (wanted: string) =>
-      pool.listSnapshots().some((each) => each.id === wanted && each.recordId === volume.recordId);
+    const isOfVolume = (snapshotId: string) =>
+      pool.listSnapshots().some((each) => each.id === snapshotId && each.recordId === volume.recordId);
     if (parentId !== undefined && !isOfVolume(parentId)) throw refused(`snapshot ${parentId} no longer exists`);
     if (!isOfVolume(id)) await this.#store(request, input, signal);
     await this.#ledger.noteArrival(volume, id, signal);

@@ -329,7 +329,7 @@ describe('an outage', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEO
     await button(page, `Replace ${node}`).waitFor();
     await checkView(page, 'node');
     await button(page, `Replace ${node}`).click();
-    await see(page, 'wiki_files returns to its backup of');
+    await see(page, 'wiki_files is restored from its backup of');
     await checkView(page, 'replace');
     await page.getByLabel(`Type ${node} to confirm`).fill(node);
     await button(page, 'Replace').click();

@@ -17,7 +17,7 @@ const WRITE_INTERVAL_MS = 200;
 const SERVERS = [1, 2, 3];
 const patient = { timeout: OPERATION_TIMEOUT_MS, interval: 2_000 };
 
-/** With this interval, only the last pass of a move can bring the recent writes. `helper` has no data, but it has a lease. */
+/** With this interval, only the last sync of a move can bring the recent writes. `helper` has no data, but it has a lease. */
 const PROJECT = `name: shop
 services:
   web:
@@ -47,7 +47,7 @@ describe('maintenance of the servers of a service with a standby', { ...requires
   const finished = new AbortController();
   const acknowledged: string[] = [];
   let stored: string[] = [];
-  /** The writes from before the last change of the standby, whose first pass has brought them. */
+  /** The writes from before the last change of the standby, whose first sync has brought them. */
   let copied: string[] = [];
   let machines: Machines;
   const path = (name: string) => join(machines.directory, name);

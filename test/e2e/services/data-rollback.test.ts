@@ -64,9 +64,11 @@ describe('rolling back data', requiresBtrfs, () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  test('a release that rewrites its data and crashes returns by itself, byte for byte', async () => {
+  test('a release that rewrites its data and crashes is rolled back, byte for byte', async () => {
     await expect.poll(() => ruche('volume snapshot ls shop_data --json')).toContain('automatic');
-    expect(await deploy('app:2', `${MIGRATE}; exit 1`)).toContain('it returns by itself with its data');
+    expect(await deploy('app:2', `${MIGRATE}; exit 1`)).toContain(
+      'it is rolled back automatically, together with its data',
+    );
     const { State, Notes } = await failure();
     expect(State, Notes.join('\n')).toBe('rolled-back');
     expect(await checksums()).toBe(original);
@@ -75,7 +77,7 @@ describe('rolling back data', requiresBtrfs, () => {
     expect(await exported('db', failedState)).toBe('migrated\n');
   });
 
-  test('a release that has served a write does not return', async () => {
+  test('a release that has served a write is not rolled back', async () => {
     await deploy('app:2', `${MIGRATE}; touch /tmp/ready; until test -e /tmp/crash; do sleep 1; done; exit 1`, '5m');
     const tasks = () => docker('service ps shop_app --format {{.Image}}={{.CurrentState}}');
     await expect.poll(tasks, { timeout: 60_000 }).toMatch(/app:2\S*=Running/);

@@ -200,7 +200,7 @@ describe.each([
 });
 
 test(
-  'a directory of 100 MB travels, a change sends only a part of it, and no other stack can mount it',
+  'a directory of 100 MB is uploaded, a change sends only a part of it, and no other stack can mount it',
   LONG,
   async () => {
     const files = Array.from({ length: 100 }, () => randomBytes(1_000_000));

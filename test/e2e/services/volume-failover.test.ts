@@ -164,7 +164,7 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
     return standby;
   }
 
-  /** Makes a pass slow, and resolves when the standby has received a part of it. */
+  /** Makes a sync slow, and resolves when the standby has received a part of it. */
   async function waitUntilInPass(standby: string): Promise<void> {
     const local = commandsOn(() => swarm.socketOf(primary));
     await swarm.limitBandwidth(40);
@@ -203,7 +203,7 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
         image: 'uploads:1',
         command: ['busybox', 'sh', '-c', SERVE],
         stop_signal: 'SIGKILL',
-        // No pass copies a read-only directory of the project, so the standby has to fetch it.
+        // No sync copies a read-only directory of the project, so the standby has to fetch it.
         volumes: ['sqlite:/db', 'uploads:/uploads', 'fonts:/fonts:ro', './www:/www:ro'],
         ports: [`${PORTS.app}:80`],
         deploy: deploy({ 'ruche.volume.standby': '10s' }),
@@ -239,14 +239,14 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
   }, LONG.timeout);
 
   test.each([
-    { fault: 'power failure', isInPass: false },
-    { fault: 'partition', isInPass: false },
-    { fault: 'node pause', isInPass: true },
-  ] as const)('continues on its standby after a $fault, in a pass: $isInPass', async ({ fault, isInPass }) => {
+    { fault: 'power failure', isDuringSync: false },
+    { fault: 'partition', isDuringSync: false },
+    { fault: 'node pause', isDuringSync: true },
+  ] as const)('continues on its standby after a $fault, in a sync: $isDuringSync', async ({ fault, isDuringSync }) => {
     const standby = await waitUntilProtected();
     const failed = primary;
-    if (isInPass) await waitUntilInPass(standby);
-    // The worst time for a failure is just before the next pass.
+    if (isDuringSync) await waitUntilInPass(standby);
+    // The worst time for a failure is just before the next sync.
     else await delay(7_000);
     const failedAt = Date.now();
     const repair = await injectors[fault](swarm, failed);

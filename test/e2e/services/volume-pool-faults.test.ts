@@ -181,7 +181,7 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     await fillHost('filler', 8 * 1024 ** 2);
     await inside('n=0; for size in 256M 16M 1M; do while fallocate -l $size /data/filler$((n += 1)); do :; done; done');
     await fillHost('rest', 0);
-    // The holds of the checkpoints end within about two minutes of the failure.
+    // The holds of the pre-release snapshots expire within about two minutes of the failure.
     const ids = async () => (await history()).map(({ ID }) => ID);
     await expect.poll(ids, { timeout: 300_000, interval: 5_000 }).toEqual(needed);
     await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).toContain('nearly full');

@@ -1,5 +1,5 @@
 import type { LeaderJob } from '../../../src/control/index.ts';
-import { type SnapshotHolder, type StandbyEntry, TAKEOVER_DELAY_MS } from '../../../src/model/index.ts';
+import { FENCING_DELAY_MS, type SnapshotHolder, type StandbyEntry } from '../../../src/model/index.ts';
 import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
 import {
@@ -158,7 +158,7 @@ export const dataBugs: readonly Bug[] = [
     symptom: 'is still held',
   },
   {
-    ...dataBug('standby-confirmed-too-late', 'a pass counts from its end instead of from before its snapshots', {
+    ...dataBug('standby-confirmed-too-late', 'a sync counts from its end instead of from before its snapshots', {
       standbyTransport: (transport) => ({
         ...transport,
         commitStandby: (nodeId, request, signal) =>
@@ -200,11 +200,10 @@ export const dataBugs: readonly Bug[] = [
     ...dataBug('failover-before-lease-ends', 'a standby is promoted as soon as its primary is down', {
       loops: (loops) =>
         loops.map((loop) =>
-          loop.name === 'takeover'
+          loop.name === 'failover'
             ? {
                 ...loop,
-                reconcile: (view, context) =>
-                  loop.reconcile(view, { ...context, now: context.now + TAKEOVER_DELAY_MS }),
+                reconcile: (view, context) => loop.reconcile(view, { ...context, now: context.now + FENCING_DELAY_MS }),
               }
             : loop,
         ),

@@ -62,8 +62,8 @@ function mayNeedSnapshots(view: View): boolean {
 function snapshotsForRollback(stack: StoredStack) {
   if (isSettled(stack)) return [];
   const { State, Snapshots = [] } = latestRecord(stack);
-  const checkpoints = State.endsWith('failed') ? [] : (stack.Deployment.Checkpoints ?? []);
-  return [...Snapshots, ...checkpoints.map(({ Snapshot }) => Snapshot)].filter(
+  const preReleaseSnapshots = State.endsWith('failed') ? [] : (stack.Deployment.Checkpoints ?? []);
+  return [...Snapshots, ...preReleaseSnapshots.map(({ Snapshot }) => Snapshot)].filter(
     (snapshot) => snapshot.State === 'taken',
   );
 }

@@ -33,7 +33,7 @@ export const faultAfter = (delayMs: number, fault: Fault): ScenarioEvent => ({ a
 export const lossOfPrimary = (kind: Loss, delayMs = 0, forMs = 90_000): ScenarioEvent =>
   faultAfter(delayMs, { kind, node: 'worker1', forMs });
 
-/** Keeps the standby from accepting any pass for some time. */
+/** Keeps the standby from accepting any sync for some time. */
 function fullStandby(durationMs: number): ScenarioEvent[] {
   return Array.from({ length: durationMs / 10_000 }, (_, at) => ({
     atMs: READY_MS + at * 10_000,
@@ -41,7 +41,7 @@ function fullStandby(durationMs: number): ScenarioEvent[] {
   }));
 }
 
-/** The primary fails after its standby has missed the passes of 100 seconds. */
+/** The primary fails after its standby has missed the syncs of 100 seconds. */
 export const lossWithOldCopy: ScenarioEvent[] = [...fullStandby(100_000), lossOfPrimary('powerLoss', 100_000)];
 
 /** The primary fails after a restore that has not reached the standby, whose copy is otherwise recent enough. */

@@ -53,21 +53,21 @@ export async function restoreStack(
   if (removal === undefined) throw controlError('object-not-found', { object: 'removed stack', id: name });
 
   // An earlier attempt may have restored some of the volumes.
-  const lacksData = ({ ID }: VolumeRecord) => {
+  const isDataMissing = ({ ID }: VolumeRecord) => {
     const current = view.get('volumeRecord', ID);
     return current === undefined || current.Problem !== undefined;
   };
-  const wanted = trashedRecordsOf(removal).filter(lacksData);
+  const missing = trashedRecordsOf(removal).filter(isDataMissing);
   const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
   // A node that is down is asked for its copies only if it had reported its trash by then.
   const isSilent = ({ NodeID }: VolumeRecord) =>
     view.get('node', NodeID)?.Status.State === 'down' || Missing.some((node) => node.NodeID === NodeID);
-  const silent = wanted.find(isSilent);
+  const silent = missing.find(isSilent);
   if (silent !== undefined) {
     const reason = `${hostnameOfData(view, silent)} has data of stack ${name}, but it does not respond; wait for it, or remove that node to use the copies on the others`;
     throw controlError('stack-conflict', { reason });
   }
-  const choices = wanted.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));
+  const choices = missing.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));
   const records = choices.flatMap(({ record, copy }) => (copy === undefined ? [] : record));
 
   let isComplete = nextRestoreWrite(view, removal, records, { now: view.storeTime, random }) === undefined;

@@ -24,7 +24,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { DomainAnalysis } from './domains.ts';
-import { type PredictionWithStandbys, type Takeover, takeoversOf } from './standbys.ts';
+import { type PredictionWithStandbys, type Relocation, relocationsOf } from './standbys.ts';
 
 /** Returns the response for one scenario. `view` provides the names of the nodes. */
 export function describePrediction(
@@ -80,9 +80,9 @@ function describeService(outcome: ServiceOutcome, nodeName: (id: NodeId) => stri
 }
 
 /** Lists what a scenario breaks, with the critical risks first. */
-export function findRisks({ quorum, services, takeovers }: PredictionWithStandbys): Risk[] {
+export function findRisks({ quorum, services, relocations }: PredictionWithStandbys): Risk[] {
   const risks = services.toSorted(byName).flatMap((outcome) => {
-    const own = takeoversOf(takeovers, outcome.service);
+    const own = relocationsOf(relocations, outcome.service);
     return [...serviceRisks(outcome, quorum.holds, own), ...failoverRisks(outcome, own)];
   });
   return [
@@ -128,9 +128,9 @@ function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk
 }
 
 /** A service survives a failover, but not without a loss. */
-function failoverRisks({ service, replicas }: ServiceOutcome, takeovers: readonly Takeover[]): Risk[] {
+function failoverRisks({ service, replicas }: ServiceOutcome, relocations: readonly Relocation[]): Risk[] {
   if (!replicas.some(({ usesStandby }) => usesStandby)) return [];
-  const failovers = takeovers.filter(({ kind, obstacle }) => kind === 'failover' && obstacle === undefined);
+  const failovers = relocations.filter(({ kind, obstacle }) => kind === 'failover' && obstacle === undefined);
   return failovers.map(({ standby: { Hostname, AgeMs = 0 } }) => ({
     Kind: 'failover',
     Critical: false,
@@ -140,7 +140,7 @@ function failoverRisks({ service, replicas }: ServiceOutcome, takeovers: readonl
   }));
 }
 
-function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, takeovers: readonly Takeover[]): Risk[] {
+function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, relocations: readonly Relocation[]): Risk[] {
   const { service, before, after, replicas } = outcome;
   const name = nameOf('service', service);
   const risk = (Kind: Risk['Kind'], Message: string, Fix: string): Risk[] => [
@@ -171,7 +171,7 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, takeovers: re
   }
   const risks: Risk[] = [];
   if (withData.length > 0)
-    risks.push(...risk('data', describeLostData(name, withData, isDown), dataFix(outcome, takeovers)));
+    risks.push(...risk('data', describeLostData(name, withData, isDown), dataFix(outcome, relocations)));
   if (isDown && otherCause !== undefined)
     risks.push(...risk('down', `${name} goes down: ${otherCause.reason}`, outageFix(outcome, hasQuorum)));
   else if (withoutNode.length > 0) {
@@ -181,8 +181,8 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, takeovers: re
   return risks;
 }
 
-function dataFix({ service }: ServiceOutcome, takeovers: readonly Takeover[]): string {
-  const obstacle = takeovers.find((takeover) => takeover.obstacle !== undefined)?.obstacle;
+function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]): string {
+  const obstacle = relocations.find((relocation) => relocation.obstacle !== undefined)?.obstacle;
   if (obstacle !== undefined) return `Its standby would not take over by itself: ${obstacle}.`;
   if (hasStandby(service.Spec)) return 'Its standby is not ready. See "ruche status".';
   const hasPostgresMount = service.Spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Target }) =>

@@ -24,7 +24,7 @@ import { runInSlices } from '../slices.ts';
 import { readProtection } from '../volumes/protection.ts';
 import { DomainAnalysis, worstPerHost } from './domains.ts';
 import { describePrediction, findRisks } from './report.ts';
-import { type PredictionWithStandbys, predictWithStandbys, type Takeover, takeoversOf } from './standbys.ts';
+import { type PredictionWithStandbys, predictWithStandbys, type Relocation, relocationsOf } from './standbys.ts';
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_SCENARIOS = 2;
@@ -131,7 +131,7 @@ function* tryEachNode(
   };
 }
 
-function drainEffects({ services, takeovers }: PredictionWithStandbys): readonly DrainEffect[] {
+function drainEffects({ services, relocations }: PredictionWithStandbys): readonly DrainEffect[] {
   const outcomeOf = ({ kind, lostData }: ReplicaOutcome): DrainEffect['Outcome'] => {
     if (kind === 'stops' || kind === 'pending') return kind;
     return lostData === undefined ? 'moves' : 'moves-without-data';
@@ -142,13 +142,13 @@ function drainEffects({ services, takeovers }: PredictionWithStandbys): readonly
       ServiceID: service.ID,
       Tasks: group.length,
       Outcome,
-      Reason: drainReason(group[0], takeoversOf(takeovers, service)),
+      Reason: drainReason(group[0], relocationsOf(relocations, service)),
     }));
   });
 }
 
-function drainReason(replica: ReplicaOutcome | undefined, takeovers: readonly Takeover[]): string {
-  const obstacle = takeovers.find((takeover) => takeover.obstacle !== undefined)?.obstacle;
+function drainReason(replica: ReplicaOutcome | undefined, relocations: readonly Relocation[]): string {
+  const obstacle = relocations.find((relocation) => relocation.obstacle !== undefined)?.obstacle;
   if (replica?.usesStandby) return 'its standby takes over, with all data';
   if (replica?.lostData === undefined) return replica?.reason ?? 'another node can take it';
   if (obstacle !== undefined) return `its standby cannot take over: ${obstacle}`;

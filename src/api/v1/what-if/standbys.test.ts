@@ -37,11 +37,11 @@ test('a group continues on its standby, and loses writes only in a failure', asy
   expect(await predict(world, { drain: [world.primary] })).toMatchObject({ Services, Risks: [] });
 });
 
-test('a standby that is behind or lost too does not take over', async () => {
+test('a standby that lags or is lost too is not promoted', async () => {
   const world = new StandbyWorld();
   world.addNode();
   const both = [world.primary, world.standby];
-  expect(await predict(world, { lose: [world.primary] }, 90_000)).toMatchObject(goesDown('90 s behind'));
+  expect(await predict(world, { lose: [world.primary] }, 90_000)).toMatchObject(goesDown('a lag of 90 s'));
   expect(await predict(world, { lose: both })).toMatchObject(goesDown('is not ready'));
   expect(await predict(world, { drain: both })).toMatchObject(goesDown('would not take over'));
 });

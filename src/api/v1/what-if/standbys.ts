@@ -16,21 +16,21 @@ import type { Service, VolumeOperation } from '../../../model/index.ts';
 import { HIDDEN_REASON, type ProtectionSource, standbyStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 
-/** What the standby of a group does in a scenario. */
-export interface Takeover {
+/** The failover or the move that takes a group to its standby in a scenario. */
+export interface Relocation {
   readonly kind: 'failover' | 'move';
   readonly group: StandbyGroup;
-  /** Its state before the scenario. */
+  /** The state of the standby before the scenario. */
   readonly standby: StandbyStatus;
-  /** Why it does not take over. */
+  /** Why the standby cannot be promoted, or undefined if it can. */
   readonly obstacle: string | undefined;
 }
 
 export interface PredictionWithStandbys extends Prediction {
-  readonly takeovers: readonly Takeover[];
+  readonly relocations: readonly Relocation[];
 }
 
-/** Predicts a scenario in which each standby takes over if it can. The result has only the services that the caller may see. */
+/** Predicts a scenario in which each standby is promoted if possible. The result has only the services that the caller may see. */
 export function* predictWithStandbys(
   forecast: Forecast,
   scenario: Scenario,
@@ -40,7 +40,7 @@ export function* predictWithStandbys(
   const isVisible = (stack: string | undefined) => permissions?.views(stack) ?? true;
   const groups = [...new Set([...lose, ...drain])].flatMap((nodeId) => standbyGroupsOn(forecast.view, nodeId));
   const candidates = groups.map(
-    (group): Omit<Takeover, 'obstacle'> => ({
+    (group): Omit<Relocation, 'obstacle'> => ({
       kind: lose.includes(group.nodeId) ? 'failover' : 'move',
       group,
       standby: standbyStatus({ view: forecast.view, now, responses }, group),
@@ -49,18 +49,18 @@ export function* predictWithStandbys(
 
   const obstacles = new Map<StandbyGroup, string>();
   const planners = candidates.map((candidate) => (view: View) => {
-    const plan = planTakeover(view, candidate);
+    const plan = planRelocation(view, candidate);
     if (!('obstacle' in plan)) return plan;
     const isWhollyVisible = candidate.group.services.every((service) => isVisible(stackOf(service)));
     obstacles.set(candidate.group, isWhollyVisible ? plan.obstacle : HIDDEN_REASON);
     return undefined;
   });
-  const { quorum, services } = yield* forecast.predict({ ...scenario, takeovers: planners });
+  const { quorum, services } = yield* forecast.predict({ ...scenario, relocations: planners });
   return {
     quorum,
     // All services compete for the nodes, but a user learns only what happens to their own.
     services: services.filter(({ service }) => isVisible(stackOf(service))),
-    takeovers: candidates.map((candidate) => ({
+    relocations: candidates.map((candidate) => ({
       ...candidate,
       obstacle: quorum.holds ? obstacles.get(candidate.group) : 'that needs a quorum of managers',
     })),
@@ -68,9 +68,9 @@ export function* predictWithStandbys(
 }
 
 /** `view` is the predicted state, in which the standby may be lost too, or full of other tasks. */
-function planTakeover(
+function planRelocation(
   view: View,
-  { kind, group, standby }: Omit<Takeover, 'obstacle'>,
+  { kind, group, standby }: Omit<Relocation, 'obstacle'>,
 ): VolumeOperation['Spec'] | { readonly obstacle: string } {
   const target = view.get('node', standby.NodeID ?? '');
   const missing = { obstacle: standby.Problem ?? 'it has no standby' };
@@ -84,7 +84,7 @@ function planTakeover(
   return plan?.spec ?? missing;
 }
 
-/** Returns the takeovers of the groups that a service belongs to. Each replica with its own data has its own group. */
-export function takeoversOf(takeovers: readonly Takeover[], service: Service): Takeover[] {
-  return takeovers.filter(({ group }) => group.services.some(({ ID }) => ID === service.ID));
+/** Returns the relocations of the groups that a service belongs to. Each replica with its own data has its own group. */
+export function relocationsOf(relocations: readonly Relocation[], service: Service): Relocation[] {
+  return relocations.filter(({ group }) => group.services.some(({ ID }) => ID === service.ID));
 }

@@ -2,12 +2,12 @@
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
+  FENCING_DELAY_MS,
   isJob,
   isShuttingDown,
   locksOf,
   type Node,
   newId,
-  TAKEOVER_DELAY_MS,
   type Task,
   type VolumeRecord,
   volumeLock,
@@ -20,7 +20,7 @@ import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { findLockHolder, listOperations, RecordWrites } from '../../volumes/records/index.ts';
 import { type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
-import { findFailoverRefusal, planFailover } from './failover-plan.ts';
+import { findAutomaticFailoverObstacle, planFailover } from './failover-plan.ts';
 import { planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 import type { OperationPlan } from './steps.ts';
@@ -34,9 +34,9 @@ const MOVE_RETRY_MS = 60_000;
 
 /** Creates the loop that starts a failover for each group on a node that is down, and a move for each one on a node that is drained or shutting down. */
 export function failoverLoop(): Loop {
-  const keys = new Worklist<string>('takeover');
+  const keys = new Worklist<string>('failover');
   const loop = keyedLoop({
-    name: 'takeover',
+    name: 'failover',
     keys,
     start: (view) => eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID)),
     mark({ table, id, after }) {
@@ -61,7 +61,7 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   const groups = standbyGroupsOn(view, node.ID).filter(({ records }) => !records.some(isDecided));
   if (groups.length === 0) return settled;
   // Until then, the node may still run its tasks, and its return would lose nothing.
-  const leasesEndAt = DownSince === undefined ? 0 : DownSince + TAKEOVER_DELAY_MS;
+  const leasesEndAt = DownSince === undefined ? 0 : DownSince + FENCING_DELAY_MS;
   if (context.now < leasesEndAt) return { transactions: [], recheckAt: leasesEndAt };
 
   for (const group of groups) {
@@ -95,7 +95,7 @@ function decideFailover(view: View, group: StandbyGroup, primary: Node, context:
     for (const record of group.records) writes.update(record, { Standby: { ...record.Standby, Failover } });
     return allOf(writes.transactions());
   };
-  const Refusal = findFailoverRefusal(view, group, primary);
+  const Refusal = findAutomaticFailoverObstacle(view, group, primary);
   const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (Refusal !== undefined || standby === undefined)
     return store({ DownSince, Refusal: Refusal ?? 'it has no standby' });

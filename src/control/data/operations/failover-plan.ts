@@ -74,7 +74,7 @@ export function findFailoverObstacle(view: View, group: FailoverGroup): string |
 }
 
 /** Returns why a group does not fail over by itself from a primary that is down, whatever its standby's copy is. */
-export function findFailoverRefusal(view: View, group: FailoverGroup, primary: Node): string | undefined {
+export function findAutomaticFailoverObstacle(view: View, group: FailoverGroup, primary: Node): string | undefined {
   if (group.records.some(({ Problem }) => Problem === 'diverged'))
     return "its data and the standby's copy have diverged, so only a user can choose between them";
   return primary.Internal.MarkedDown?.HasLostDaemon ? describeLostDaemon(primary) : findFailoverObstacle(view, group);

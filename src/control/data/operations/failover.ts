@@ -76,7 +76,7 @@ export function chooseCopy(
   const report = standbyReport(synced, inventory, now, DownSince);
   if (report.state === 'current') return copy;
   if (report.state === 'behind')
-    return { refusal: `the copy on ${Hostname} was ${formatMs(report.ageMs)} behind when the node was lost` };
+    return { refusal: `the copy on ${Hostname} had a lag of ${formatMs(report.ageMs)} when the node was lost` };
   const time = timeOfDay(view, copy.confirmedAt);
   return { refusal: `the copy on ${Hostname} is from ${time}, and a restore or a move has replaced that data` };
 }

@@ -9,8 +9,8 @@ export { chooseCopy } from './failover.ts';
 export { awaitsDeparture, failoverLoop } from './failover-loop.ts';
 export {
   describeReturn,
+  findAutomaticFailoverObstacle,
   findFailoverObstacle,
-  findFailoverRefusal,
   findMissingData,
   findStartObstacle,
   isPrimaryLost,

@@ -40,7 +40,7 @@ export interface StandbyIo {
 /** Updates each standby at its interval. It writes to the store only after the first copy, and when syncs begin or cease to fail. */
 export function standbySyncJob(io: StandbyIo): LeaderJob<SyncPlan> {
   return {
-    name: 'standby-passes',
+    name: 'standby-syncs',
     timeoutMs: SYNC_TIMEOUT_MS,
     // Each attempt can pause the tasks.
     backoff: { initialMs: 500, maxMs: 30_000 },

@@ -74,6 +74,6 @@ export function routeWarnings(view: View, spec: ServiceSpec): readonly string[] 
   if (settings === undefined || settings.TrustedProxies.length > 0) return [];
   const warnings = httpRoutes(spec.Labels)
     .filter(({ BasicAuth, Tls }) => BasicAuth !== undefined && Tls === 'off')
-    .map(({ Hosts }) => `the passwords for ${Hosts[0]} travel unencrypted, because ruche.http.tls is off`);
+    .map(({ Hosts }) => `the passwords for ${Hosts[0]} are sent unencrypted, because ruche.http.tls is off`);
   return [...new Set(warnings)];
 }

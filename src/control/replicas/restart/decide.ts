@@ -25,6 +25,7 @@ import {
   createTask,
   desiredStateAfterStart,
   findCompletion,
+  findUnfencedTasks,
   isInCurrentIteration,
   isLive,
   isMigrating,
@@ -40,7 +41,6 @@ import {
   specUnchanged,
   startDelayFor,
   stopTask,
-  takeoverObstacles,
   taskSpec,
   tasksInSlot,
   taskUnchanged,
@@ -49,8 +49,8 @@ import {
   withPrecondition,
 } from '../tasks/index.ts';
 import { drainObstacle, hasDrainError, withDrainError } from './blocked-drain.ts';
-import { awaitsCheckpoint } from './checkpoint.ts';
 import { decideMigration, decideOptionalMigration, hasSuccessor } from './migration.ts';
+import { awaitsPreReleaseSnapshot } from './pre-release-snapshot.ts';
 
 /** Minimum restart delay after two consecutive rejections. Users do not notice it, but it protects the Raft log. */
 const REJECTION_BACKOFF_MS = 1_000;
@@ -209,19 +209,19 @@ function isAlreadyCompleted(view: View, service: Service, task: Task): boolean {
 }
 
 /** An exclusive task can wait for any task of its slot and for that task's node, so it checks at this interval. */
-const TAKEOVER_POLL_MS = 500;
+const FENCING_POLL_MS = 500;
 /** The service is down during this wait, which normally takes less than a second. */
-const CHECKPOINT_POLL_MS = 100;
+const SNAPSHOT_POLL_MS = 100;
 
 function startDelayedTask(view: View, service: Service, task: Task, { now }: LoopContext): Decision {
   if (task.DesiredState !== 'ready' || service.Internal.Run !== undefined) return settled;
   const delayState = checkStartDelay(view, task, now);
   if (!delayState.due) return { transactions: [], recheckAt: delayState.until };
-  if (awaitsCheckpoint(view, service, task)) return { transactions: [], recheckAt: now + CHECKPOINT_POLL_MS };
+  if (awaitsPreReleaseSnapshot(view, service, task)) return { transactions: [], recheckAt: now + SNAPSHOT_POLL_MS };
   if (isAlreadyCompleted(view, service, task)) return { transactions: stopTask(task, 'shutdown') };
-  const obstacles = takeoverObstacles(view, service, task);
+  const obstacles = findUnfencedTasks(view, service, task);
   if (obstacles.some(({ stoppedBy = Number.POSITIVE_INFINITY }) => now < stoppedBy))
-    return { transactions: [], recheckAt: now + TAKEOVER_POLL_MS };
+    return { transactions: [], recheckAt: now + FENCING_POLL_MS };
   const start = replaceTask(task, withDesiredState(task, desiredStateAfterStart(service)));
   const { downNode } = delayState;
   if (downNode === undefined) return { transactions: [start] };

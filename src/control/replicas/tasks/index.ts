@@ -12,6 +12,7 @@ export {
   toleratedConditions,
 } from './conditions.ts';
 export { isDirty, isOutdated } from './dirty.ts';
+export { findUnfencedTasks, findUnstoppedWriter, needsStopReport } from './fencing.ts';
 export { describeLostTask } from './lost.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
@@ -70,7 +71,6 @@ export {
   startDelayForSlot,
   stopWaitMs,
 } from './start-delay.ts';
-export { findUnstoppedWriter, needsStopReport, takeoverObstacles } from './takeover.ts';
 export {
   PENDING_MESSAGE,
   put,

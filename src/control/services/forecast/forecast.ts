@@ -6,7 +6,7 @@ import type { LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { ForecastRun } from './forecast-run.ts';
 import { captureService, compareService, type ServiceOutcome, type ServiceState } from './outcomes.ts';
-import { completedTakeover } from './takeover.ts';
+import { completedRelocation } from './relocation.ts';
 
 /** Changes that happen at the same time. */
 export interface Scenario {
@@ -16,7 +16,7 @@ export interface Scenario {
   /** Other writes, such as a new or a changed service. Each is decided on the state that the previous ones left. */
   readonly writes?: readonly ((view: View, context: LoopContext) => Transaction)[];
   /** Each returns the move or the failover with which a standby responds, if any. It is called when all else has settled. */
-  readonly takeovers?: readonly ((view: View) => VolumeOperation['Spec'] | undefined)[];
+  readonly relocations?: readonly ((view: View) => VolumeOperation['Spec'] | undefined)[];
   /** Reads the predicted state before it is undone. Outcomes do not show an update that waits beside a running task. */
   readonly inspect?: (view: View) => void;
 }
@@ -75,7 +75,7 @@ export class Forecast {
     lose = [],
     drain = [],
     writes = [],
-    takeovers = [],
+    relocations = [],
     inspect,
   }: Scenario): Generator<undefined, Prediction> {
     const store = this.#store;
@@ -99,9 +99,9 @@ export class Forecast {
         yield;
       }
       yield* run.settle();
-      for (const plan of takeovers) {
+      for (const plan of relocations) {
         const spec = plan(store);
-        if (spec !== undefined && !run.apply([completedTakeover(store, spec, run.context)]))
+        if (spec !== undefined && !run.apply([completedRelocation(store, spec, run.context)]))
           throw controlError('forecast-write-failed');
         yield* run.settle();
       }

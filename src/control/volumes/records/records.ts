@@ -83,8 +83,8 @@ export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
 
 /** Reports whether the cluster may forget a record without a user, once its volume or its node is gone. */
 export function isDispensable(record: VolumeRecord): boolean {
-  const isWanted = record.IsRequired || copyHolderOf(record) !== undefined;
-  return !isWanted || record.State === 'new' || isLeftBehind(record);
+  const isNeeded = record.IsRequired || copyHolderOf(record) !== undefined;
+  return !isNeeded || record.State === 'new' || isLeftBehind(record);
 }
 
 /** Returns the tasks that use a record and have not ended. It scans the tasks of the record's node. */

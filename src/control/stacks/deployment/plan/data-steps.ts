@@ -2,7 +2,7 @@
 
 import type { Deployment, RevisionRecord } from '../../../../model/index.ts';
 import { matchesRevision, type ServiceChange } from '../revisions/compare.ts';
-import { planCheckpoints } from '../rollout/pre-release-snapshots.ts';
+import { planPreReleaseSnapshots } from '../rollout/pre-release-snapshots.ts';
 import { describeSnapshot, planSnapshots } from '../rollout/release-snapshots.ts';
 import { plannedConversions } from '../rollout/volume-conversions.ts';
 import type { Fallback } from './fallback.ts';
@@ -27,10 +27,10 @@ export function planData(
   // The data that a failed release has left does not belong to the fallback revision.
   const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
   const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
-  const { checkpoints, notes } = planCheckpoints(view, changes, Snapshots);
+  const { preReleaseSnapshots, notes } = planPreReleaseSnapshots(view, changes, Snapshots);
   return {
     record: Snapshots.length > 0 ? { Snapshots } : {},
-    deployment: checkpoints.length > 0 ? { Checkpoints: checkpoints } : {},
+    deployment: preReleaseSnapshots.length > 0 ? { Checkpoints: preReleaseSnapshots } : {},
     notes: [...Snapshots.map(describeSnapshot), ...notes],
   };
 }

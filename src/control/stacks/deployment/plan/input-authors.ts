@@ -193,9 +193,9 @@ class Attribution {
         continue;
       }
       // A preview has a copy of its stack's object, with the same authors.
-      const wanted = { kind: Kind, name: seriesName(object) };
+      const series = { kind: Kind, name: seriesName(object) };
       const isPreview = inputStackOf(stack) !== stack;
-      const inherited = isPreview ? findKeptPayload(view, stack, this.#base, this.#request, wanted) : undefined;
+      const inherited = isPreview ? findKeptPayload(view, stack, this.#base, this.#request, series) : undefined;
       const original = inherited && payloadOf(inherited).Data === payloadOf(object).Data ? inherited : object;
       const { Rotation } = original.Internal;
       const rotatedBy = Rotation && (Rotation.Author === undefined ? [] : [Rotation.Author]);

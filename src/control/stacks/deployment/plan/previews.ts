@@ -189,12 +189,12 @@ export function findKeptPayload(
 ): Payload | undefined {
   const path = Checkout?.PayloadFiles?.[payloadKey(kind, name)];
   const hasParent = parentStackOf(stack) !== undefined;
-  const isWanted = (object: Payload) =>
+  const isMatch = (object: Payload) =>
     hasParent
       ? path !== undefined && base?.Checkout?.PayloadFiles?.[payloadKey(kind, seriesName(object))] === path
       : seriesName(object) === name;
   // External objects are left out, because a user may have lost the privilege to use them.
   return base?.Payloads.filter(({ Kind, External }) => Kind === kind && !External)
     .flatMap(({ ID }): Payload | [] => view.get(kind, ID) ?? [])
-    .find((object) => object.Internal.VersionOf !== undefined && isWanted(object));
+    .find((object) => object.Internal.VersionOf !== undefined && isMatch(object));
 }

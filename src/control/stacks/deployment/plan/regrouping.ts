@@ -70,8 +70,8 @@ function getsNewTie(
   const companions = groups.rules.targetsOf(liveSpec, 'with');
   const isSpread = presences.length > 1;
   if (running.some((other) => (other !== spec || isSpread) && !companions.includes(other))) return true;
-  const isPinnedAnew = pinnedHostname(spec) !== undefined && pinnedHostname(spec) !== pinnedHostname(liveSpec);
-  if (hostname === undefined || !isPinnedAnew) return false;
+  const isNewlyPinned = pinnedHostname(spec) !== undefined && pinnedHostname(spec) !== pinnedHostname(liveSpec);
+  if (hostname === undefined || !isNewlyPinned) return false;
   return !groups.dataHostsOf(running).includes(hostname);
 }
 

@@ -84,7 +84,7 @@ test('a release that was never ready returns to the data from after the stop, ea
         .start([db('unready:1')])
         .notes.map(({ message }) => message)
         .join(),
-    ).toContain('it returns by itself');
+    ).toContain('it is rolled back automatically');
     expect(world.finish().State).toBe('rolled-back');
     expect(world.restored).toEqual(restored);
     expect(world.startedImages).toEqual(['db:1']);
@@ -118,7 +118,7 @@ test('a task that becomes ready after the decision to roll back keeps its data',
 test.each([
   ['on its host', [db('unready:1', { EndpointSpec: { Ports: [{ TargetPort: 80, PublishMode: 'host' }] } })]],
   ['another service or job', [job('migrate', 'job:1', { container }), db('unready:1')]],
-])('the plan says why the data does not return: %s', (reason, services) => {
+])('the plan says why the data is not rolled back: %s', (reason, services) => {
   const world = new DataWorld();
   expect(
     world

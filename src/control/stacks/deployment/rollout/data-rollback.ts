@@ -23,7 +23,7 @@ import { holdCreation, holdReduction, holdStatus } from '../../../volumes/holds/
 import { findOperation } from '../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { stopDeployment, withNote } from './fail-deployment.ts';
-import { describeUnusable, observeCheckpoints } from './pre-release-snapshots.ts';
+import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { activeProgress, withDeployment, withPause } from './progress.ts';
 import type { Batch } from './write-batch.ts';
 
@@ -52,12 +52,12 @@ function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now
   const slots = new Set(services.flatMap(([, { ID }]) => Array.from(view.tasksOfService(ID), slotKeyOf)));
   const spec = { Slots: [...slots], UpdatesTasks: true, Reason: `the rollback of ${stack.Spec.Name}` } as const;
   batch.add({ preconditions: [], changes: [holdCreation(view, stack.ID, spec, now)] });
-  return withDeployment(observeCheckpoints(view, stack), { Data: { ...data, Phase: 'stopping' } });
+  return withDeployment(observePreReleaseSnapshots(view, stack), { Data: { ...data, Phase: 'stopping' } });
 }
 
-/** A task can become ready until it has stopped, so the checkpoints are decided only here. */
+/** A task can become ready until it has stopped, so the pre-release snapshots are decided only here. */
 function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): StoredStack {
-  const stack = observeCheckpoints(view, before);
+  const stack = observePreReleaseSnapshots(view, before);
   const objections = describeUnusable(stack, data.Services);
   if (objections.length > 0) return fail(objections.reduce(withNote, stack), 'it could have discarded writes');
   if (holdStatus(view, stack.ID)?.stopping.length) return withPause(stack, 'stopping the tasks to restore the data');

@@ -1,12 +1,12 @@
 import { formatList, type Instant } from '../../../../base/index.ts';
 import {
-  type Checkpoint,
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
   desiredReplicas,
   isJob,
   isScheduled,
+  type PreReleaseSnapshot,
   type RevisionContent,
   type StoredStack,
 } from '../../../../model/index.ts';
@@ -19,7 +19,7 @@ import { compareStack, matches, type ServiceChange } from '../revisions/compare.
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
 import { adviseMembers } from './cluster-members.ts';
-import { describeUnusable, observeCheckpoints } from './pre-release-snapshots.ts';
+import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { initialProgress, withDeployment } from './progress.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
@@ -52,7 +52,7 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     ({ name, live, desired }) =>
       started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
   );
-  const observed = observeCheckpoints(view, stack);
+  const observed = observePreReleaseSnapshots(view, stack);
   const Data = automaticDataRollback(observed);
   const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
   const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
@@ -87,13 +87,13 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
 export function noRollbackWarnings(
   changes: readonly ServiceChange[],
   fallback: RevisionContent,
-  checkpoints: readonly Checkpoint[] = [],
+  preReleaseSnapshots: readonly PreReleaseSnapshot[] = [],
 ): Warning[] {
   const older = new Map(fallback.Services.map((service) => [service.Spec.Name, service]));
   return changes.flatMap(({ name, desired, startsTasks }) => {
     if (desired === undefined || !startsTasks || !mayConvertData(desired, older.get(name))) return [];
     const hasNoTasks = desired.Spec.Mode?.Global === undefined && desiredReplicas(desired.Spec) === 0;
-    if (hasNoTasks || checkpoints.some(({ Service }) => Service === name)) return [];
+    if (hasNoTasks || preReleaseSnapshots.some(({ Service }) => Service === name)) return [];
     const message = `${name}: once the new image has started, a failed release does not roll back by itself, because the old image may not be able to read the data`;
     return warning('no-rollback', name, message);
   });

@@ -7,7 +7,7 @@ import { type Decision, QUARANTINE_MS, settled, Worklist } from '../../../runtim
 import { advanceDataRollback, type RestoreCreation, releaseServices } from './data-rollback.ts';
 import { failDeployment } from './fail-deployment.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
-import { observeCheckpoints } from './pre-release-snapshots.ts';
+import { observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { withPause } from './progress.ts';
 import { awaitedSnapshot } from './release-snapshots.ts';
 import { cleanUp, removeServices } from './remove-and-clean-up.ts';
@@ -96,7 +96,7 @@ function advance(
       if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };
       if (Data !== undefined && Data.Phase !== 'done')
         return { next: advanceDataRollback(stack, Data, { ...context, view, batch, restoreCreation }) };
-      const observed = Rollback === undefined ? observeCheckpoints(view, stack) : stack;
+      const observed = Rollback === undefined ? observePreReleaseSnapshots(view, stack) : stack;
       const step = new RolloutStep(view, observed, batch, context);
       return { next: step.run(), scanned: step.scanned };
     }

@@ -1,15 +1,15 @@
 /**
  * Decides whether the data of a failed release may return without confirmation. That is so only while no task can have served a write
- * since the checkpoint. Every doubt makes a checkpoint permanently unusable. See docs/design/snapshots.md.
+ * since the pre-release snapshot. Every doubt makes a pre-release snapshot permanently unusable. See docs/design/snapshots.md.
  */
 import {
-  type Checkpoint,
   desiredReplicas,
   hasSnapshots,
   isJob,
   isOfRelease,
   isTerminal,
   type NodeId,
+  type PreReleaseSnapshot,
   type ReleaseSnapshot,
   runningSince,
   type Service,
@@ -49,12 +49,16 @@ export function findDisturbance(view: View, { NodeID, Volumes }: ReleaseSnapshot
 }
 
 /**
- * Returns the checkpoints of a release, and a line for its plan about each updated service with snapshots.
+ * Returns the pre-release snapshots of a release, and a line for its plan about each updated service with snapshots.
  *
  * @param snapshots The result of `planSnapshots`.
  */
-export function planCheckpoints(view: View, changes: readonly ServiceChange[], snapshots: readonly ReleaseSnapshot[]) {
-  const checkpoints: Checkpoint[] = [];
+export function planPreReleaseSnapshots(
+  view: View,
+  changes: readonly ServiceChange[],
+  snapshots: readonly ReleaseSnapshot[],
+) {
+  const preReleaseSnapshots: PreReleaseSnapshot[] = [];
   const notes: string[] = [];
   for (const { name, action, startsTasks, live, desired } of changes) {
     if (action !== 'update' || !startsTasks || live === undefined || desired === undefined) continue;
@@ -64,17 +68,17 @@ export function planCheckpoints(view: View, changes: readonly ServiceChange[], s
     const obstacle = Snapshot && findObstacle(view, live, desired.Spec, others, Snapshot);
     if (Snapshot === undefined || obstacle !== undefined) {
       const reason = obstacle ?? 'this release cannot take a snapshot of the last good data';
-      notes.push(`If ${name} fails, its data does not return by itself, because ${reason}.`);
+      notes.push(`If ${name} fails, its data is not rolled back automatically, because ${reason}.`);
       continue;
     }
     const { SpecVersion } = live.Internal;
     const EarlierTasks = Array.from(view.tasksOfService(live.ID), ({ ID }) => ID);
-    checkpoints.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
+    preReleaseSnapshots.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
     notes.push(
-      `If ${name} fails before it is ready, it returns by itself with its data. Without a health check, a probe or a route, it is ready as soon as it starts.`,
+      `If ${name} fails before it is ready, it is rolled back automatically, together with its data. Without a health check, a probe or a route, it is ready as soon as it starts.`,
     );
   }
-  return { checkpoints, notes };
+  return { preReleaseSnapshots, notes };
 }
 
 /** An automatic rollback restores only the failed service's own volumes, because the rest of its group may have served writes. */
@@ -131,36 +135,36 @@ function isShared(view: View, service: Service, { Volumes }: ReleaseSnapshot): b
 const isActive = (task: Task) => isAssigned(task) && !isTerminal(task.Status.State);
 
 /** Reports whether the old task has stopped, and the new one waits for the snapshot. */
-export function isCheckpointDue(view: View, checkpoint: Checkpoint): boolean {
-  if (checkpoint.Snapshot.State !== 'requested' || findViolation(view, checkpoint) !== undefined) return false;
-  const active = [...view.tasksOfService(checkpoint.ServiceID)].filter(isActive);
-  return active.length > 0 && active.every((task) => isOfRelease(task, checkpoint));
+export function isPreReleaseSnapshotDue(view: View, preRelease: PreReleaseSnapshot): boolean {
+  if (preRelease.Snapshot.State !== 'requested' || findViolation(view, preRelease) !== undefined) return false;
+  const active = [...view.tasksOfService(preRelease.ServiceID)].filter(isActive);
+  return active.length > 0 && active.every((task) => isOfRelease(task, preRelease));
 }
 
-/** Stores what the tasks say about each checkpoint, because they may be deleted before the release fails. */
-export function observeCheckpoints(view: View, stack: StoredStack): StoredStack {
+/** Stores what the tasks say about each pre-release snapshot, because they may be deleted before the release fails. */
+export function observePreReleaseSnapshots(view: View, stack: StoredStack): StoredStack {
   const { Checkpoints } = stack.Deployment;
   if (Checkpoints === undefined) return stack;
-  return withDeployment(stack, { Checkpoints: Checkpoints.map((checkpoint) => observe(view, checkpoint)) });
+  return withDeployment(stack, { Checkpoints: Checkpoints.map((preRelease) => observe(view, preRelease)) });
 }
 
-function observe(view: View, checkpoint: Checkpoint): Checkpoint {
-  if (checkpoint.Snapshot.State === 'unusable') return checkpoint;
-  const violation = findViolation(view, checkpoint);
-  if (violation !== undefined) return { ...checkpoint, Snapshot: unusable(checkpoint.Snapshot, violation) };
-  const tasks = [...view.tasksOfService(checkpoint.ServiceID)];
-  const isModified = tasks.some((task) => isOfRelease(task, checkpoint) && mayHaveStarted(task));
+function observe(view: View, preRelease: PreReleaseSnapshot): PreReleaseSnapshot {
+  if (preRelease.Snapshot.State === 'unusable') return preRelease;
+  const violation = findViolation(view, preRelease);
+  if (violation !== undefined) return { ...preRelease, Snapshot: unusable(preRelease.Snapshot, violation) };
+  const tasks = [...view.tasksOfService(preRelease.ServiceID)];
+  const isModified = tasks.some((task) => isOfRelease(task, preRelease) && mayHaveStarted(task));
   const Watched = tasks.filter(isActive).map(({ ID }) => ID);
-  return { ...checkpoint, Watched: Watched.sort(), ...(isModified && { IsModified: true }) };
+  return { ...preRelease, Watched: Watched.sort(), ...(isModified && { IsModified: true }) };
 }
 
-function findViolation(view: View, checkpoint: Checkpoint): string | undefined {
-  const { ServiceID, Snapshot, Watched } = checkpoint;
+function findViolation(view: View, preRelease: PreReleaseSnapshot): string | undefined {
+  const { ServiceID, Snapshot, Watched } = preRelease;
   const service = view.get('service', ServiceID);
   if (service === undefined) return 'it was removed';
   if (isShared(view, service, Snapshot)) return SHARED;
   const tasks = [...view.tasksOfService(ServiceID)];
-  const released = tasks.filter((task) => isOfRelease(task, checkpoint));
+  const released = tasks.filter((task) => isOfRelease(task, preRelease));
   // A task enters the state `running` when it is first ready, and it gets no traffic before.
   if (released.some((task) => runningSince(task) !== undefined))
     return 'its new version has been ready, and may have served writes';
@@ -170,12 +174,12 @@ function findViolation(view: View, checkpoint: Checkpoint): string | undefined {
     );
     return hasStarted ? 'its new version started before the snapshot' : findDisturbance(view, Snapshot);
   }
-  if (tasks.some((task) => isActive(task) && !isOfRelease(task, checkpoint))) return 'its old version has run again';
+  if (tasks.some((task) => isActive(task) && !isOfRelease(task, preRelease))) return 'its old version has run again';
   const isUnaccounted = Watched.some((id) => (view.get('task', id)?.Status.State ?? 'orphaned') === 'orphaned');
   return isUnaccounted ? 'it is unknown whether one of its tasks has been ready' : findDisturbance(view, Snapshot);
 }
 
-/** Returns a sentence for each of some services whose checkpoint has become unusable. */
+/** Returns a sentence for each of some services whose pre-release snapshot has become unusable. */
 export function describeUnusable(
   { Deployment: { Checkpoints = [] } }: StoredStack,
   names: readonly string[],

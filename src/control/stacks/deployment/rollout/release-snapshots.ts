@@ -26,7 +26,7 @@ import {
 import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { withNote } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
-import { findDisturbance, isCheckpointDue, snapshotRequest, unusable } from './pre-release-snapshots.ts';
+import { findDisturbance, isPreReleaseSnapshotDue, snapshotRequest, unusable } from './pre-release-snapshots.ts';
 import { withDeployment } from './progress.ts';
 
 /** The attempts outlast the restart of a daemon. */
@@ -81,14 +81,17 @@ export function awaitedSnapshot(stack: StoredStack): ReleaseSnapshot | undefined
 
 function dueSnapshot(view: View, stack: StoredStack | undefined): ReleaseSnapshot | undefined {
   if (stack?.Deployment.Phase !== 'rollout' || stack.Deployment.Rollback !== undefined) return undefined;
-  return awaitedSnapshot(stack) ?? stack.Deployment.Checkpoints?.find((each) => isCheckpointDue(view, each))?.Snapshot;
+  return (
+    awaitedSnapshot(stack) ??
+    stack.Deployment.Checkpoints?.find((each) => isPreReleaseSnapshotDue(view, each))?.Snapshot
+  );
 }
 
 interface SnapshotInput {
   readonly snapshot: ReleaseSnapshot;
   /** These two keep the result of one request from answering a later one for the same volumes. */
   readonly revision: number;
-  readonly isCheckpoint: boolean;
+  readonly isBetweenTasks: boolean;
 }
 
 /** Takes the requested snapshots of each stack in turn. A failure does not stop the release, which may be the fix for it. */
@@ -99,13 +102,13 @@ export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput
     backoff: { initialMs: 1_000, maxMs: 5_000 },
     concurrency: Number.POSITIVE_INFINITY,
     keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
-    // The end of an old task changes the stack too, because its checkpoint watches it.
+    // The end of an old task changes the stack too, because its pre-release snapshot watches it.
     changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
     input(view, id) {
       const stack = view.get('stack', id);
       const snapshot = dueSnapshot(view, stack);
       if (stack === undefined || snapshot === undefined) return undefined;
-      return { snapshot, revision: latestRecord(stack).Number, isCheckpoint: awaitedSnapshot(stack) === undefined };
+      return { snapshot, revision: latestRecord(stack).Number, isBetweenTasks: awaitedSnapshot(stack) === undefined };
     },
     dueAt: () => 0,
     async perform({ snapshot }, signal) {

@@ -1,19 +1,16 @@
+/**
+ * Fencing of exclusive tasks. The next task of a slot may start only when the previous one is known to have stopped:
+ * either its node has reported that, or the node has been down for so long that the task's lease has expired.
+ */
 import type { Instant } from '../../../base/index.ts';
-import {
-  isExclusive,
-  isTerminal,
-  type Node,
-  type Service,
-  TAKEOVER_DELAY_MS,
-  type Task,
-} from '../../../model/index.ts';
+import { FENCING_DELAY_MS, isExclusive, isTerminal, type Node, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isAssigned } from './slot.ts';
 
 /** An earlier task that keeps an exclusive task from starting. */
-export interface TakeoverObstacle {
+export interface UnfencedTask {
   readonly node: Node | undefined;
-  /** The store time from which its node must have killed it. If this is absent, only a report or a person can tell. */
+  /** The store time from which its node must have killed it. Unset if no lease applies, so the node must report the stop. */
   readonly stoppedBy?: Instant;
 }
 
@@ -21,7 +18,7 @@ export interface TakeoverObstacle {
  * Returns the earlier tasks of a slot that have not been reported as stopped, if the service is exclusive. A task that is
  * itself waiting to start does not count.
  */
-export function takeoverObstacles(view: View, service: Service, task: Task): TakeoverObstacle[] {
+export function findUnfencedTasks(view: View, service: Service, task: Task): UnfencedTask[] {
   if (!isExclusive(service.Spec.Labels)) return [];
   return [...view.tasksOfSlot(service.ID, task.Slot)].flatMap((other) =>
     other.ID === task.ID ? [] : (obstacleOf(view, other) ?? []),
@@ -29,7 +26,7 @@ export function takeoverObstacles(view: View, service: Service, task: Task): Tak
 }
 
 /**
- * Reports whether only its node may declare that a task has ended. A terminal state lets the next task of an exclusive slot start, so
+ * Reports whether only its node may declare that a task has exited. A terminal state lets the next task of an exclusive slot start, so
  * a control loop must request a shutdown instead of writing such a state.
  */
 export function needsStopReport(service: Service, task: Task): boolean {
@@ -45,7 +42,7 @@ export function findUnstoppedWriter(
   view: View,
   node: Node,
   now: Instant,
-): (TakeoverObstacle & { readonly service: Service }) | undefined {
+): (UnfencedTask & { readonly service: Service }) | undefined {
   for (const task of view.tasksOfNode(node.ID)) {
     const service = view.get('service', task.ServiceID);
     if (service === undefined || !isExclusive(service.Spec.Labels)) continue;
@@ -56,12 +53,12 @@ export function findUnstoppedWriter(
   return undefined;
 }
 
-function obstacleOf(view: View, task: Task): TakeoverObstacle | undefined {
+function obstacleOf(view: View, task: Task): UnfencedTask | undefined {
   if (!mayHaveStarted(task)) return undefined;
   const node = view.get('node', task.NodeID ?? '');
   const { DownSince, MarkedDown } = node?.Internal ?? {};
   // Only a running daemon enforces the lease, and only for a task that had the label when it was created.
   const hasLease = isExclusive(view.template(task.ServiceID, task.Internal.SpecVersion)?.ServiceLabels);
   const isEnforced = hasLease && node?.Status.State === 'down' && MarkedDown?.HasLostDaemon !== true;
-  return isEnforced && DownSince !== undefined ? { node, stoppedBy: DownSince + TAKEOVER_DELAY_MS } : { node };
+  return isEnforced && DownSince !== undefined ? { node, stoppedBy: DownSince + FENCING_DELAY_MS } : { node };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { StackWorld } from '../../../../test/support/control/stack-world.ts';
-import { acceptServiceSpec, type ServiceSpec, TAKEOVER_DELAY_MS } from '../../../model/index.ts';
+import { acceptServiceSpec, FENCING_DELAY_MS, type ServiceSpec } from '../../../model/index.ts';
 import { nodeRemoval } from '../../cluster/members/index.ts';
 import { replaceUnstarted } from '../restart/index.ts';
 
@@ -42,7 +42,7 @@ test.each<[string, (cluster: Cluster) => void]>([
   cluster.world.loseNode(cluster.node);
   cluster.world.settle();
   act(cluster);
-  cluster.world.run(TAKEOVER_DELAY_MS / 1_000 - 0.1);
+  cluster.world.run(FENCING_DELAY_MS / 1_000 - 0.1);
   expect(cluster.hasReplacement()).toBe(false);
   cluster.world.run(5);
   expect(cluster.hasReplacement()).toBe(true);
@@ -100,10 +100,10 @@ test.each([
   const stored = world.view.get('node', node) ?? expect.unreachable();
   const remove = (isForced: boolean, afterMs: number) => () =>
     nodeRemoval(world.view, stored, isForced, (stored.Internal.DownSince ?? 0) + afterMs);
-  expect(remove(false, TAKEOVER_DELAY_MS - 1)).toThrow(advice);
+  expect(remove(false, FENCING_DELAY_MS - 1)).toThrow(advice);
   expect(remove(true, 0)).not.toThrow();
-  if (isStillRefused) expect(remove(false, TAKEOVER_DELAY_MS)).toThrow(advice);
-  else expect(remove(false, TAKEOVER_DELAY_MS)).not.toThrow();
+  if (isStillRefused) expect(remove(false, FENCING_DELAY_MS)).toThrow(advice);
+  else expect(remove(false, FENCING_DELAY_MS)).not.toThrow();
 });
 
 test('a task that was created without the label has no lease to wait out', () => {

@@ -14,7 +14,7 @@ import { allOf } from '../../runtime/writes.ts';
 import { dataRelocation, findVolumeRecord } from '../../volumes/records/index.ts';
 
 /** Returns the end result of a move or a failover as one write: the data is on the target, and the held slots have new tasks. */
-export function completedTakeover(view: View, spec: VolumeOperation['Spec'], context: LoopContext): Transaction {
+export function completedRelocation(view: View, spec: VolumeOperation['Spec'], context: LoopContext): Transaction {
   const { Source, Target, Volumes, MovedSlots, HeldSlots } = spec;
   const relocated = Volumes.map(({ Volume: volume }) => ({
     volume,
