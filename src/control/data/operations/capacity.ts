@@ -5,8 +5,9 @@ import { isAssigned, isLive, parseSlotKey, type SlotKey, slotKey, tasksInSlot } 
 import { activeOperations, slotOfClaim } from '../../volumes/records/index.ts';
 
 /**
- * Returns why some replicas could not start on a node after their data was restored there, or `undefined` if they could.
- * Nothing moves the data again, so they would wait even after a larger node has joined.
+ * Returns why some replicas could not start on a node after their data was restored there, or `undefined` if they
+ * could. This must be known before the restore: nothing moves the data a second time, so the replicas would stay
+ * pending even after a larger node has joined.
  */
 export function arrivalObstacle(view: View, node: Node, slots: readonly SlotKey[]): string | undefined {
   const servicesOf = (keys: readonly SlotKey[]) => keys.flatMap((key) => serviceToPlace(view, node, key) ?? []);
@@ -31,7 +32,10 @@ function slotsTiedTo(view: View, node: Node): SlotKey[] {
   return [...new Set([...present, ...arriving])];
 }
 
-/** Returns the service of a slot that should keep running, unless its task has reserved its share of the node already. */
+/**
+ * Returns the service of a slot for which the node still needs room. Returns `undefined` if the slot should not run, or
+ * if its task has already reserved its resources on the node.
+ */
 function serviceToPlace(view: View, node: Node, key: SlotKey): Service | undefined {
   const { serviceId, slotRef } = parseSlotKey(key);
   const service = view.get('service', serviceId);

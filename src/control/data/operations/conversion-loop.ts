@@ -11,13 +11,20 @@ import { conversionState } from '../../volumes/records/index.ts';
 import { planConversion } from './conversion.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 
-/** A conversion can wait for nodes, updates, budgets and other operations, and it is rare. So it is examined at this interval. */
+/**
+ * How often a pending conversion is examined. It can wait for nodes, updates, availability budgets and other
+ * operations, and it is rare, so polling is simpler than watching all of those.
+ */
 const STEP_INTERVAL_MS = 1_000;
 
-/** Creates the loop that starts a conversion for each service whose volumes are not where its label wants them. */
+/**
+ * Creates the loop that converts volumes: it copies a volume into its node's btrfs pool when a service needs snapshots
+ * of it, and back to a plain directory when none does.
+ */
 export function conversionLoop(): Loop {
   const keys = new Worklist<string>('conversion');
-  // The end of a revision can take a volume out of the pool, although none of its writers changes.
+  // When a deployment finishes, a volume may no longer need the pool, although none of the services that write to it
+  // changes.
   const stacks = new Set<string>();
   const loop = keyedLoop({
     name: 'conversion',
@@ -50,7 +57,8 @@ function decide(view: View, id: string, { now, random }: LoopContext): Decision 
   if (conversion.state !== 'due' || isRolling(service)) return waiting;
   const { records } = conversion;
   const node = view.get('node', records[0].NodeID);
-  // The node has not yet reported where an unmarked volume is.
+  // Wait until the node has marked each volume with its record. Until then, it has not reported whether the volume is
+  // in the pool.
   if (node?.Status.State !== 'ready' || records.some(({ State }) => State !== 'marked')) return waiting;
   try {
     const creation = operationCreation(view, newId(random), planConversion(view, service, node, records), now);

@@ -38,7 +38,10 @@ function belongsInPool(name: string, replicas: readonly Writer[], node: Node): b
   );
 }
 
-/** Has a move, a restore or an import stage each volume where its writers need it, so that no conversion has to follow. */
+/**
+ * Returns the spec of a move, a restore or an import with the storage of each volume chosen: in the btrfs pool or in a
+ * plain directory, as its writers need. No conversion then has to follow the operation.
+ */
 export function withStorage(view: View, spec: Spec, node: Node): Spec {
   if (spec.Source.Kind === 'conversion') return spec;
   const writers = spec.MovedSlots.flatMap(({ ServiceID, Slot: slot }) => {
@@ -63,7 +66,10 @@ function usersOf(view: View, node: Node, names: readonly string[]): Replica[] {
 const isHeld = ({ service }: Replica) => !isJob(service.Spec);
 const keysOf = (replicas: readonly Replica[]) => replicas.map(({ key }) => key).sort();
 
-/** Plans to take the pooled ones of a node's volumes out of the pool, and to put the others in. */
+/**
+ * Plans the conversion of the given volumes of a node: those in the btrfs pool become plain directories, and the others
+ * go into the pool.
+ */
 export function planConversion(
   view: View,
   service: Service,
@@ -84,7 +90,7 @@ export function planConversion(
     ...(Stack !== undefined && { Stack }),
     Volumes,
     HeldSlots: keysOf(held),
-    // The claims stay as they are, because the data stays on its node.
+    // No slot moves, because the data stays on its node.
     MovedSlots: [],
   };
   const services = [...new Set(users.map((user) => user.service))];
@@ -95,7 +101,10 @@ export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): str
   return view.get('node', Target.NodeID)?.Status.State === 'down' ? `${Target.Hostname} is down` : undefined;
 }
 
-/** The copy waits for a job that uses the data, while the services keep running. */
+/**
+ * Returns the store time from which the copy may start, or `undefined` while a job uses the data. The services keep
+ * running meanwhile.
+ */
 export function copyDueAt(view: View, operation: VolumeOperation): Instant | undefined {
   return findUnheldTask(view, operation) === undefined ? 0 : undefined;
 }
@@ -112,13 +121,19 @@ export function checkStop(view: View, operation: VolumeOperation, { now }: Write
   return reason === undefined ? { state: 'settled', writes: [budgetGuard(view, held)] } : { state: 'failed', reason };
 }
 
-/** What a task writes after the last pass would stay in the replaced data. */
+/**
+ * Looks for a user of the volumes that the conversion would not stop. What it wrote after the final copy would remain
+ * in the replaced data, and be missing from the converted volume.
+ */
 export function findOtherUser(view: View, operation: VolumeOperation): string | undefined {
   const other = findUnheldTask(view, operation);
   return other && `task ${other.ID} is using the data; try again when it has ended`;
 }
 
-/** Gives the records their next generation, which the node marks again. */
+/**
+ * Completes the conversion by giving each volume record its next generation. The node then writes a new mark into the
+ * converted volume.
+ */
 export function handOver(view: View, { Spec }: VolumeOperation, context: WriteContext): Verdict {
   const nodeId = Spec.Target.NodeID;
   const relocated = Spec.Volumes.map(({ Volume }) => ({

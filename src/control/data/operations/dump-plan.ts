@@ -88,14 +88,20 @@ export function membersOf(replicas: readonly Replica[], replica: Replica): Repli
   return [replica, ...replicas.filter((other) => other !== replica && other.service === replica.service)];
 }
 
-/** Any member can load a dump, so this prefers one that need not move. */
+/**
+ * Chooses the replica that loads a dump. Any replica of a service that replicates itself can load it, so this prefers
+ * one that need not move to another node.
+ */
 function chooseMember(view: View, replicas: readonly Replica[], owner: Replica, node: Node | undefined): Replica {
   const isInPlace = ({ nodeId = '' }: { readonly nodeId: string | undefined }) =>
     node === undefined ? view.get('node', nodeId)?.Status.State === 'ready' : nodeId === node.ID;
   return membersOf(replicas, owner).find(isInPlace) ?? owner;
 }
 
-/** Only the user knows which of several volumes a dump covers. Another one may have uploaded files, for example. */
+/**
+ * Chooses the volumes that are emptied before a dump is loaded. If the replica has several, the user must name them: a
+ * dump may cover only one, while another holds uploaded files.
+ */
 export function chooseEmptiedVolumes(replica: Replica, node: Node, chosen: readonly string[] | undefined): string[] {
   const name = nameOfReplica(replica);
   const volumes = dataMountsOn(replica, node).map(dataNameOf);

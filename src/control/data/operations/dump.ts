@@ -27,8 +27,9 @@ type Start =
   | { readonly state: 'waiting'; readonly recheckAt: Instant };
 
 /**
- * Describes how the replica has fared since its hold was released. It must be ready to load the dump, and stable afterward. It gets
- * only one attempt, because a database that is interrupted while it initializes may start with incomplete files.
+ * Reports the state of the replica that loads the dump, since it was allowed to start. The replica must be ready before
+ * it loads the dump, and stable afterward. It gets only one attempt, because a database that is interrupted while it
+ * initializes may start with incomplete files.
  */
 function startOfReplica(view: View, restore: VolumeOperation, now: Instant): Start {
   const { ServiceID, Slot, SpecVersion } = sourceAs('dump', restore);
@@ -56,7 +57,7 @@ function startOfReplica(view: View, restore: VolumeOperation, now: Instant): Sta
   return { state: 'failed', reason: `the task was not ready within ${formatMs(START_TIMEOUT_MS)} (${message})` };
 }
 
-/** Reports whether a task has ended without a request to stop, which includes a reboot. */
+/** Reports whether a task has stopped without being asked to, which includes a reboot of its node. */
 function wasInterrupted({ Status: { State } }: Task): boolean {
   return State === 'failed' || State === 'rejected' || State === 'complete';
 }
@@ -72,7 +73,10 @@ export function concludeInitialization(view: View, restore: VolumeOperation, { n
   return start.state === 'waiting' ? start : { state: 'settled', status: { ContainerID: start.containerId } };
 }
 
-/** The connection to a node that has lost power can stay open for a long time. */
+/**
+ * Returns why the restore must fail because its node is lost. The node's state is checked here, because the connection
+ * to a node that has lost power can stay open for a long time.
+ */
 export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): string | undefined {
   const isDown = view.get('node', Target.NodeID)?.Status.State === 'down';
   return isDown ? `${Target.Hostname} went down while it loaded the dump` : undefined;
@@ -84,14 +88,17 @@ export function concludeResumption(view: View, restore: VolumeOperation, context
   return start.state === 'waiting' ? start : resetMembers(view, restore, context);
 }
 
-/** The other members keep their data until the restore can no longer fail, and they lose it in the transaction that releases them. */
+/**
+ * Discards the data of the service's other replicas, so that they copy the loaded data. They keep their data until the
+ * restore can no longer fail, and lose it in the transaction that lets them start again.
+ */
 function resetMembers(view: View, restore: VolumeOperation, context: WriteContext): Verdict {
   const service = view.get('service', sourceAs('dump', restore).ServiceID);
   if (service === undefined || !rebuildsVolumes(service.Spec)) return { state: 'settled' };
   const { NodeID } = restore.Spec.Target;
   const loaded = volumesOfOperation(restore).flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
   const writes = new RecordWrites(view, context);
-  // A node moves its data to the trash when a member starts there.
+  // Each node moves its old data to the trash when the replica starts there again.
   const setAside = emptyOtherCopies(writes, service, loaded).map((record) =>
     record.Claims.length > 0 ? oldCopyOf(view, record) : { Name: record.Name, Hostname: record.Hostname },
   );
@@ -105,7 +112,10 @@ export function concludeReversal(view: View, restore: VolumeOperation, context: 
   return { state: 'settled', status, writes: recordReversal(view, restore, true, context) };
 }
 
-/** Returns the records to their former nodes and claims. A replica whose data was lost waits for it again. */
+/**
+ * Undoes a failed restore in the store: the volume records get back their former nodes and claims. A replica whose data
+ * was lost before the restore waits for that data again.
+ */
 export function recordReversal(
   view: View,
   restore: VolumeOperation,
@@ -117,7 +127,8 @@ export function recordReversal(
   const writes = new RecordWrites(view, context);
   const names = volumesOfOperation(restore);
   const loaded = names.flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
-  // The node has no mark of this generation, so it accepts a volume only if the record is unmarked.
+  // The records get a new generation, for which the node has no mark. They must therefore be unmarked, or the node
+  // would reject the volume.
   const Generation = 1 + Math.max(...[...loaded, ...FormerRecords].map((record) => record.Generation));
   const stateOf = ({ State, Problem }: VolumeRecord): VolumeRecord['State'] => {
     if (!isReverted || Problem !== undefined) return 'marked';
@@ -127,7 +138,8 @@ export function recordReversal(
     if (isReverted) writes.remove(record);
     else writes.update(record, { Generation, State: 'marked' });
   }
-  // A record that was displaced can return only after the one in its place has left.
+  // A record that the restore has displaced can be stored again only after the record that took its place has been
+  // removed.
   const isDisplaced = ({ ID }: VolumeRecord) => view.get('volumeRecord', ID) === undefined;
   for (const former of FormerRecords.toSorted((a, b) => Number(isDisplaced(a)) - Number(isDisplaced(b)))) {
     const { Internal: _internal, Version: _version, OldCopies = [], FormerPrimaries = [], ...fields } = former;

@@ -1,4 +1,7 @@
-/** Has a standby take over when its primary is lost, drained or shutting down. See docs/design/standby.md. */
+/**
+ * Starts a failover or a move to the standby when its primary is lost, drained or shutting down. See
+ * docs/design/standby.md.
+ */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
@@ -25,9 +28,15 @@ import { planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 import type { OperationPlan } from './steps.ts';
 
-/** A failover or a move can wait for nodes, budgets and other operations, and it is rare. So it is examined at this interval. */
+/**
+ * How often a pending failover or move is examined. It can wait for nodes, availability budgets and other operations,
+ * and it is rare, so polling is simpler than watching all of those.
+ */
 const STEP_INTERVAL_MS = 1_000;
-/** The groups of a node take turns, because two operations that are created together could choose the same lock. */
+/**
+ * The delay between the operations of two groups on one node. They are created one at a time, because two operations
+ * that are created together could choose the same lock.
+ */
 const NEXT_GROUP_MS = 50;
 /** After a move has failed or was canceled, a drain waits this long before it starts another. */
 const MOVE_RETRY_MS = 60_000;
@@ -60,7 +69,8 @@ function decide(view: View, id: string, context: LoopContext): Decision {
     DownSince !== undefined && Standby?.Failover?.DownSince === DownSince;
   const groups = standbyGroupsOn(view, node.ID).filter(({ records }) => !records.some(isDecided));
   if (groups.length === 0) return settled;
-  // Until then, the node may still run its tasks, and its return would lose nothing.
+  // Wait until the primary's leases have expired. Before that, it may still run its tasks, and no write is lost if it
+  // comes back online.
   const leasesEndAt = DownSince === undefined ? 0 : DownSince + FENCING_DELAY_MS;
   if (context.now < leasesEndAt) return { transactions: [], recheckAt: leasesEndAt };
 
@@ -85,8 +95,9 @@ function unlessRejected<T>(plan: () => T | undefined): T | undefined {
 }
 
 /**
- * Starts a failover, or refuses it. The records keep the decision, so each outage gets only one. That is what makes a refusal final: a
- * task that was not known to have stopped may have written for any length of time since.
+ * Starts a failover, or refuses it. The decision is stored in the volume records, so each outage is decided only once.
+ * A refusal must be final: a task that was not known to have stopped may have written for any length of time since, and
+ * a later failover would lose those writes.
  */
 function decideFailover(view: View, group: StandbyGroup, primary: Node, context: LoopContext): Transaction {
   const { DownSince = 0 } = primary.Internal;
@@ -122,7 +133,7 @@ function planNextMove(view: View, group: StandbyGroup, now: Instant): OperationP
  */
 export function awaitsDeparture(view: View, { NodeID, ServiceID }: Task, now: Instant): boolean {
   if (NodeID === undefined || view.get('node', NodeID)?.Status.State === 'down') return false;
-  // A move cannot stop a job.
+  // A move cannot stop the task of a job, so the drain must not wait for one.
   const group = standbyGroupsOn(view, NodeID).find(({ services }) =>
     services.some(({ ID, Spec }) => ID === ServiceID && !isJob(Spec)),
   );

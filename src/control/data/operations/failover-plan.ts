@@ -48,7 +48,7 @@ function replicasOfGroup({ services, records }: FailoverGroup) {
   });
 }
 
-/** Returns why a group would lack some data on its standby. */
+/** Returns why some of a group's data would be missing on its standby, or `undefined` if all of it is synced there. */
 export function findMissingData(group: FailoverGroup, standby: Node): string | undefined {
   const shared = group.records.find(({ Claims }) => Claims.some(({ Slot }) => Slot === undefined));
   if (shared !== undefined) return `a global service also writes to volume ${shared.Name}, and it cannot move`;
@@ -62,31 +62,43 @@ export function findMissingData(group: FailoverGroup, standby: Node): string | u
   return undefined;
 }
 
-/** Returns why a group that has a standby would not fail over by itself, whatever that standby's copy is. */
+/**
+ * Returns why a group that has a standby would not fail over automatically, even if the standby's copy were current.
+ */
 export function findFailoverObstacle(view: View, group: FailoverGroup): string | undefined {
   const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (standby === undefined) return 'it has no standby';
-  // A job cannot have a lease. What it writes on a lost node is lost like any other write that no sync has copied.
+  // Jobs are exempt, because they cannot have a lease. What a job writes on a lost node is lost like any other write
+  // that has not been synced.
   const unleased = group.services.filter((service) => !isJob(service.Spec) && !hasLeases(view, service, group));
   if (unleased.length === 0) return findMissingData(group, standby) ?? describeUnboundMember(view, group);
   const names = formatList(unleased.map((service) => nameOf('service', service)));
   return `nothing stops ${names} on a node that is cut off, which needs the label ruche.unreachable.action=stop`;
 }
 
-/** Returns why a group does not fail over by itself from a primary that is down, whatever its standby's copy is. */
+/**
+ * Returns why a group does not fail over automatically from a primary that is down, even if the standby's copy is
+ * current.
+ */
 export function findAutomaticFailoverObstacle(view: View, group: FailoverGroup, primary: Node): string | undefined {
   if (group.records.some(({ Problem }) => Problem === 'diverged'))
     return "its data and the standby's copy have diverged, so only a user can choose between them";
   return primary.Internal.MarkedDown?.HasLostDaemon ? describeLostDaemon(primary) : findFailoverObstacle(view, group);
 }
 
-/** A host stops its containers after its daemon, so the managers never learn when the last write was. */
+/**
+ * Explains why there is no automatic failover after a primary's daemon has stopped. A host that shuts down stops its
+ * containers after its daemon, so the managers cannot know when the last write was.
+ */
 function describeLostDaemon({ Description }: Node): string {
   if (Description?.Internal?.IsShuttingDown) return 'its host has shut down before the standby had the last writes';
   return 'only its daemon is known to have stopped, so its tasks may still run';
 }
 
-/** A member that follows neither data nor a member with data could restart on a node other than the standby. */
+/**
+ * Describes a service of the group that could restart on a node other than the standby, because no placement rule ties
+ * it to the data or to a service with data.
+ */
 function describeUnboundMember(view: View, group: FailoverGroup): string | undefined {
   const writers = replicasOfGroup(group).flatMap(({ service, isWriter }) => (isWriter ? service : []));
   const [unbound] = findUnboundServices(view, group.services, writers);
@@ -95,14 +107,20 @@ function describeUnboundMember(view: View, group: FailoverGroup): string | undef
   return `${nameOf('service', unbound)} would not follow the data; give it the label ruche.placement.with=${nameOf('service', writer.service)}`;
 }
 
-/** A task has a lease only if its service had the label when the task was created. */
+/**
+ * Reports whether a service's tasks on the primary have leases, which stop them when the node is cut off. A task has a
+ * lease only if its service had the label when the task was created.
+ */
 function hasLeases(view: View, { ID, Spec }: Service, { nodeId }: FailoverGroup): boolean {
   const tasks = [...view.tasksOfService(ID)].filter((task) => task.NodeID === nodeId && !isTerminal(task.Status.State));
   const templates = tasks.map(({ Internal }) => view.template(ID, Internal.SpecVersion));
   return isExclusive(Spec.Labels) && templates.every((template) => isExclusive(template?.ServiceLabels));
 }
 
-/** Returns why a group could not start on its standby now. A promotion would then give up writes without ending the outage. */
+/**
+ * Returns why a group could not start on its standby now. A promotion would then lose the unsynced writes without
+ * ending the outage.
+ */
 export function findStartObstacle(view: View, group: FailoverGroup, standby: Node): string | undefined {
   const name = nameOf('node', standby);
   if (standby.Status.State !== 'ready') return `the standby ${name} is not ready`;
@@ -114,8 +132,9 @@ export function findStartObstacle(view: View, group: FailoverGroup, standby: Nod
 }
 
 /**
- * Says how to return to the volumes of the previous primary. They are the best data that is left if a node is lost before its first sync.
- * Returns `undefined` if a standby has a copy, or if there are no such volumes.
+ * Returns advice on how to go back to the volumes that the previous primary still has. They are the best data left if
+ * the new primary is lost before its first sync. Returns `undefined` if a standby has a copy, or if there are no such
+ * volumes.
  */
 export function describeReturn(
   view: View,
@@ -213,7 +232,8 @@ function findRecordOfReplica(view: View, service: Service, slot: number | undefi
     throw impossible(`${name} has several replicas with their own data; name one, such as ${name}.1`);
   const claimed = [...view.find('volumeRecord', 'service', service.ID)].filter(({ NodeID }) => NodeID === nodeId);
 
-  // A service that was created during the outage has no claims, and waits for the data that the scheduler has found.
+  // A service that was created during the outage has no claim on a volume record yet. Ask the scheduler which data it
+  // is waiting for.
   const placement = locateReplica(view, service, slot ?? 1);
   const awaited = placement.kind === 'anywhere' ? [] : placement.records;
   return [...claimed, ...awaited].find(({ Standby }) => Standby !== undefined);

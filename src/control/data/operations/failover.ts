@@ -1,8 +1,9 @@
 /**
- * The decisions of an operation whose source is a standby's copy. See docs/design/standby.md.
+ * The decisions of a failover, which is an operation whose source is a standby's copy. See docs/design/standby.md.
  *
- * One transaction gives the copy the next generation. Until then, the primary still has the only valid data, so its return ends the
- * operation without any loss. Afterward, no node accepts a task or a sync with the primary's generation.
+ * One transaction promotes the copy by giving it the next generation. Until then, the primary has the only valid data,
+ * so if it comes back online, the operation is aborted and nothing is lost. Afterward, the generation acts as a fencing
+ * token: no node accepts a task or a sync with the primary's old generation.
  */
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
@@ -26,7 +27,10 @@ type Specified = Pick<VolumeOperation, 'Spec'>;
 
 const GROUP_HAS_CHANGED = 'the volumes or their services have changed in the meantime';
 
-/** Returns the group of an operation, unless it has gained or lost a volume. */
+/**
+ * Returns the group that a failover promotes, or `undefined` if the group has gained or lost a volume since the
+ * failover was planned.
+ */
 function groupOf(view: View, { Spec }: Specified): FailoverGroup | undefined {
   const planned = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
   const record = view.get('volumeRecord', planned[0] ?? '');
@@ -41,7 +45,8 @@ export function findLoss(view: View, operation: VolumeOperation): string | undef
   if (group === undefined) return GROUP_HAS_CHANGED;
   if (view.get('node', operation.Spec.Target.NodeID) === undefined) return 'the standby was removed';
   const primary = view.get('node', NodeID);
-  // A node that is down again has renewed its leases, and may have newer data.
+  // If the primary came back and went down again, it has run its tasks in between, and may have data that is newer than
+  // the plan assumed.
   const isOtherOutage = DownSince !== undefined && primary !== undefined && primary.Internal.DownSince !== DownSince;
   return isOtherOutage || !isPrimaryLost(view, group) ? `${Hostname} has returned` : undefined;
 }
@@ -63,10 +68,12 @@ export function chooseCopy(
   if (group === undefined) return { refusal: GROUP_HAS_CHANGED };
   const { records } = group;
   const recordIds = records.map(({ ID }) => ID);
-  // A user also accepts volumes that were synced separately, because they were not one group before the outage.
+  // An automatic failover needs all volumes from one sync. A manual one also accepts volumes that were synced
+  // separately, because they were not one group before the outage.
   const copy = (DownSince === undefined ? findCopy : findCompleteCopy)(inventory, recordIds);
   if (copy === undefined) return { refusal: `${Hostname} has no complete copy` };
-  // The promoted data would get a generation that already stands for other data.
+  // Refuse a copy whose generation is ahead of its record. The promotion would reuse a generation number that already
+  // stands for other data.
   if (records.some(({ Generation }, at) => (copy.generations[at] ?? 0) > Generation))
     return { refusal: `the copy on ${Hostname} is newer than the state from which the cluster was restored` };
   if (DownSince === undefined) return copy;
@@ -81,7 +88,7 @@ export function chooseCopy(
   return { refusal: `the copy on ${Hostname} is from ${time}, and a restore or a move has replaced that data` };
 }
 
-/** Gives the copy the next generation in the transaction that releases the tasks. */
+/** Promotes the copy by giving it the next generation, in the same transaction that lets the tasks start. */
 export function handOver(view: View, operation: VolumeOperation, context: WriteContext): Verdict {
   const { Spec } = operation;
   const source = sourceAs('standby', operation);

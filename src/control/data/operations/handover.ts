@@ -1,4 +1,7 @@
-/** Decides how long a host that is shutting down waits for the moves of `failoverLoop`. See docs/design/standby.md. */
+/**
+ * Decides how long a host that is shutting down waits for its services to move to their standbys. See
+ * docs/design/standby.md.
+ */
 import { formatList } from '../../../base/index.ts';
 import {
   type HandoverProgress,
@@ -14,7 +17,10 @@ import { listOperations } from '../../volumes/records/index.ts';
 import { findStandbyGroup, type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
 import { findDepartureObstacle } from './move-plan.ts';
 
-/** Tells a node whether its groups still need it. It scans the operations and the tasks of the node. */
+/**
+ * Tells a node that is shutting down whether the moves of its groups still need it. It scans the operations and the
+ * tasks of the node.
+ */
 export function handoverProgress(view: View, nodeId: NodeId): HandoverProgress {
   const remaining = standbyGroupsOn(view, nodeId).filter((group) => standbyNodeOf(group) !== undefined);
   const move = listOperations(view).find((operation) => needsSource(view, operation, nodeId));
@@ -29,7 +35,10 @@ export function handoverProgress(view: View, nodeId: NodeId): HandoverProgress {
   return { state: 'blocked', message: `${names}: ${reason}` };
 }
 
-/** A manager also stays while the tasks start, because the cluster may have no leader without it. */
+/**
+ * Reports whether a move still needs its source node to stay up. A manager must also stay while the tasks start on the
+ * target, because the cluster may have no leader without it.
+ */
 function needsSource(view: View, operation: VolumeOperation, nodeId: NodeId): boolean {
   const { Source } = operation.Spec;
   if (Source.Kind !== 'node' || Source.NodeID !== nodeId || hasOperationEnded(operation)) return false;
@@ -37,8 +46,9 @@ function needsSource(view: View, operation: VolumeOperation, nodeId: NodeId): bo
 }
 
 /**
- * Returns a service that still has a task on the node, although its group has left. A move does not stop the members without data,
- * and the successor of a task with a lease starts only after the node has reported that task's end.
+ * Returns a service that still has a task on the node, although its group has moved away. The node must stay up for it:
+ * a move does not stop the services without data, and the replacement of a task with a lease starts only after the node
+ * has reported that the task has stopped.
  */
 function findUnstoppedFollower(view: View, nodeId: NodeId, remaining: readonly StandbyGroup[]): Service | undefined {
   // The node has become the standby of each group that has left it.

@@ -13,7 +13,10 @@ import { holdCreation, holdRelease, holdStatus } from '../../volumes/holds/index
 
 const LOADER_RUNS_IN: readonly OperationPhase[] = ['initializing', 'loading', 'resuming'];
 
-/** Returns the holds that an operation has in its current phase, by their owners. */
+/**
+ * Returns the holds that an operation needs in its current phase, by the ID of their owner. A hold stops the tasks of
+ * its slots, and keeps them from starting.
+ */
 function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
   const { ID, Spec, Status } = operation;
   const { Source, HeldSlots, Stack } = Spec;
@@ -40,7 +43,10 @@ export function holdChanges(view: View, before: VolumeOperation, after: VolumeOp
   ];
 }
 
-/** Makes a phase due once the held tasks have stopped. */
+/**
+ * Returns the store time from which a phase may proceed once all held tasks have stopped, or `undefined` while one
+ * still runs.
+ */
 export function whenStopped(view: View, operation: VolumeOperation): Instant | undefined {
   const isStopping = [...holdsOf(operation).keys()].some((owner) => holdStatus(view, owner)?.stopping.length);
   return isStopping ? undefined : 0;

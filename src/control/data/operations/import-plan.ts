@@ -7,9 +7,12 @@ import { chooseRecord, planReplacement, type RestorePlan } from './restore-plan.
 
 export interface ImportTarget {
   readonly name: string;
-  /** By default, the node that has the volume, or the only node. */
+  /** The node that receives the data. By default, it is the node that has the volume, or the cluster's only node. */
   readonly node: Node | undefined;
-  /** The owner of a new volume. It is never guessed from the name, because a volume of the wrong stack would be ignored. */
+  /**
+   * The stack that owns a new volume. It is never guessed from the volume's name, because a deployment ignores a volume
+   * that belongs to another stack.
+   */
   readonly stack: string | undefined;
 }
 

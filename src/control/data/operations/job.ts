@@ -27,7 +27,7 @@ export function volumeOperationJob(
     name: 'volume-operations',
     timeoutMs: 72 * HOUR_MS,
     backoff: { initialMs: 2_000, maxMs: 60_000 },
-    // Each stack can have only a few operations.
+    // No limit is needed here, because each stack can have only a few active operations.
     concurrency: Number.POSITIVE_INFINITY,
     keys: (view) => listOperations(view).map(({ ID }) => ID),
     changedKeys,
@@ -61,7 +61,8 @@ function changedKeys({ changes }: Commit, view: View): string[] {
 
 function stepInputOf({ ID, Spec, Status }: VolumeOperation): StepInput {
   const { Phase, Receipts = [], KeptVolumes = [], ContainerID = '', TotalBytes = 0 } = Status;
-  // Other phases store the total with their progress, and a change of the input would cancel their transfer.
+  // Only this phase gets the total size as input. Earlier phases update it with their progress, and each change of the
+  // input would cancel their transfer.
   return { ID, Spec, Receipts, KeptVolumes, ContainerID, TotalBytes: Phase === 'finishing' ? TotalBytes : 0 };
 }
 

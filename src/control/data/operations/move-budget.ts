@@ -23,8 +23,9 @@ export function budgetRejection(view: View, replicas: readonly Replica[], now?: 
 }
 
 /**
- * Returns what the transaction that holds the replicas must include. It rewrites their tasks unchanged, so that a concurrent
- * decision that still counts them as available fails.
+ * Returns the writes that guard the availability budgets against a race, for the transaction that stops the replicas.
+ * They rewrite the replicas' tasks unchanged, so that a concurrent decision that still counts these tasks as available
+ * fails with a conflict.
  */
 export function budgetGuard(view: View, replicas: readonly Replica[]): Transaction {
   const guards = budgetsOf(view, replicas).map(({ service, budget, slots }) => {

@@ -50,16 +50,25 @@ import { impossible } from './errors.ts';
 import { budgetRejection } from './move-budget.ts';
 import type { OperationPlan } from './steps.ts';
 
-/** Each replica is one change in the transaction that ties the tasks to the target. */
+/**
+ * The most replicas in one move. Each is one change in the transaction that ties the tasks to the target, and a
+ * transaction has a limited size.
+ */
 const MAX_REPLICAS = 100;
 const MAX_VOLUMES = 32;
 
 export interface MoveRequest {
   readonly service: Service;
-  /** It may be omitted if the data that is not yet on the target forms one group. */
+  /**
+   * The replica to move. It may be omitted if all of the service's data that is not yet on the target belongs to one
+   * group.
+   */
   readonly slot: number | undefined;
   readonly target: Node;
-  /** The move that is planned again. A replica that only reads has no node while that move holds it. */
+  /**
+   * Set when a running move is planned again. It is needed to find the replicas that only read the volumes, which have
+   * no node while the move keeps them stopped.
+   */
   readonly previous?: VolumeOperation['Spec'];
 }
 
@@ -77,7 +86,7 @@ const sourceOf = ({ Source = '' }: Mount) => Source;
 const hasOptions = ({ VolumeOptions }: Mount) => Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0;
 const isGlobalReplica = ({ slot }: Replica) => slot === undefined;
 
-/** Returns the replicas that would lose their data without a node. It scans the services. */
+/** Returns the replicas whose data is on a node, and which would lose it with that node. It scans all services. */
 export function replicasWithDataOn(view: View, node: Node): Array<Replica & { readonly volumes: string[] }> {
   return replicasWithVolumes(view)
     .filter((replica) => replica.nodeId === node.ID && !isGlobalReplica(replica))
@@ -127,7 +136,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   const occupants = usersOf(onTarget, target, isWritten);
   const globalUsers = usersOf(neighbors.filter(isGlobalReplica), source, isWritten);
 
-  // A volume that the group only reads goes along, unless the target has its own copy in use.
+  // A volume that the group only reads is copied too, unless the target has its own volume of that name in use.
   const mounts = new Map(group.written);
   const warnings: Warning[] = [];
   const allMounts = group.replicas.flatMap((replica) => localMountsOn(replica, source));
@@ -207,7 +216,10 @@ function planSyncBetween(view: View, source: NodeId, target: NodeId, names: read
   return plan?.to === target && hasAll ? plan : undefined;
 }
 
-/** If syncs fail, an ordinary copy may still succeed. */
+/**
+ * Reports whether the target is the standby of these volumes and its syncs succeed. If they fail, the move uses an
+ * ordinary copy, which may still work.
+ */
 function hasWorkingStandby(view: View, source: Node, target: Node, names: readonly string[]): boolean {
   const isFailing = names.some((name) => findVolumeRecord(view, source.ID, name)?.Standby?.PassError !== undefined);
   return !isFailing && planSyncBetween(view, source.ID, target.ID, names) !== undefined;
@@ -222,7 +234,8 @@ export function planSyncOfMove(view: View, Spec: VolumeOperation['Spec']): SyncP
     volumesOfOperation({ Spec }),
   );
   if (plan === undefined) return undefined;
-  // The references of the move have the labels with which the node checks an operator's right to a volume.
+  // Use the move's own volume references. They carry the labels with which the node checks that an operator may use a
+  // volume.
   const volumes = plan.snapshots.volumes.map((entry) => {
     const moved = Spec.Volumes.find(({ Volume }) => Volume.Name === entry.volume.Name);
     return { ...entry, volume: moved?.Volume ?? entry.volume };
@@ -230,7 +243,7 @@ export function planSyncOfMove(view: View, Spec: VolumeOperation['Spec']): SyncP
   return { ...plan, snapshots: { ...plan.snapshots, volumes } };
 }
 
-/** Names the members without data. The move does not hold them or wait for them. */
+/** Returns warnings about the group's services that have no data. The move neither stops them nor waits for them. */
 function companionWarnings(view: View, { replicas, followers, unbound }: Group, target: Node): Warning[] {
   const namesOfActive = (members: readonly Replica[]) =>
     members
@@ -347,14 +360,17 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
   const path = dataMounts(service.Spec).map(dataNameOf).find(isHostPath);
   if (path !== undefined)
     return `${name} also has data in the host path ${path}, which cannot be moved; if it needs no copy, list it in the label ruche.volume.ignore`;
-  // A hold cannot stop the task of a job.
+  // An active job prevents the move, because a move cannot stop a job's task.
   const isActiveJob =
     isJob(service.Spec) &&
     [...view.tasksOfService(service.ID)].some((task) => task.NodeID === source.ID && !isFinished(task));
   return isActiveJob ? `the job ${service.Spec.Name} is using the data; try again when it has ended` : undefined;
 }
 
-/** With the default affinity, a task that does not fit on the target would start elsewhere, without its data. */
+/**
+ * Returns why a replica of the group could not be scheduled on the target. Without this check, a task with the default
+ * volume affinity would start on another node, without its data.
+ */
 function placementRejection(view: View, group: Group, target: Node): string | undefined {
   if (isShuttingDown(target)) return `${nameOf('node', target)} is shutting down`;
   const services = group.replicas.map(({ service }) => service);

@@ -1,8 +1,9 @@
 /**
- * The decisions of an operation whose source is another node.
+ * The decisions of a move, which is an operation whose source is another node.
  *
- * One transaction hands the data to the target. Before it, no task has used the copy, so any failure returns to the source. After it, a
- * task may have written to the copy, so the data stays there; `findFallback` has the one exception.
+ * One transaction hands the data over to the target. Before it, no task has used the copy, so after any failure the
+ * tasks restart on the source. After it, a task may have written to the copy, so the data stays on the target;
+ * `findFallback` has the one exception.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
@@ -37,7 +38,10 @@ import { type MovePlan, planMove } from './move-plan.ts';
 import * as start from './start.ts';
 import type { Verdict } from './steps.ts';
 
-/** This is shortly before the scheduler stops waiting for a node that is down. */
+/**
+ * How long a target may be down before tasks that never ran there go back to the source. This is shortly before the
+ * scheduler would stop waiting for the target and start them anywhere.
+ */
 const FALLBACK_DELAY_MS = VOLUME_WAIT_MS - 10_000;
 
 const failed = (reason: string): Verdict => ({ state: 'failed', reason });
@@ -58,7 +62,8 @@ function replan(view: View, { Spec }: VolumeOperation): MovePlan | Verdict {
   const { ServiceID, Slot: slot } = sourceAs('node', { Spec });
   const service = view.get('service', ServiceID);
   const target = view.get('node', Spec.Target.NodeID);
-  // The plan would fail for a target that is only reconnecting after an election. `findLoss` notices a lasting problem.
+  // Wait for a target that is not ready, because it may only be reconnecting after an election, and the plan would
+  // fail. `findLoss` aborts the move if the problem lasts.
   if (service === undefined || target?.Status.State !== 'ready') return { state: 'waiting' };
   let plan: MovePlan;
   try {
@@ -95,7 +100,7 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
   const writes: Transaction[] = [{ preconditions: [unchanged('node', target)], changes: [] }];
   for (const replica of plan.replicas) {
     const { service, slot = 0 } = replica;
-    // Jobs are not held, so one may have written to the source after the verification.
+    // A move does not stop jobs, so one may have written to the source after the copy was verified.
     if (isJob(service.Spec) && [...view.tasksOfService(service.ID)].some(ranOnSource))
       return failed(`the job ${nameOf('service', service)} has run in the meantime`);
     writes.push({ preconditions: [specUnchanged(service)], changes: [] });
@@ -115,7 +120,10 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
   return { state: 'settled', status: { OldCopies }, writes };
 }
 
-/** Returns the records that a move takes from a node. A volume that its tasks only read is copied, so the original stays valid. */
+/**
+ * Returns the volumes whose records a move takes from a node. A volume that the tasks only read is not among them: it
+ * is copied, and the original stays valid.
+ */
 function arrivalsFrom(view: View, nodeId: NodeId, { Spec }: VolumeOperation): RelocatedVolume[] {
   return Spec.Volumes.flatMap(({ Volume: volume }) => {
     const record = findVolumeRecord(view, nodeId, volume.Name);
@@ -124,10 +132,11 @@ function arrivalsFrom(view: View, nodeId: NodeId, { Spec }: VolumeOperation): Re
 }
 
 /**
- * Returns the slots that go back to the source, and the store time at which they do.
+ * Returns the slots that go back to the source because the target is down, and the store time at which they do.
  *
- * With the default affinity, the scheduler gives up on a target that stays down, and starts the tasks anywhere. If none of them has run
- * there, the source still has their data, and is the better choice. With `require`, the user has chosen to wait for the node.
+ * With the default volume affinity, the scheduler eventually stops waiting for a target that stays down, and starts the
+ * tasks anywhere. If none of them has run on the target, the source still has their current data, and is the better
+ * choice. With the affinity `require`, the user has chosen to wait for the node.
  */
 function findFallback(view: View, move: VolumeOperation) {
   const { NodeID: nodeId, ServiceIDs } = sourceAs('node', move);

@@ -18,12 +18,22 @@ import type { OperationPlan, Status } from './steps.ts';
 import { transitionOf } from './transitions.ts';
 import { abandonment, phaseFailure, statusUpdate } from './writes.ts';
 
-/** The limit for one stack, so that its operators cannot hold up the operations of others. */
+/**
+ * The most active operations of one stack. The limit is per stack, so that its operators cannot block the operations of
+ * other stacks.
+ */
 const MAX_ACTIVE_OPERATIONS = 4;
-/** An import fails this long after the last sign of the manager that receives its archive. It covers an election. */
+/**
+ * An import fails this long after the last renewal by the manager that receives its archive. The time is long enough to
+ * outlast an election.
+ */
 export const UPLOAD_LEASE_MS = 60_000;
 
-/** @throws {RucheError} `backup-repository-missing`, or `volume-operation-conflict`, `-impossible` or `-too-many` */
+/**
+ * Returns the transaction that creates a planned operation.
+ *
+ * @throws {RucheError} `backup-repository-missing`, or `volume-operation-conflict`, `-impossible` or `-too-many`
+ */
 export function operationCreation(
   view: View,
   ID: string,
@@ -43,7 +53,8 @@ export function operationCreation(
     Internal: { Revision: 0, QuotaLock },
   };
   const put = { kind: 'put', table: 'volumeOperation', object: operation } as const;
-  // Rewriting the repository makes a concurrent change of its location fail.
+  // The transaction rewrites the backup repository unchanged, so that it conflicts with a concurrent change of the
+  // repository's location.
   const repository = isReadingSnapshots(operation) ? requireRepository(view) : undefined;
   return allOf([
     ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),
@@ -65,7 +76,8 @@ function freeQuotaLock(view: View, stack = ''): string {
 }
 
 /**
- * Cancels an operation. A phase that can only be retried is abandoned only after it has failed, and only by force.
+ * Returns the transaction that cancels an operation. Some phases, such as the swap, cannot be undone and are retried
+ * instead. Such a phase can be abandoned only after it has failed, and only by force.
  *
  * @throws {RucheError} `volume-operation-not-cancelable`
  */
@@ -105,7 +117,8 @@ export function uploadRenewal(view: View, operation: VolumeOperation, now: Insta
 }
 
 /**
- * Returns the transaction that must commit before the restore command runs.
+ * Returns the transaction that records that a dump is about to be loaded. It must commit before the restore command
+ * runs, so that the command runs at most once.
  *
  * @throws {RucheError} `volume-operation-impossible` if the command may have run before.
  */

@@ -46,20 +46,32 @@ import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf
 import { impossible } from './errors.ts';
 import type { OperationPlan } from './steps.ts';
 
-/** Each moved slot is one change in the last transaction of a restore. */
+/**
+ * The most slots that one restore may stop. Each is one change in the restore's last transaction, and a transaction has
+ * a limited size.
+ */
 const MAX_HELD_SLOTS = 100;
 
 export interface RestoreRequest {
   readonly snapshots: readonly BackupSnapshot[];
-  /** By default, the node on which the restored volume is now, or else the one that the snapshot came from. */
+  /**
+   * The node to restore to. By default, it is the node that has the volume now, or else the one that the snapshot came
+   * from.
+   */
   readonly node: Node | undefined;
-  /** Another name for the volume of a single snapshot. */
+  /** Restores a single snapshot into a volume of this name, instead of the original one. */
   readonly name: string | undefined;
-  /** Another stack for the volumes. Its name replaces that of the snapshots' stack at the start of their names. */
+  /**
+   * Restores the volumes into this stack, instead of the original one. Its name replaces the original stack's name at
+   * the start of the volumes' names.
+   */
   readonly stack?: string | undefined;
   /** The volumes that a dump replaces. It is needed only if the replica has other data on the node too. */
   readonly volumes?: readonly string[] | undefined;
-  /** The copies on all nodes. They are needed only if the record of a snapshot no longer exists. */
+  /**
+   * The local snapshots and copies that all nodes have. They are needed only if the volume record of a snapshot no
+   * longer exists.
+   */
   readonly copies?: readonly BackupSnapshot[] | undefined;
 }
 
@@ -126,7 +138,9 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
 }
 
-/** Says which record a snapshot continues, and where in its history. */
+/**
+ * Returns the volume record to which a restored snapshot belongs, and the snapshot's place in that record's history.
+ */
 function continuationOf(view: View, snapshot: BackupSnapshot, copies: readonly BackupSnapshot[] = []) {
   const { Time, Local, VolumeIDs: [RecordID] = [] } = snapshot;
   if (RecordID === undefined) return {};
@@ -143,7 +157,8 @@ function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
   if ((first.Local === undefined) !== (other.Local === undefined))
     throw impossible('local snapshots cannot be restored together with those in the backup repository');
   if (first.Local !== undefined) {
-    // Services can share volumes, so local snapshots belong together by their pause and not by a replica.
+    // Local snapshots belong together if one node took them at the same instant. They cannot be matched by replica,
+    // because services can share volumes.
     if (other.NodeID !== first.NodeID || other.Time !== first.Time)
       throw impossible('the snapshots were not taken together, so restore them one at a time');
   } else if (other.Stack !== first.Stack || other.Service !== first.Service || other.Slot !== first.Slot) {
@@ -197,7 +212,10 @@ function planDump(
   };
 }
 
-/** Reports whether a dump is a part of the history of a volume, in a cluster that can store that. */
+/**
+ * Reports whether a dump belongs to the history of a volume. It is false while the cluster has managers too old to
+ * store that link.
+ */
 function isDumpOf(view: View, { VolumeIDs = [] }: BackupSnapshot, name: string): boolean {
   return hasFeatureLevel(view, LEVEL_0_6) && VolumeIDs.some((id) => view.get('volumeRecord', id)?.Name === name);
 }
@@ -237,7 +255,8 @@ export function planReplacement(view: View, replicas: readonly Replica[], replac
   const plan = planSwap(view, replicas, replacement);
   const isWriter = ({ ID }: Service) => plan.spec.MovedSlots.some(({ ServiceID }) => ServiceID === ID);
   const replicating = plan.services.find((service) => isWriter(service) && rebuildsVolumes(service.Spec));
-  // A member that returns to older files has forgotten writes that it has confirmed to the others.
+  // Do not restore the files of one replica of a service that replicates itself. It would forget writes that it has
+  // confirmed to its peers.
   if (replicating !== undefined)
     throw impossible(
       `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name`,
@@ -273,7 +292,8 @@ function planSwap(
   if (users.length > MAX_HELD_SLOTS)
     throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
   const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
-  // Without writers, the data can stay in the pool, which needs no copy. The services of a preview would take it out again.
+  // A volume that no service writes to can stay in the btrfs pool, which saves a copy. A preview is the exception,
+  // because its services would take the volume out of the pool again.
   const isOnNode = source.Kind === 'local-snapshot' && source.NodeID === node.ID;
   const staysInPool = isOnNode && !users.some(writes) && parentStackOf(stack) === undefined;
   const Volumes = volumes.map(({ name, isOutsidePool, ...record }) => ({
@@ -286,7 +306,8 @@ function planSwap(
     ...(stack !== undefined && { Stack: stack }),
     Volumes,
     HeldSlots: users.filter(({ service }) => !isJob(service.Spec)).map(({ key }) => key),
-    // A replica that has not run yet has no record, so even one that stays needs it in order to start with the data.
+    // List every writing replica, even one that stays on its node. A replica that has not run yet has no volume record,
+    // and needs one to start with the restored data.
     MovedSlots: users.filter(writes).map(referenceOfSlot),
   };
   return {
@@ -302,7 +323,10 @@ function planSwap(
   };
 }
 
-/** A restore takes only the replicas of the restored volumes to its node. The other members of their group stay with their own data. */
+/**
+ * Warns about services that the restore separates from their group. It moves only the replicas of the restored volumes
+ * to its node, and the others stay with their own data.
+ */
 function separationWarnings(view: View, moved: readonly Replica[], node: Node): Warning[] {
   const services = moved.map(({ service }) => service);
   const hasDataElsewhere = ({ ID }: Service) => {
@@ -331,7 +355,10 @@ export function findOriginal(
   return copies.length === 1 ? copies[0] : copies.find(({ ID }) => ID === id);
 }
 
-/** Finds the record that data from elsewhere replaces. Only the user can choose between several copies. */
+/**
+ * Finds the volume record whose data an import or a foreign snapshot replaces. If several nodes have a volume of that
+ * name, the user must choose the node.
+ */
 export function chooseRecord(view: View, name: string, node: Node | undefined): VolumeRecord | undefined {
   const copies = [...view.find('volumeRecord', 'volume', name)].filter((record) => !isLeftBehind(record));
   if (copies.length <= 1) return copies[0];
@@ -393,7 +420,10 @@ function checkMove(replica: Replica, node: Node, local: readonly Replica[]): voi
   if (sibling !== undefined) throw refuse(`${nameOfReplica(sibling)} has its own data in that volume`);
 }
 
-/** A new volume gets the labels that a task would have given it. */
+/**
+ * Returns the reference with which the node creates a restored volume. It has the labels that a task's mount would have
+ * given a new volume.
+ */
 function referenceOf(Name: string, stack: string | undefined, mounts: readonly Mount[]) {
   const own = mounts.filter(({ Source }) => Source === Name);
   const hasDriver = ({ VolumeOptions: { DriverConfig: driver = {} } = {} }: Mount) =>

@@ -1,4 +1,4 @@
-/** The decisions of operations whose data comes from outside the cluster. */
+/** The decisions of restores and imports, whose data comes from a backup, a snapshot or an archive. */
 
 import type { Instant } from '../../../base/index.ts';
 import type { VolumeOperation, VolumeRecord } from '../../../model/index.ts';
@@ -69,7 +69,7 @@ function continuedRecord(
   const pending = keys.flatMap((key) => [...view.find('volumeRecord', 'slot', key)]).filter(hasName);
   const claimed = confirmed.length > 0 ? confirmed : pending;
   const original = findOriginal(view, name, id, spec.Stack);
-  // A global service has no slot that could move with its data.
+  // A global service has one volume per node, and no slot that could follow the data to another node.
   if (original !== undefined && isOfGlobalService(original) && view.get('node', original.NodeID) === undefined)
     return original;
   const unclaimed = original?.Claims.length === 0 ? original : undefined;

@@ -13,11 +13,14 @@ import {
 import type { View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 
-/** A node ends a hold only after several lists have omitted it, so unchanged lists are repeated. */
+/**
+ * How often an unchanged list of holders is sent again. A node releases a held snapshot only after several lists have
+ * omitted its holder.
+ */
 const INTERVAL_MS = 60_000;
 const TIMEOUT_MS = 30_000;
 
-/** Sends a node the complete list of its holders. It is safe to repeat. */
+/** Sends a node the complete list of the stored objects that need its snapshots. The call is idempotent. */
 export type SendHolders = (nodeId: NodeId, holders: readonly SnapshotHolder[], signal: AbortSignal) => Promise<void>;
 
 interface Need extends SnapshotHolder {
@@ -31,8 +34,9 @@ function needsOfOperation(operation: VolumeOperation): Need[] {
 }
 
 /**
- * A release needs its snapshots until the stack runs a good revision again. After a failure, they are the way back with
- * `ruche stack rollback --data`. The pre-release snapshots of single services are needed only while their deployment is in progress.
+ * Returns the snapshots that a stack needs. The pre-release snapshots of a whole release are kept until the stack runs
+ * a good revision again, because `ruche stack rollback --data` restores them after a failure. Those of single services
+ * are needed only while their deployment is in progress.
  */
 function needsOfStack({ ID, History, Deployment }: StoredStack): Need[] {
   const lastSettled = History.findLastIndex(({ State }) => State === 'succeeded' || State === 'rolled-back');
@@ -49,7 +53,10 @@ function needsOfSnapshots(name: string, snapshots: readonly ReleaseSnapshot[]): 
   return snapshots.flatMap((one) => (one.State === 'taken' ? { name, nodeId: one.NodeID, ids: one.IDs } : []));
 }
 
-/** Only the nodes know which snapshots their syncs need, so they add these holds themselves. */
+/**
+ * Returns the nodes on which a volume record needs snapshots for its syncs. It names no snapshots: only the nodes know
+ * which ones their next sync is based on.
+ */
 function needsOfRecord({ ID, NodeID, Standby }: VolumeRecord): Need[] {
   if (Standby === undefined) return [];
   const nodeIds = [NodeID, Standby.NodeID, Standby.FormerNodeID].filter((id) => id !== undefined);
@@ -76,8 +83,11 @@ function snapshotHolders(view: View, nodeId: string): SnapshotHolder[] {
 }
 
 /**
- * Sends each node with a pool its holders, after every change and once a minute. Nothing else releases a hold, so there
- * is no step that a crash or an election could lose. It writes nothing to the store.
+ * Creates the job that tells each node with a btrfs pool which stored objects need its snapshots, after every change
+ * and once a minute.
+ *
+ * A node releases a snapshot only because a complete list omits its holder. There is no separate release step that a
+ * crash or an election could lose. The job writes nothing to the store.
  */
 export function snapshotHoldJob(send: SendHolders): LeaderJob<{ nodeId: NodeId; holders: SnapshotHolder[] }> {
   return {
@@ -98,7 +108,7 @@ export function snapshotHoldJob(send: SendHolders): LeaderJob<{ nodeId: NodeId; 
       const node = view.get('node', id);
       if (node?.Status.State !== 'ready') return undefined;
       const holders = snapshotHolders(view, id);
-      // A node reports a new pool with a delay.
+      // Also send to a node that has holders but reports no pool, because a node reports a new pool with a delay.
       return node.Description?.Internal?.HasPool || holders.length > 0 ? { nodeId: node.ID, holders } : undefined;
     },
     dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + INTERVAL_MS),

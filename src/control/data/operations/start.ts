@@ -27,7 +27,10 @@ const STANDBY_POLL_MS = 5_000;
 /** Reports whether a task was created after the operation had started to stop its tasks. */
 export const isSinceStop = (task: Task, { Version }: VolumeOperation): boolean => task.Version.Index > Version.Index;
 
-/** Returns the services of the stack that must work with the new data, because they work now. A move does not change the data. */
+/**
+ * Returns the stack's other services that work now, and must therefore still work after their data is replaced. A move
+ * has none, because it does not change the data.
+ */
 export function workingClients(
   view: View,
   { Spec: { Source, Stack, HeldSlots } }: VolumeOperation,
@@ -71,8 +74,9 @@ function startOf(view: View, operation: VolumeOperation, now: Instant): Resumpti
 }
 
 /**
- * Returns the name of a standby that is about to get the restored data. Until then, it has the replaced data, which is never promoted
- * automatically. A standby that cannot get a sync is not worth the wait, for the same reason.
+ * Returns the name of the standby for whose first sync a restore should wait. Until that sync, the standby has only the
+ * replaced data, so no automatic failover is possible. Returns `undefined` if the standby cannot be synced now, because
+ * waiting would not help.
  */
 function findAwaitedStandby(view: View, operation: VolumeOperation): string | undefined {
   const { Source, Target } = operation.Spec;
@@ -97,16 +101,17 @@ function startOfTasks(view: View, operation: VolumeOperation, now: Instant): Res
     const reason = findDiversion(view, operation, key);
     if (reason !== undefined) return { state: 'failed', reason };
   }
-  // Whoever else holds a slot, such as a recovery with more volumes to restore, waits for it.
+  // Do not wait for a slot that another operation still holds, such as a recovery with more volumes to restore. That
+  // operation waits for it.
   const isReleased = (key: SlotKey) => findHold(view, key) === undefined;
   const own = resumptionOf(view, held.filter(isReleased), Status.PhaseStartedAt ?? 0, now);
   if (own.state !== 'settled' || !held.every(isReleased)) return own;
-  // A client may crash for as long as its database is starting.
+  // Collect the tasks of the client services, which are allowed to crash while their database is starting.
   const ofClients = new Set((Status.Clients ?? []).flatMap((id) => Array.from(view.tasksOfService(id), slotKeyOf)));
   return resumptionOf(view, [...ofClients].filter(isReleased), resumedAt(view, operation), now);
 }
 
-/** Returns why a slot will not run on the target, whatever its tasks do. */
+/** Returns why a slot's task will never run on the target, so that the operation need not wait for it. */
 function findDiversion(view: View, operation: VolumeOperation, key: SlotKey): string | undefined {
   const { Source, Target } = operation.Spec;
   const { serviceId, slotRef } = parseSlotKey(key);

@@ -6,12 +6,15 @@ export type Status = VolumeOperation['Status'];
 
 export interface OperationPlan {
   readonly spec: VolumeOperation['Spec'];
-  /** The target. */
+  /** The node on which the operation puts the data. */
   readonly node: Node;
   /** The services that the operation affects, or that prevent it. The one that loads a dump is first. */
   readonly services: readonly Service[];
   readonly warnings: readonly Warning[];
-  /** Why it cannot be done. Like the warnings, this can name any of `services`, so authorize the user before showing it. */
+  /**
+   * Why the operation is impossible. Like the warnings, this can name any of `services`, so authorize the user before
+   * showing it.
+   */
   readonly rejection?: string | undefined;
 }
 
@@ -19,22 +22,37 @@ export interface OperationPlan {
 export type StepInput = Pick<VolumeOperation, 'ID' | 'Spec'> &
   Required<Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'ContainerID'>>;
 
-/** What a step adds to the status. A step has a refusal only if it has changed nothing. */
+/** What a step adds to the operation's status. A step may return a refusal only if it has changed nothing. */
 export type StepResult = Pick<Status, 'TotalBytes' | 'Receipts' | 'KeptVolumes' | 'UndoSnapshots' | 'CopiedAt'> & {
   readonly refusal?: string;
 };
 
 type Step = (input: StepInput, signal: AbortSignal) => Promise<StepResult | undefined>;
 
-/** The I/O of volume operations. Each step is safe to repeat, and none changes the source. */
+/**
+ * The I/O steps of volume operations. Each step is idempotent, and none changes the source. The steps first build
+ * "staged" volumes under temporary names on the target, and `swap` then puts them in place.
+ */
 export interface VolumeOperationIo {
-  /** Has the target get the images, and brings the staged volumes close to the ones in use. Returns `TotalBytes`. */
+  /**
+   * Pulls the images on the target, and copies the volumes into staged ones while the tasks still run. Returns
+   * `TotalBytes`.
+   */
   copy: Step;
-  /** Makes the staged volumes equal to the unused source, verifies that, and syncs them. Returns `Receipts`. */
+  /**
+   * Copies the last changes after the tasks have stopped, verifies the staged volumes, and flushes them to disk.
+   * Returns `Receipts`.
+   */
   finish: Step;
-  /** Like `copy`, for a move to the standby. It runs a sync. */
+  /**
+   * The first step of a move to the standby. Instead of copying the volumes, it runs an ordinary sync while the tasks
+   * still run.
+   */
   catchUp: Step;
-  /** Like `finish`, for a move to the standby. It syncs the unused source, and stages that copy. Returns `Receipts`. */
+  /**
+   * The final step of a move to the standby. It runs a sync after the tasks have stopped, and stages that copy. Returns
+   * `Receipts`.
+   */
   sendLast: Step;
   /** Stages the copy that the target has as a standby, if it may be promoted. Returns `Receipts` and `CopiedAt`, or `refusal`. */
   promote: Step;
@@ -48,7 +66,10 @@ export interface VolumeOperationIo {
   stageEmpty: Step;
   /** Gives the staged volumes their real names. Returns `KeptVolumes` or `refusal`. If it rejects, the outcome is unknown. */
   swap: Step;
-  /** Commits `loadStart`, and then passes the dump to the restore command. */
+  /**
+   * Records in the store that the load has begun, so that it runs at most once, and then passes the dump to the restore
+   * command.
+   */
   load: Step;
   /** Undoes the swap. */
   revert: Step;
@@ -56,10 +77,13 @@ export interface VolumeOperationIo {
   discard: Step;
 }
 
-/** How a phase ends. `writes` are committed together with the change of the phase. */
+/** The outcome of a phase. `writes` are committed atomically with the change of the phase. */
 export type Verdict =
   | { readonly state: 'settled'; readonly status?: Partial<Status>; readonly writes?: readonly Transaction[] }
   | { readonly state: 'waiting' }
   | { readonly state: 'failed'; readonly reason: string }
-  /** No task has used the new data, so the operation ends with the previous data, whatever its phase is. */
+  /**
+   * The operation is aborted and keeps the previous data, whatever its phase is. This is safe only if no task has used
+   * the new data.
+   */
   | { readonly state: 'aborted'; readonly reason: string; readonly writes?: readonly Transaction[] };

@@ -30,14 +30,14 @@ export interface Transition {
   readonly attempts?: number;
   /** Returns why the phase must fail now, even in the middle of its I/O. */
   readonly findLoss?: (view: View, operation: VolumeOperation) => string | undefined;
-  /** Decides how the phase ends once it is due and its I/O has succeeded. By default, the next one follows. */
+  /** Decides the outcome of the phase, once it is due and its I/O has succeeded. By default, the next phase follows. */
   readonly conclude?: (view: View, operation: VolumeOperation, context: WriteContext) => Verdict;
 }
 
 const stopping: Transition = { dueAt: whenStopped, next: 'swapping', onFailure: 'abort' };
 const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'starting', onFailure: 'retry' };
 const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
-/** A move never changes its source, so it can return there until the tasks are released. */
+/** A move never changes its source, so until the tasks start on the target, any failure can abort it. */
 const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
 const onStandby = { findLoss: failover.findLoss, onFailure: 'abort' } as const;
 const inPlace = { findLoss: conversion.findLoss, onFailure: 'abort' } as const;
@@ -45,16 +45,18 @@ const awaitingLoader = { dueAt: dump.loaderDueAt, onFailure: 'revert' } as const
 
 const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, Transition>>> = {
   node: {
-    // An attempt continues with what the previous one has copied.
+    // Retries are cheap, because each attempt continues from what the previous one has copied.
     staging: { ...onSource, io: 'copy', attempts: 5, conclude: move.checkStop, next: 'stopping' },
     stopping: { ...onSource, dueAt: whenStopped, next: 'finishing' },
-    // While the tasks are stopped, returning to the source is better than waiting for a node.
+    // The tasks are stopped in this phase, so after two attempts it is better to restart them on the source than to
+    // keep waiting.
     finishing: { ...onSource, io: 'finish', attempts: 2, next: 'swapping' },
     swapping: { ...onSource, io: 'swap', attempts: 2, conclude: move.handOver, next: 'starting' },
     starting: { ...starting, dueAt: move.startDueAt, conclude: move.concludeStart },
   },
   standby: {
-    // Each outage gets one failover, so its steps are repeated until the primary returns or a user cancels it.
+    // Each outage gets only one failover, so its steps are retried until the primary is back online or a user cancels
+    // it.
     staging: { ...onStandby, io: 'promote', next: 'stopping' },
     stopping: { ...onStandby, dueAt: whenStopped, next: 'swapping' },
     swapping: { ...onStandby, io: 'swap', conclude: failover.handOver, next: 'starting' },
@@ -71,7 +73,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     },
     stopping: { ...inPlace, dueAt: whenStopped, next: 'finishing' },
     finishing: { findLoss: conversion.findOtherUser, io: 'finish', attempts: 2, next: 'swapping', onFailure: 'abort' },
-    // Unlike that of a move, this swap replaces the source.
+    // A conversion stays on its node, so this swap replaces the source volume itself.
     swapping: { ...swapping, conclude: conversion.handOver },
     starting,
   },
@@ -101,7 +103,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     swapping: { ...swapping, next: 'initializing' },
     initializing: { ...awaitingLoader, conclude: dump.concludeInitialization, next: 'loading' },
     loading: { io: 'load', attempts: 1, findLoss: dump.findLoss, next: 'restarting', onFailure: 'revert' },
-    // The task may have cached the empty state.
+    // Restart the task after the load, because it may have cached what it read from the empty volumes.
     restarting: { dueAt: whenStopped, next: 'resuming', onFailure: 'revert' },
     resuming: { ...awaitingLoader, conclude: dump.concludeResumption, next: 'starting' },
     starting,
@@ -115,7 +117,9 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
   },
 };
 
-/** A move to the standby has the same rules as any other, but syncs carry its data. */
+/**
+ * The I/O steps of a move to the standby, by phase. It has the same phases as any other move, but syncs carry its data.
+ */
 const STANDBY_STEPS: Partial<Record<OperationPhase, keyof VolumeOperationIo>> = {
   staging: 'catchUp',
   finishing: 'sendLast',

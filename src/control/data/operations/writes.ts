@@ -20,7 +20,10 @@ import { workingClients } from './start.ts';
 import type { Status } from './steps.ts';
 import { transitionOf } from './transitions.ts';
 
-/** Changes some fields of the status, and the holds with the phase. An error stays only if the change repeats it. */
+/**
+ * Returns the transaction that changes fields of an operation's status. If the phase changes, the holds on the tasks
+ * change with it. A stored error is cleared unless the change repeats it.
+ */
 export function statusUpdate(
   view: View,
   operation: VolumeOperation,
@@ -32,7 +35,8 @@ export function statusUpdate(
   const isNewPhase = changed.Status.Phase !== kept.Phase;
   const object = isNewPhase ? { ...changed, Status: statusOnEntry(view, changed, now) } : changed;
   const put = { kind: 'put', table: 'volumeOperation', object } as const;
-  // The new version separates the tasks that are created from now on from the earlier ones.
+  // The operation gets a new version when it begins to stop tasks. Comparing versions later tells the new tasks from
+  // the stopped ones.
   const isStop = isNewPhase && change.Phase === 'stopping';
   return {
     preconditions: [unchanged(put.table, put.object)],
@@ -61,7 +65,10 @@ export function phaseCompletion(
   return statusUpdate(view, operation, { ...results, Phase: transitionOf(operation).next }, now);
 }
 
-/** Does what the table of transitions says for a failure in the current phase. */
+/**
+ * Returns the transaction for a failure in the current phase. Depending on the phase, it aborts the operation, reverts
+ * the swap, records the error for a retry, or fails with the new data in place.
+ */
 export function phaseFailure(view: View, operation: VolumeOperation, cause: unknown, now: Instant): Transaction {
   const { Target } = operation.Spec;
   const { onFailure } = transitionOf(operation);
@@ -84,7 +91,10 @@ export function phaseFailure(view: View, operation: VolumeOperation, cause: unkn
   }
 }
 
-/** Ends an operation whose new data is unused, and lets the tasks start again. The leader then deletes the staged data. */
+/**
+ * Aborts an operation whose new data no task has used, and lets the tasks start again. The leader then deletes the
+ * staged data.
+ */
 export function operationAbort(view: View, operation: VolumeOperation, cause: unknown, now: Instant): Transaction {
   const { Source, Target } = operation.Spec;
   const mayHaveSwapped = ['swapping', 'starting'].includes(operation.Status.Phase);
@@ -94,7 +104,10 @@ export function operationAbort(view: View, operation: VolumeOperation, cause: un
   return statusUpdate(view, operation, { Phase: 'failed', Error: message, OldCopies: [], NeedsCleanup: true }, now);
 }
 
-/** Ends an operation whose target can neither finish nor undo a swap. No task accepts a part of a dump that may be there. */
+/**
+ * Abandons an operation whose target can neither finish nor undo a swap. The target may have a partly loaded dump, and
+ * no task will accept that data.
+ */
 export function abandonment(
   view: View,
   operation: VolumeOperation,

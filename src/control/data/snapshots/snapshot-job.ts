@@ -14,7 +14,7 @@ export function snapshotJob(take: TakeSnapshots): LeaderJob<{ nodeId: NodeId; gr
   return {
     name: 'volume-snapshots',
     timeoutMs: INTERVAL_MS,
-    // Each attempt can pause the tasks.
+    // Retry slowly, because each attempt can pause the tasks.
     backoff: { initialMs: 30_000, maxMs: INTERVAL_MS },
     concurrency: 16,
     keys: (view) => pooledIds(view.list('volumeRecord')),

@@ -18,9 +18,12 @@ import { canSnapshot, writersOfRecord } from '../../volumes/records/index.ts';
 /** The members of a group whose volumes are promoted together. */
 export type FailoverGroup = Group;
 
-/** A group that is synced to a standby, because one of its services has the label. */
+/**
+ * A group of services and volumes that is synced to a standby, because one of its services has the label
+ * `ruche.volume.standby`.
+ */
 export interface StandbyGroup extends FailoverGroup {
-  /** The shortest interval that a service asks for. */
+  /** The time between syncs, in milliseconds. It is the shortest interval that a service of the group asks for. */
   readonly intervalMs: number;
 }
 
@@ -28,7 +31,7 @@ export interface StandbyGroup extends FailoverGroup {
 export interface SyncPlan {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** They are in the order of `snapshots.volumes`. */
+  /** The volumes to copy, in the order of `snapshots.volumes`. */
   readonly volumes: readonly StandbyVolume[];
   readonly snapshots: SnapshotGroup;
   /** The sync fails if a container that can write to one of these volumes is running. */
@@ -74,12 +77,15 @@ export function isUnused(view: View, record: VolumeRecord): boolean {
   return writersOfRecord(view, record).every(({ Internal }) => Internal.Run !== undefined);
 }
 
-/** Returns the groups whose primary is a node, if they have an assignment. */
+/** Returns the groups whose primary is the given node, and to which a standby has been assigned. */
 export function standbyGroupsOn(view: View, nodeId: NodeId): StandbyGroup[] {
   return groupsOn(view, nodeId, findStandbyGroup);
 }
 
-/** Like `standbyGroupsOn`, but it includes the groups that are no longer synced and still have their copy. */
+/**
+ * Returns the groups that could fail over from a node. These include groups that are no longer synced, but whose
+ * standby still has a copy.
+ */
 export function failoverGroupsOn(view: View, nodeId: NodeId): FailoverGroup[] {
   return groupsOn(view, nodeId, findFailoverGroup);
 }
@@ -121,8 +127,8 @@ export function standbyNodeOf({ records }: FailoverGroup): NodeId | undefined {
 }
 
 /**
- * Returns what a sync would copy now, or `undefined` if the group has no usable standby, or its primary is not known to have the data.
- * It ignores volume operations, so that one can send a final sync.
+ * Returns what a sync would copy now, or `undefined` if the group has no usable standby, or its primary is not known to
+ * have the data. A running volume operation does not prevent the plan, so that a move can send its final sync.
  */
 export function planSync(view: View, group: StandbyGroup): SyncPlan | undefined {
   const { nodeId: from, records } = group;

@@ -16,33 +16,48 @@ import {
   templatesOfGroup,
 } from './group.ts';
 
-/** A first copy can take hours. The I/O ends one that makes no progress. */
+/**
+ * The time limit of one sync. It is long because a first copy can take hours; a transfer that makes no progress is
+ * aborted much earlier.
+ */
 const SYNC_TIMEOUT_MS = 48 * 3_600_000;
-/** Most syncs wait or transfer nothing, and `StandbyRunner` limits the streams. */
+/**
+ * The most syncs in progress at once. It can be high because most syncs wait or transfer nothing, and the data streams
+ * have a lower limit of their own.
+ */
 const MAX_CONCURRENT_SYNCS = 256;
-/** After a long sync, the application has its disk to itself for at least this share of the interval. */
+/**
+ * After a long sync, the next one waits for at least this share of the interval, so that the application has its disk
+ * to itself for a while.
+ */
 const REST_SHARE = 0.25;
-/** Fewer failures are normal while a node restarts. */
+/** A problem is reported after this many failed syncs in a row. Fewer are normal while a node restarts. */
 const REPORTED_FAILURES = 3;
-/** A node can remove an image that none of its tasks uses. */
+/** How often a standby pulls its group's images again. A node can remove an image that none of its tasks uses. */
 const PULL_INTERVAL_MS = 30 * 60_000;
-/** This is longer than the node's own limit for a pull, which has the better error. */
+/**
+ * The time limit of a pull. It is longer than the node's own limit, so that the node's more detailed error is the one
+ * reported.
+ */
 const PULL_TIMEOUT_MS = 70 * 60_000;
 
-/** Both methods are safe to repeat. */
+/** The I/O of the standby jobs. Both methods are idempotent. */
 export interface StandbyIo {
   /** Resolves when the standby durably has every write from before the call. */
   sync(plan: SyncPlan, signal: AbortSignal): Promise<unknown>;
-  /** Has a node get the images of future tasks. It rejects if the node could not start one of them. */
+  /** Pulls the images of future tasks on a node. It rejects if the node could not start one of these tasks. */
   prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void>;
 }
 
-/** Updates each standby at its interval. It writes to the store only after the first copy, and when syncs begin or cease to fail. */
+/**
+ * Creates the job that syncs each standby at its interval. It writes to the store only after the first copy, and when
+ * syncs start or stop failing.
+ */
 export function standbySyncJob(io: StandbyIo): LeaderJob<SyncPlan> {
   return {
     name: 'standby-syncs',
     timeoutMs: SYNC_TIMEOUT_MS,
-    // Each attempt can pause the tasks.
+    // Back off, because each attempt can pause the tasks.
     backoff: { initialMs: 500, maxMs: 30_000 },
     concurrency: MAX_CONCURRENT_SYNCS,
     keys,
@@ -63,21 +78,28 @@ export function standbySyncJob(io: StandbyIo): LeaderJob<SyncPlan> {
           ...rest,
           HasCopy: true,
         }));
-      // Messages can differ in each attempt, so later ones do not replace the stored one.
+      // Store the error only once. Its message can differ in each attempt, which would cause a write to the store every
+      // time.
       if (outcome.failures !== REPORTED_FAILURES) return undefined;
       return changeAssignment(view, id, context, (stored) => ({ ...stored, PassError: storedError(outcome.error) }));
     },
   };
 }
 
-/** The syncs of one primary start together, so that they can share a flush of its pool. Those of different nodes are spread. */
+/**
+ * Returns the store time of a group's next sync. The syncs of one primary start together, so that they can share one
+ * flush of its pool. Those of different nodes are spread over the interval.
+ */
 function nextSyncAt({ nodeId, intervalMs }: StandbyGroup, lastEndAt: Instant): Instant {
   const phaseMs = [...nodeId].reduce((hash, character) => (hash * 31 + character.charCodeAt(0)) % intervalMs, 0);
   const earliest = lastEndAt + intervalMs * REST_SHARE;
   return Math.ceil((earliest - phaseMs) / intervalMs) * intervalMs + phaseMs;
 }
 
-/** Has each standby get the images of its group. It is a job of its own, so that a release does not interrupt a first copy. */
+/**
+ * Creates the job that pulls each group's images on its standby. It is separate from the sync job, so that a release
+ * with a new image does not interrupt a first copy.
+ */
 export function standbyImageJob(io: StandbyIo): LeaderJob<{ nodeId: NodeId; templates: TaskTemplate[] }> {
   return {
     name: 'standby-images',

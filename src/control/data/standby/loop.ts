@@ -19,16 +19,28 @@ import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { findVolumeRecord, hasVolumeHost, isLeftBehind, RecordWrites } from '../../volumes/records/index.ts';
 import { type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
 
-/** Whether a node fits depends on all its tasks, so a group is examined at this interval instead of after each change. */
+/**
+ * How often a group's standby is checked again. Whether the group fits on a node depends on all tasks of that node, so
+ * polling is cheaper than reacting to each change.
+ */
 const RECHECK_MS = 15_000;
-/** A new standby needs a full copy, so the old one gets the time for a reboot or an upgrade. */
+/**
+ * How long a standby may be unavailable before another node replaces it. A new standby needs a full copy, so the old
+ * one gets time for a reboot or an upgrade.
+ */
 const REPLACEMENT_DELAY_MS = 5 * 60_000;
-/** If more nodes than this could not start the tasks, the cause is not the node, and further full copies would be in vain. */
+/**
+ * The most nodes that are tried as a standby after they could not start the group's tasks. If more fail, the cause is
+ * not the node, and further full copies would be wasted.
+ */
 const MAX_REJECTED_NODES = 3;
 
 const NO_NODE = 'no other node could run all its services; a standby needs btrfs and the embedded engine';
 
-/** Only these records are examined. The others get their assignment from the pooled ones of their group. */
+/**
+ * The loop examines only records that are in the btrfs pool or have a standby. Other records get their assignment from
+ * such a record of their group.
+ */
 const isTracked = ({ IsPooled, Standby }: VolumeRecord) => IsPooled === true || Standby !== undefined;
 
 export function standbyLoop(): Loop {
@@ -64,9 +76,10 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   if (group === undefined && record.Standby === undefined) return settled;
   const recheckAt = context.now + RECHECK_MS;
   const records = group?.records ?? [record];
-  // One record decides for its group.
+  // Only the group's first tracked record makes the decision, so that it is made once.
   if (records.find(isTracked)?.ID !== id) return { transactions: [], recheckAt };
-  // The copy may be all that is left of the data, so nothing takes it away, unless a user has given that data up.
+  // While the primary is down or its data has a problem, the standby's copy may be all that is left. The assignment
+  // then stays, unless a user has discarded that data.
   const isInDoubt = view.get('node', record.NodeID)?.Status.State !== 'ready' || records.some(({ Problem }) => Problem);
   if (isInDoubt && !isLeftBehind(record)) return { transactions: [], recheckAt };
 
@@ -77,8 +90,9 @@ function decide(view: View, id: string, context: LoopContext): Decision {
 }
 
 /**
- * A volume keeps its copy when its service is removed, because the next deployment uses that data again. Without an
- * assignment, as after the label was removed, the standby moves its copy to the trash.
+ * Returns the standby assignment that a volume outside any standby group keeps. A volume keeps its copy when its
+ * service is removed, because the next deployment uses that data again. Without an assignment, as after the label was
+ * removed, the standby moves its copy to the trash.
  */
 function keptAssignment(view: View, record: VolumeRecord): StandbyAssignment | undefined {
   const holder = view.get('node', copyHolderOf(record) ?? '');
@@ -100,7 +114,8 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
   const tasks = tasksOf(view, group);
   const isFit = node !== undefined && fits(view, group, tasks, node);
   if (isFit && current.StartError === undefined) return current;
-  // A node that fits is given up only for one that has not failed in the same way.
+  // If the current standby has room but could not start the tasks, remember it as rejected, so that it is not chosen
+  // again.
   const RejectedNodeIDs = isFit ? [...(current.RejectedNodeIDs ?? []), node.ID] : [];
   const isDue = node === undefined || context.now >= UnfitSince + REPLACEMENT_DELAY_MS;
   const isSuitable = (other: Node) => !RejectedNodeIDs.includes(other.ID) && fits(view, group, tasks, other);
@@ -115,7 +130,10 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
   };
 }
 
-/** When groups merge or a volume joins one, the node with a copy stays the standby, but that copy is no longer complete. */
+/**
+ * Returns the group's assignment from those of its records. When groups merge or a volume joins one, the node with a
+ * copy stays the standby, but that copy no longer counts as complete.
+ */
 function currentAssignment(view: View, { nodeId, records }: StandbyGroup): StandbyAssignment {
   const isUsable = ({ NodeID = nodeId }: StandbyAssignment) =>
     NodeID !== nodeId && view.get('node', NodeID) !== undefined;
@@ -125,7 +143,10 @@ function currentAssignment(view: View, { nodeId, records }: StandbyGroup): Stand
   return isComplete ? { ...chosen, HasCopy: true } : chosen;
 }
 
-/** A deployment refuses these cases or adds the label, but services can also be created one by one. */
+/**
+ * Returns why a group cannot have a standby. A deployment refuses these cases or adds the missing label, but services
+ * can also be created one by one through Docker's API.
+ */
 function findObstacle({ records, services }: StandbyGroup): string | undefined {
   for (const service of services) {
     const obstacle = standbyObstacle(service.Spec);
@@ -162,7 +183,10 @@ function fits(view: View, { nodeId, records }: FailoverGroup, tasks: readonly Se
   return !records.some(isNameTaken) && findRejection(view, node, tasks) === undefined;
 }
 
-/** Prefers the node with the fewest copies. Chance decides between equals, because groups that are decided together see the same counts. */
+/**
+ * Orders the candidates for a standby, with the fewest copies first. Ties are broken at random, because groups that are
+ * decided together see the same counts and would otherwise choose the same node.
+ */
 function rankNodes(view: View, { random }: LoopContext): Node[] {
   const candidates = [...view.list('node')]
     .filter(({ Status, Description }) => Status.State === 'ready' && !Description?.Internal?.PoolProblem)

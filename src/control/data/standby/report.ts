@@ -4,10 +4,16 @@ import { type StandbyGroup, standbyNodeOf } from './group.ts';
 
 const MIN_AGE_LIMIT_MS = 60_000;
 const INTERVALS_PER_AGE_LIMIT = 6;
-/** The store times of two managers differ by the delay of a Raft entry, and by drift. */
+/**
+ * How far a copy's time may lie in the future. The store times of two managers differ by the delay of a Raft entry, and
+ * by clock drift.
+ */
 const CLOCK_TOLERANCE_MS = 5_000;
 
-/** The state of a group's standby. Its records say why it is in that state; see `StandbyAssignment`. */
+/**
+ * The state of a group's standby, as the status shows it. The reason for a state is stored in the `Standby` field of
+ * the group's volume records.
+ */
 export type StandbyReport =
   | { readonly state: 'unassigned' }
   /**
@@ -20,7 +26,7 @@ export type StandbyReport =
    * Its age says nothing about what it lacks.
    */
   | { readonly state: 'mismatched'; readonly nodeId: NodeId; readonly copy: StandbyCopy }
-  /** A copy is `current` up to the larger of 60 seconds and six intervals. */
+  /** A copy is `current` while its lag is at most 60 seconds or six sync intervals, whichever is longer. */
   | {
       readonly state: 'current' | 'behind';
       readonly nodeId: NodeId;
@@ -29,11 +35,11 @@ export type StandbyReport =
     };
 
 /**
- * Judges what a standby has.
+ * Returns the state of a group's standby, from the copies that the standby has reported.
  *
  * @param inventory The standby's response, if it has sent one.
  * @param now The current store time.
- * @param at The store time against which the age is measured: now, or the last sign that the primary ran.
+ * @param at The store time against which the lag is measured: now, or the last time that the primary was known to run.
  */
 export function standbyReport(
   group: StandbyGroup,

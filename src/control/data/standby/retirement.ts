@@ -22,18 +22,24 @@ export interface Retirement {
   readonly nodeId: NodeId;
   /** The data that has superseded the volume, on another node. */
   readonly current: ExpectedVolume;
-  /** It has only that volume. */
+  /** The snapshot group under which the node files the retired volume. It contains only that volume. */
   readonly snapshots: SnapshotGroup;
 }
 
-/** Returns `undefined` unless the node is a former primary that still has its volume. */
+/**
+ * Plans to move a node's superseded volume to its trash. Returns `undefined` unless the node is a former primary that
+ * still has the volume.
+ */
 export function planRetirement(view: View, record: VolumeRecord, nodeId: NodeId): Retirement | undefined {
   if (nodeId === record.NodeID || !record.FormerPrimaries?.includes(nodeId)) return undefined;
   const { volumes } = describeSnapshots(view, [record]);
   return { nodeId, current: expectedVolumeOf(record), snapshots: { volumes, retentionMs: TRASH_MS } };
 }
 
-/** The key is the ID of a record. `retire` must be safe to repeat. */
+/**
+ * Creates the job that moves superseded volumes to the trash. Its key is the ID of a volume record. `retire` must be
+ * idempotent.
+ */
 export function retirementJob(
   retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>,
 ): LeaderJob<Retirement> {
@@ -70,14 +76,18 @@ export function retirementJob(
 function nextRetirement(view: View, id: string): Retirement | undefined {
   const record = view.get('volumeRecord', id);
   if (record === undefined || !isSafeWithoutOldVolumes(view, record)) return undefined;
-  // A move or a dump can still return to its old copy, and an operation that brings the data back to a node replaces it.
+  // Leave the old volume alone during an operation. A move or the restore of a dump can still fall back to it, and an
+  // operation that brings the data back to that node replaces it.
   const operations = listOperations(view).filter((operation) => !hasOperationEnded(operation));
   if (operations.some((operation) => volumesOfOperation(operation).includes(record.Name))) return undefined;
   const nodeId = record.FormerPrimaries?.find((each) => isReady(view, each) && !hasGlobalReader(view, record, each));
   return nodeId && planRetirement(view, record, nodeId);
 }
 
-/** A global service that only reads a volume stays on the node, and keeps reading the old copy. */
+/**
+ * Reports whether a global service reads a volume on a node. Its task stays there after the data has moved, and keeps
+ * reading the old copy.
+ */
 function hasGlobalReader(view: View, { Name }: VolumeRecord, nodeId: NodeId): boolean {
   const node = view.get('node', nodeId);
   return [...view.tasksOfNode(nodeId)].some(
@@ -85,7 +95,10 @@ function hasGlobalReader(view: View, { Name }: VolumeRecord, nodeId: NodeId): bo
   );
 }
 
-/** Until the new generation is on two nodes, a second failure can make an old volume the best data there is. */
+/**
+ * Reports whether the superseded volumes of a record may go to the trash. Until the new generation is on two nodes, a
+ * second failure could make an old volume the best data left.
+ */
 function isSafeWithoutOldVolumes(view: View, { NodeID, Problem, Standby }: VolumeRecord): boolean {
   const awaitsCopy = Standby !== undefined && Standby.HasCopy !== true;
   return isReady(view, NodeID) && Problem === undefined && !awaitsCopy;
