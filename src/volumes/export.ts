@@ -6,7 +6,10 @@ import { requireRecordedData } from './recorded-data.ts';
 import { takeSnapshots } from './take-snapshots.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
-/** A client that stops reading, such as a laptop that goes to sleep, must not keep a database paused. */
+/**
+ * An export is aborted when its client reads nothing for this long. A laptop that goes to sleep must not keep a
+ * database paused.
+ */
 export const EXPORT_STALL_MS = 60_000;
 
 /** Yields a tar archive of a volume. Its writers are paused meanwhile, unless it has snapshots. The archive is consistent only if the stream ends without an error. */

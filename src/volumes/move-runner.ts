@@ -10,15 +10,24 @@ import { previewOf } from './task-preview.ts';
 import type { SyncPass, SyncResponse } from './transport/operations.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
-/** Live passes are repeated while they get shorter, because the last one predicts how much remains for the stop. */
+/**
+ * The most runs of rsync while the tasks still run. They are repeated while they get shorter, because the last one
+ * predicts how long the tasks will be stopped.
+ */
 const MAX_LIVE_PASSES = 5;
 const SHORT_PASS_MS = 1_000;
 const MIN_SHRINKAGE = 0.75;
 
-/** Nothing is sent while a node computes checksums or syncs, so a pass may be silent for as long as a slow disk needs for the data. */
+/**
+ * The least time for which a run of rsync may be silent. Nothing is sent while a node computes checksums or flushes, so
+ * the limit grows with the size of the data.
+ */
 const MIN_STALL_MS = 2 * 60_000;
 const SLOW_DISK_BYTES_PER_MS = 20_000;
-/** This is longer than the node's own limit for a pull, which has the better error. */
+/**
+ * The time limit for pulling an image on the target. It is longer than the node's own limit, so that the node's more
+ * detailed error is the one reported.
+ */
 const PREPARE_TIMEOUT_MS = 70 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
 
@@ -38,7 +47,7 @@ export function moveRunner({
   manager,
   transport,
 }: MoveRunnerOptions): Pick<VolumeOperationIo, 'copy' | 'finish'> {
-  /** Returns a function that runs one pass over a volume of a move. */
+  /** Returns a function that runs rsync once over a volume of a move. */
   function passesOf(
     { ID, Spec }: StepInput,
     totalBytes: number,
@@ -58,7 +67,10 @@ export function moveRunner({
       });
   }
 
-  /** A task that cannot start is best noticed while it still runs on the source, and a pull must not lengthen the stop. */
+  /**
+   * Pulls the images on the target, and checks that the tasks could start there. This happens while they still run on
+   * the source, so that neither a failure nor a pull lengthens the downtime.
+   */
   async function prepareTarget(move: StepInput, signal: AbortSignal): Promise<void> {
     if (move.Spec.Source.Kind === 'conversion') return;
     const { NodeID, Hostname } = move.Spec.Target;
@@ -71,7 +83,7 @@ export function moveRunner({
   /** Compares a volume with its copy. Both nodes read their files at the same time. */
   function compare(move: StepInput, volume: VolumeReference, signal: AbortSignal): Promise<SyncResponse> {
     const { TotalBytes: totalBytes } = move;
-    // If one part fails, this ends the others.
+    // If one of the parts fails, this aborts the others.
     return withStallTimeout(clock, { timeoutMs: silenceLimitMs(totalBytes), signal }, async (inner, onProgress) => {
       const [result, original, copy] = await Promise.all([
         passesOf(move, totalBytes, inner, onProgress)(volume, 'compare'),
@@ -112,7 +124,7 @@ export function moveRunner({
           previousMs = durationMs;
         }
       });
-      // A service may have been updated during the copy.
+      // Prepare the target again, because a service may have been updated during the copy.
       await prepareTarget(move, signal);
       return { TotalBytes: totalBytes };
     },
@@ -122,7 +134,8 @@ export function moveRunner({
       for (const { Volume: volume } of move.Spec.Volumes) {
         await run(volume, 'final');
         let result = await compare(move, volume, signal);
-        // A file can change and keep its size and time, for example through a memory mapping.
+        // rsync skips files whose size and time are equal, but a file can change and keep both, for example through a
+        // memory mapping. Copy again by checksum.
         if ('difference' in result) {
           await run(volume, 'repair');
           result = await run(volume, 'verify');

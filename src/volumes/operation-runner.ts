@@ -9,9 +9,9 @@ import { counted, resultOf, withStallTimeout } from './streams.ts';
 import { takeSnapshots } from './take-snapshots.ts';
 import type { Staging } from './transport/operations.ts';
 
-/** It covers the node's sync of the unpacked files. */
+/** A restore is aborted after this long without progress. The time includes the node's flush of the unpacked files. */
 const STALL_MS = 15 * 60_000;
-/** A swap only renames directories. */
+/** The time limit of a swap. It is short, because a swap only renames directories. */
 const SWAP_TIMEOUT_MS = 60_000;
 const DISCARD_TIMEOUT_MS = 30 * 60_000;
 
@@ -38,7 +38,8 @@ export function operationRunner(
     await withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress) =>
       transport.stage(nodeId, staging, sizeBytes, counted(archive(inner), onProgress), inner),
     );
-    // tar reads the holes of a sparse file without taking any input, so only the job's deadline applies here.
+    // tar reads the holes of a sparse file without taking any input, so a stall cannot be detected. Only the job's
+    // deadline applies here.
     const ended = new AbortController();
     const inner = AbortSignal.any([signal, ended.signal]);
     return await transport.verify(nodeId, staging, archive(inner), inner).finally(() => ended.abort());
@@ -88,7 +89,8 @@ export function operationRunner(
         const taken = await takeSnapshots(options, manager().view(), request, signal);
         return taken.length === volumes.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       } catch (error) {
-        // Broken data must not prevent its own restore. The swap moves it to the trash, which can undo the restore too.
+        // Continue without a snapshot of the replaced data, because broken data must not prevent its own restore. The
+        // swap moves that data to the trash, from which the restore can still be undone.
         if (error instanceof RucheError && ['volume-node-failed', 'volume-operation-refused'].includes(error.code))
           return {};
         throw error;
@@ -97,7 +99,7 @@ export function operationRunner(
     async stageEmpty({ ID: operationId, Spec }, signal) {
       const { Snapshot } = sourceAs('dump', { Spec });
       const access = repositoryAccess(manager().view());
-      // No task stops for a dump that cannot be read.
+      // Read the whole dump once first, so that no task is stopped for a dump that cannot be read.
       await reporting(operationId, Snapshot.SizeBytes, (onBytes) =>
         withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress) =>
           resultOf(counted(counted(restic.read(access, Snapshot, inner), onBytes), onProgress)),
@@ -126,7 +128,8 @@ export function operationRunner(
       const { Snapshot, Command: command } = sourceAs('dump', { Spec });
       await manager().update((view) => loadStart(view, operationId), signal);
       const request = { operationId, containerId, command, volumes: Spec.Volumes.map(({ Volume }) => Volume) };
-      // A database takes no input while it builds an index, so only the job's deadline applies.
+      // A database takes no input while it builds an index, so a stall cannot be detected. Only the job's deadline
+      // applies here.
       const ended = new AbortController();
       const inner = AbortSignal.any([signal, ended.signal]);
       const dump = restic.read(repositoryAccess(manager().view()), Snapshot, inner);

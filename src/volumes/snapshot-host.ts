@@ -31,15 +31,23 @@ import { nextAncestry } from './standby/ancestry.ts';
 import { serveLease } from './streams.ts';
 import type { OperationStream, SnapshotRequest, Staging } from './transport/operations.ts';
 
-/** After this long, the writers resume and the snapshot fails. */
+/** The longest pause for a snapshot. After this long, the writers resume and the snapshot fails. */
 const MAX_PAUSE_MS = 10_000;
 const ATTEMPTS = 3;
 const TIMELINE_BYTES = 8;
-/** A container has started or stopped at the wrong moment, so the next attempt is likely to succeed. */
+/**
+ * The errors of a race with a container that starts or stops during a snapshot. The next attempt is likely to succeed.
+ */
 const RACE_ERRORS: readonly string[] = ['volume-writers-changed', 'container-not-running', 'container-not-found'];
-/** It outlasts the interval of the schedule. A volume that gets no more attempts is then no longer a problem. */
+/**
+ * How long a failed snapshot is reported. This is longer than the interval between attempts, so the report disappears
+ * only if a snapshot succeeds or no more are attempted.
+ */
 const FAILURE_REPORT_MS = 15 * 60_000;
-/** This file is beside the data in a subvolume, so each snapshot and clone has it, and no container can reach it. */
+/**
+ * The file that lists the project's files in a volume. It is beside the data in the subvolume, so each snapshot and
+ * clone has it, and no container can reach it.
+ */
 const PROJECT_STATE = 'project-files';
 
 export interface SnapshotHostOptions {
@@ -57,7 +65,7 @@ type Member = SnapshotGroup['volumes'][number] &
 interface OpenCopy extends Disposable {
   /** The directory with the volume's files. */
   readonly directory: string;
-  /** It is undefined for a volume in the trash that is not in the pool. */
+  /** The subvolume with the data. It is undefined for a volume in the trash that is not in the btrfs pool. */
   readonly subvolume: string | undefined;
 }
 
@@ -112,7 +120,7 @@ export class SnapshotHost {
   take(group: SnapshotGroup, reason: SnapshotReason, signal: AbortSignal): Promise<LocalSnapshot[]> {
     const { projects, clock } = this.#options;
     const names = group.volumes.map(({ volume }) => volume.Name);
-    // A pause does not stop the daemon's own writes to a project directory.
+    // Also block the daemon's own writes to project directories, which pausing the containers does not stop.
     return projects.withoutUpdates(names, signal, async () => {
       const members = await Array.fromAsync(group.volumes, (entry) => this.#locate(entry, signal));
       try {
@@ -131,7 +139,10 @@ export class SnapshotHost {
     });
   }
 
-  /** Managers of version 0.5 expect only the history of this node's own volumes. */
+  /**
+   * Lists the node's snapshots. Received snapshots and trashed volumes are included only on request, because managers
+   * of version 0.5 do not expect them.
+   */
   async #list(includesCopies: boolean, signal: AbortSignal): Promise<ReportedSnapshot[]> {
     const { engines, host } = this.#options;
     const snapshots = engines.pool.listSnapshots().map(toReport);
@@ -229,7 +240,8 @@ export class SnapshotHost {
       return { ...origin, ...identity, reason, holds: initialHolds(reason) };
     });
     const whilePaused: WhilePaused = async (work) => {
-      // A snapshot waits until all dirty data is written, and the tasks need not be paused for most of that.
+      // Flush before the pause. A snapshot waits until all dirty data is written, and the tasks need not be paused for
+      // most of that.
       await this.#options.engines.pool.flush();
       const deadline = { timeoutMs: MAX_PAUSE_MS, what: 'writing to the volume pool', signal };
       const takenAt = await host.whilePaused(
@@ -247,7 +259,7 @@ export class SnapshotHost {
 
   async *#read(id: string, listsProjectFiles: boolean, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     using copy = await this.#open(id, signal);
-    // A stream whose reader is gone never continues.
+    // Also release the hold on an abort, because a generator whose reader is gone never continues.
     using _listener = addAbortListener(signal, () => copy[Symbol.dispose]());
     const state = await readProjectState(copy.subvolume);
     if (listsProjectFiles && state.length > 0) yield state;
@@ -288,7 +300,10 @@ async function retryRaces<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The result is empty for a volume that is not a project directory. */
+/**
+ * Reads the listing of the project's files that is stored in a subvolume. The result is empty for a volume that is not
+ * a project directory.
+ */
 async function readProjectState(subvolume: string | undefined): Promise<Buffer> {
   if (subvolume === undefined) return Buffer.alloc(0);
   return (await readFile(join(subvolume, PROJECT_STATE)).catch(undefinedIfNotFound)) ?? Buffer.alloc(0);

@@ -5,10 +5,10 @@ import type { View } from '../store/index.ts';
 import { requireRecordedData } from './recorded-data.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
-/** The node first writes all dirty data of its pool. */
+/** The time limit for taking snapshots. The node first writes all dirty data of its pool. */
 const TAKE_TIMEOUT_MS = 5 * 60_000;
 
-/** Reports whether `takeSnapshots` covers a volume. */
+/** Reports whether a volume is recorded as being in its node's btrfs pool, so that snapshots of it can be taken. */
 export function isInPool(view: View, nodeId: NodeId, { Name }: VolumeReference): boolean {
   const record = findVolumeRecord(view, nodeId, Name);
   return record !== undefined && canSnapshot(record);
@@ -35,7 +35,8 @@ export async function takeSnapshots(
   );
   if (pooled.size === 0) return [];
   const group = snapshotGroupOf(view, await requireRecordedData(options, view, nodeId, [...pooled.keys()], signal));
-  // The caller's references have the labels with which the node checks an operator's right to a volume.
+  // Use the caller's volume references. They carry the labels with which the node checks that an operator may use a
+  // volume.
   const claimed = group.volumes.map((entry) => ({ ...entry, volume: pooled.get(entry.volume.Name) ?? entry.volume }));
   const deadline = { timeoutMs: TAKE_TIMEOUT_MS, what: 'taking the snapshots', signal };
   const taken = await withTimeout(options.clock, deadline, (inner) =>

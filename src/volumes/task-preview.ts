@@ -9,10 +9,16 @@ import type { View } from '../store/index.ts';
 import { refused } from './errors.ts';
 import type { TaskPreview } from './transport/operations.ts';
 
-/** A template in a path needs a task, and a daemon provides the Docker socket itself. */
+/**
+ * Reports whether a bind mount's source can be checked in advance. A path with a template is known only for a real
+ * task, and the daemon provides the Docker socket itself.
+ */
 const isFixedPath = (path: string) => !path.includes('{{') && !DOCKER_SOCKETS.some((socket) => socket === path);
 
-/** Runs on the leader. The result has only the credentials that the node would get for the task itself. */
+/**
+ * Returns what a node needs to check that a future task could start there. It runs on the leader, and includes only the
+ * credentials that the node would get for the task itself.
+ */
 export function previewOf(view: View, template: TaskTemplate): TaskPreview {
   const { Image: reference = '', Mounts = [] } = template.Spec.ContainerSpec ?? {};
   const pin = pinOf(template.Image);
@@ -26,7 +32,7 @@ export function previewOf(view: View, template: TaskTemplate): TaskPreview {
 }
 
 /**
- * Runs on the target, and leaves the task's image there.
+ * Checks that a future task could start on this node, and pulls its image.
  *
  * @throws {RucheError} `volume-operation-refused` if the task would be rejected.
  */

@@ -8,7 +8,7 @@ import { TRASH_MS } from '../../model/index.ts';
 /** One state of the data of a volume record, on this node. */
 export interface Copy {
   readonly recordId: string;
-  /** It is unknown for a snapshot that version 0.5 has stored. */
+  /** The generation of the data. It is unknown for a snapshot that version 0.5 has stored. */
   readonly generation: number | undefined;
   /**
    * - `volume`: a volume of the engine. It descends from all snapshots of its generation.
@@ -19,12 +19,15 @@ export interface Copy {
   readonly form: 'volume' | 'snapshot' | 'received' | 'former-standby';
   /** When the snapshot was taken, or the volume was removed, as a wall time in milliseconds. */
   readonly time: number;
-  /** A release, an operation, a standby or a reader needs it. */
+  /** Whether a release, an operation, a standby or a reader needs the copy. */
   readonly isHeld: boolean;
   readonly isInTrash: boolean;
-  /** It has the last writes of a former primary, which exist nowhere else. */
+  /** Whether the copy has the last writes of a former primary, which exist nowhere else. */
   readonly hasLostWrites: boolean;
-  /** The current data of its record is lost or unreachable, so this copy may be the best one that is left. */
+  /**
+   * Whether the current data of the copy's record is lost or unreachable. This copy may then be the best one that is
+   * left.
+   */
   readonly isCurrentUnreachable: boolean;
 }
 
@@ -66,7 +69,8 @@ export function decideDeletion(request: DeletionRequest): DeletionVerdict {
   switch (request.cause) {
     case 'retention':
       if (copy.isInTrash || copy.form === 'volume') return 'keep';
-      // A former standby can have a newer snapshot from an interrupted sync, which does not match its other volumes.
+      // The last complete copy of a former standby always goes to the trash. A newer snapshot on the node does not
+      // replace it, because that can be from an interrupted sync, and would not match the group's other volumes.
       if (copy.form === 'former-standby') return 'trash';
       return request.others.some((other) => isNewerState(other, copy)) ? 'delete' : 'trash';
     case 'expiry':
@@ -90,7 +94,8 @@ export function isNewerState(other: Copy, copy: Copy): boolean {
   if (other.recordId !== copy.recordId || copy.form === 'volume') return false;
   const isLater = other.form === 'volume' || other.time > copy.time;
   if (copy.generation !== undefined) return isLater && other.generation === copy.generation;
-  // A sync that brings another generation moves the previous copy to the trash itself.
+  // Only another received snapshot can replace a received one. When a sync brings another generation, that sync itself
+  // moves the previous copy to the trash.
   return isLater && (copy.form === 'snapshot' || other.form === 'received');
 }
 

@@ -14,11 +14,14 @@ import type { Replacement, VolumeStorage, VolumeTrash } from './volume-trash.ts'
 
 /** The snapshots in a node's pool. Each callback runs under the lock that guards the holds. */
 export interface SnapshotStorage {
-  /** The list is empty while the pool is not mounted. A snapshot that is being read has a hold. */
+  /**
+   * Lists the snapshots, including a hold on each one that is being read. The list is empty while the pool is not
+   * mounted.
+   */
   list(): readonly LocalSnapshot[];
   /** Changes the record of a snapshot durably, unless the snapshot is gone. */
   change(id: string, update: (snapshot: LocalSnapshot) => LocalSnapshot): Promise<void>;
-  /** Returns whether the snapshot is gone. */
+  /** Deletes a snapshot if `isAllowed` returns true. Returns whether the snapshot is gone. */
   deleteIf(id: string, isAllowed: (snapshot: LocalSnapshot) => boolean): Promise<boolean>;
 }
 
@@ -44,7 +47,10 @@ interface StoredCopy extends Copy {
   readonly trashStart: TrashStart | undefined;
 }
 
-/** The status reports a deletion for space for this long, which is enough for a notification. */
+/**
+ * How long the status reports that data was deleted early for lack of space. This is long enough for a notification to
+ * be sent.
+ */
 const EARLY_DELETION_REPORT_MS = 3_600_000;
 
 const never = new AbortController().signal;
@@ -55,7 +61,10 @@ const never = new AbortController().signal;
  */
 export class NodeCopies {
   readonly #options: NodeCopiesOptions;
-  /** The records whose current data was unreachable at the last review. */
+  /**
+   * The IDs of the volume records whose current data the managers last reported as unreachable. Their copies do not
+   * expire.
+   */
   #unreachableIds: ReadonlySet<string> = new Set();
   /** The volumes in the trash that are being read. */
   readonly #readers = new Set<{ readonly id: string }>();
@@ -66,7 +75,7 @@ export class NodeCopies {
     this.#options = options;
   }
 
-  /** Whether the trash has a volume. The managers review the copies of such a node even if it has no pool. */
+  /** Whether the trash has a volume. The managers must then review this node's copies, even if it has no btrfs pool. */
   get hasTrashedVolumes(): boolean {
     return this.#options.trash.list().length > 0;
   }
@@ -136,7 +145,10 @@ export class NodeCopies {
     return isRemoved;
   }
 
-  /** Like `trashVolume`, but it has the engine remove any other volume, such as that of a plugin. */
+  /**
+   * Removes a volume. The cluster's data goes to the trash, and the engine removes any other volume, such as that of a
+   * plugin.
+   */
   async removeVolume(name: string, isKnown: boolean, signal: AbortSignal): Promise<void> {
     if (!(await this.trashVolume(name, isKnown, signal))) await this.#options.volumes.deleteVolume(name);
   }
@@ -148,8 +160,8 @@ export class NodeCopies {
   }
 
   /**
-   * Returns the function with which one swap moves the data that it replaces to the trash. See `VolumeTrash.addReplaced`.
-   * All its volumes get the same time, so that they can be restored together.
+   * Returns the function with which one swap moves the data that it replaces to the trash. All volumes of the swap get
+   * the same removal time, so that they can be restored together.
    */
   startReplacement(): (name: string, replacement: Replacement) => Promise<void> {
     const { trash, newId, wall } = this.#options;
@@ -166,7 +178,8 @@ export class NodeCopies {
   async deletePreviewVolume(name: string, signal: AbortSignal): Promise<void> {
     const { marks, snapshots, trash, volumes } = this.#options;
     const mark = await marks.markOf(name, signal);
-    // A preview cannot be removed during the restore of a dump, so the hold of one no longer matters.
+    // Holds are ignored here. Only the restore of a dump holds a trashed volume, and a preview cannot be removed while
+    // one is running.
     for (const { Trash } of trash.list().filter(({ Trash }) => Trash.Volume === name))
       await disposeOf('preview', () => trash.deleteIf(Trash.ID, () => !this.#isBeingRead(Trash.ID)));
     for (const { id } of snapshots.list().filter(({ recordId }) => recordId === mark?.ID))
@@ -197,8 +210,9 @@ export class NodeCopies {
   }
 
   /**
-   * Applies what the managers know about the records. The snapshots of a removed record go to the trash, and the trash
-   * expires. A node without managers therefore never empties its trash, unless its disk fills.
+   * Applies the managers' report on the volume records of which this node has copies. The snapshots of a removed record
+   * go to the trash, and copies that have been there for seven days are deleted. A node without managers therefore
+   * never empties its trash, unless its disk fills.
    */
   async review(
     { clusterId, now, removedIds, unreachableIds, revertibleIds }: CopyReview,
@@ -218,7 +232,8 @@ export class NodeCopies {
     await trash.settle(signal);
     await trash.releaseHolds(revertibleIds);
     for (const stored of this.#stored().filter(({ isInTrash }) => isInTrash)) {
-      // The store time of another cluster says nothing about this one.
+      // Restart the seven days if they began in another cluster, because the store times of two clusters cannot be
+      // compared.
       const start = stored.trashStart?.ClusterID === clusterId ? stored.trashStart : undefined;
       if (start === undefined || start.At > now) await this.#setTrashStart(stored, { ClusterID: clusterId, At: now });
       else if (await this.#delete(stored, (copy) => ({ cause: 'expiry', copy, ageMs: now - start.At })))
@@ -249,12 +264,15 @@ export class NodeCopies {
     return true;
   }
 
-  /** Reports whether a nearly full pool or disk has a copy that it may give up. */
+  /** Reports whether a nearly full pool or disk has a copy that may be deleted for space. */
   canFreeSpace(place: StoredCopy['place']): boolean {
     return this.#chooseForSpace(place).length > 0;
   }
 
-  /** Deletes the next copies that a nearly full pool or disk gives up. Returns false if there are none. */
+  /**
+   * Deletes the next copies that may be deleted to free space in a nearly full pool or disk. Returns false if there are
+   * none.
+   */
   async freeSpace(place: StoredCopy['place']): Promise<boolean> {
     const chosen = this.#chooseForSpace(place);
     for (const stored of chosen) {
@@ -266,7 +284,7 @@ export class NodeCopies {
     return chosen.length > 0;
   }
 
-  /** Old snapshots go first, and then the oldest trash. */
+  /** Chooses the next copies to delete for space: first old snapshots, and then the oldest trash. */
   #chooseForSpace(place: StoredCopy['place']): StoredCopy[] {
     const isDeletable = (copy: StoredCopy) =>
       copy.place === place && decideDeletion({ cause: 'space', copy }) === 'delete';
@@ -275,7 +293,10 @@ export class NodeCopies {
     return old.length > 0 ? old : chooseFromTrash(this.#stored().filter(isDeletable));
   }
 
-  /** Asks `decideDeletion` under the lock of the copy's storage, because a copy can get a hold at any time. */
+  /**
+   * Deletes a copy if `decideDeletion` allows it. The decision is made under the lock of the copy's storage, because a
+   * copy can get a hold at any time.
+   */
   #delete({ id, form }: StoredCopy, requestFor: (copy: Copy) => DeletionRequest): Promise<boolean> {
     const { snapshots, trash } = this.#options;
     const isAllowed = (copy: Copy) => decideDeletion(requestFor(copy)) === 'delete';
@@ -301,7 +322,10 @@ export class NodeCopies {
     ];
   }
 
-  /** Returns the volume that has the name of a snapshot, if it has a mark. It can belong to another record. */
+  /**
+   * Returns the live volume that has the same name as a snapshot's volume, as a copy. The result is empty if that
+   * volume has no mark. It can belong to another record than the snapshot.
+   */
   async #liveCopyOf({ volume }: LocalSnapshot): Promise<Copy[]> {
     const mark = await this.#options.marks.markOf(volume, never);
     if (mark === undefined) return [];
@@ -352,7 +376,10 @@ export class NodeCopies {
   }
 }
 
-/** Returns the oldest copy in the trash. The history of a removed volume goes before any volume's last state. */
+/**
+ * Chooses the oldest copy in the trash. The older snapshots of removed volumes are chosen before the last state of any
+ * volume.
+ */
 function chooseFromTrash(copies: readonly StoredCopy[]): StoredCopy[] {
   const oldestFirst = copies
     .filter(({ isInTrash }) => isInTrash)

@@ -77,7 +77,7 @@ function volumeStorage(engines: HostEngines): VolumeStorage {
   };
 }
 
-/** A volume whose files the daemon cannot see must not be taken for an empty one. */
+/** Throws if the daemon cannot see a volume's directory, so that such a volume is not mistaken for an empty one. */
 async function requireAccess(name: string, directory: string): Promise<void> {
   const allVolumes = dirname(dirname(directory));
   if (process.getuid?.() === 0 && (await identityOf(allVolumes)) !== undefined) return;

@@ -6,10 +6,11 @@ import type { VolumeTransport } from '../transport/transport.ts';
 export type CopyTransport = Pick<VolumeTransport, 'listCopyRecords' | 'reviewCopies'>;
 
 /**
- * Tells a node the state of the records of which it has copies. It is safe to repeat, and the simulator runs it too.
+ * Tells a node the state of the volume records of which it has copies, so that it can expire its trash. The call is
+ * idempotent, and the simulator runs it too.
  *
- * The store is read after the node has responded. A record that is missing then was removed, and is not one that was
- * created during the call.
+ * The store is read only after the node has listed its records. This avoids a race: a record that is missing then was
+ * really removed, and is not one that was created during the call.
  */
 export async function reviewCopies(
   {

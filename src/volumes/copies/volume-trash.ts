@@ -41,9 +41,12 @@ interface NewEntry {
 export interface Replacement {
   /** The name of the volume in the trash. A repeated swap uses the same one. */
   readonly keptName: string;
-  /** The ID of the operation, if it can put the data back. */
+  /**
+   * The ID of the operation that may still put the data back. The data is not deleted until that operation has
+   * finished.
+   */
   readonly heldBy: string | undefined;
-  /** Gives the data to that volume in one atomic step. */
+  /** Moves the replaced data into the volume `keptName`, in one atomic step. */
   readonly moveData: () => Promise<void>;
 }
 
@@ -58,7 +61,10 @@ export class VolumeTrash {
   readonly #marks: VolumeMarks;
   /** The marks of the volumes, by the IDs of their copies. */
   readonly #volumes = new Map<string, TrashedVolume>();
-  /** Keeps `settle` from taking a removal in progress for one that a crash has interrupted. */
+  /**
+   * Serializes changes, so that the cleanup after a crash does not mistake a removal in progress for an interrupted
+   * one.
+   */
   readonly #lock = new Semaphore(1);
 
   constructor(storage: VolumeStorage, marks: VolumeMarks, stored: readonly TrashedVolume[]) {
@@ -95,8 +101,8 @@ export class VolumeTrash {
   }
 
   /**
-   * Moves the data of a volume to the trash, because a swap is about to replace it. The volume stays, but without its
-   * mark, so that no task takes the result of an abandoned swap for the data that it knows.
+   * Moves the data of a volume to the trash, because a swap is about to replace it. The volume stays, but loses its
+   * mark. If the swap is abandoned, no task can then mistake what it left for the recorded data.
    */
   addReplaced(name: string, entry: NewEntry, { keptName, heldBy, moveData }: Replacement): Promise<void> {
     return this.#lock.run(async () => {
@@ -123,7 +129,7 @@ export class VolumeTrash {
     });
   }
 
-  /** Ends the holds of all operations but these. */
+  /** Releases the holds on trashed volumes, except those of the given operations. */
   releaseHolds(revertibleIds: readonly string[]): Promise<void> {
     return this.#lock.run(async () => {
       for (const mark of this.list()) {
@@ -133,7 +139,10 @@ export class VolumeTrash {
     });
   }
 
-  /** Drops the entries whose data never arrived, and those whose volume someone has deleted in a Docker Engine. */
+  /**
+   * Cleans up the trash. It drops the entries whose data never arrived because of a crash, and those whose volume
+   * someone has deleted directly in a Docker Engine.
+   */
   settle(signal: AbortSignal): Promise<void> {
     return this.#lock.run(async () => {
       for (const mark of this.list()) {
@@ -143,7 +152,7 @@ export class VolumeTrash {
     }, signal);
   }
 
-  /** Stores when the seven days of a volume have begun. */
+  /** Stores the time from which a volume's seven days in the trash are counted. */
   setStart(id: string, Start: TrashStart): Promise<void> {
     return this.#lock.run(async () => {
       const mark = this.#volumes.get(id);
@@ -151,7 +160,7 @@ export class VolumeTrash {
     });
   }
 
-  /** Deletes a volume for good if `isAllowed` returns true under the lock. Returns whether it is gone. */
+  /** Deletes a volume permanently if `isAllowed` returns true under the lock. Returns whether the volume is gone. */
   deleteIf(id: string, isAllowed: (mark: TrashedVolume) => boolean): Promise<boolean> {
     return this.#lock.run(async () => {
       const mark = this.#volumes.get(id);
@@ -210,7 +219,8 @@ export class VolumeTrash {
       await this.#storage.moveData(name, Name);
       await disposeOf('empty', () => this.#storage.deleteVolume(name));
     } catch (error) {
-      // For example, a container has been created with the volume in the meantime.
+      // The removal has failed, for example because a container was created with the volume in the meantime. Find out
+      // where the data is.
       const hasMoved = (await this.#storage.inspect(Name, never))?.hasData === true;
       if (hasMoved) await this.#storage.moveData(Name, name);
       await this.#marks.set(name, original);
@@ -218,7 +228,8 @@ export class VolumeTrash {
     } finally {
       await this.#conclude(mark);
     }
-    // The mark no longer matches any volume. It tells a later volume of this name from the one that had the data.
+    // Keep the old mark, although its volume is gone. It shows that a later volume of this name is not the one that had
+    // the data.
     await this.#marks.set(name, original);
   }
 

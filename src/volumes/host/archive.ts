@@ -15,12 +15,20 @@ const SETTABLE_ATTRIBUTES = [
   '--xattrs',
   ...['user.*', 'system.*', 'btrfs.*', 'security.capability'].map((names) => `--xattrs-include=${names}`),
 ];
-/** tar can pack a longer path, but it cannot unpack one. This is `PATH_MAX` without the final zero. */
+/**
+ * The longest path that tar can unpack, although it can pack longer ones. This is `PATH_MAX` without the final zero.
+ */
 const MAX_PATH_BYTES = 4_095;
 const QUOTED_PATH_CHARACTERS = 100;
-/** The same files must result in the same bytes, so that restic stores them once. */
+/**
+ * The options that make tar's output reproducible. The same files must result in the same bytes, so that restic stores
+ * them once.
+ */
 const REPRODUCIBLE = ['--sort=name', '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime'];
-/** Without `--ignore-zeros`, a zeroed header would silently end the archive. */
+/**
+ * The options that make tar read its whole input. Without `--ignore-zeros`, a zeroed header would silently end the
+ * archive.
+ */
 const READ_ALL = ['--ignore-zeros', '--read-full-records'];
 
 /** Yields an archive of a directory. It throws if a file could not be read, changed in the meantime, or could not be unpacked. */
@@ -31,7 +39,10 @@ export async function* pack(directory: string, signal: AbortSignal): AsyncGenera
   yield* tar('reading the volume', { directory, readOnly: true, args, signal });
 }
 
-/** One such path would make the whole snapshot fail to restore, which nobody would notice until it is needed. */
+/**
+ * Throws if a directory has a path that is too long for tar to unpack. One such path would make the whole backup fail
+ * to restore, which nobody would notice until it is needed.
+ */
 async function rejectLongPaths(directory: string, signal: AbortSignal): Promise<void> {
   // In the C locale, each `?` matches one byte. The paths start with `./`, as they do in the archive.
   const find = ['env', '--chdir=/volume', 'LC_ALL=C', 'find', '.', '-path', `${'?'.repeat(MAX_PATH_BYTES + 1)}*`];
@@ -75,6 +86,6 @@ interface TarRun {
 async function* tar(what: string, { directory, readOnly, args, input, signal }: TarRun): AsyncGenerator<Buffer> {
   const command = jailCommand(jailOf(directory, readOnly), ['tar', ...COMMON, ...args]);
   const status = yield* streamProgram(command, { env: TOOL_ENVIRONMENT, input, signal });
-  // An attribute that tar cannot set is only a warning.
+  // Treat any output on stderr as a failure, because tar only warns about an attribute that it cannot set.
   if (status.code !== 0 || status.stderr !== '') throw failed(`${what} failed: ${describeExit(status)}`);
 }

@@ -15,7 +15,7 @@ export interface HostEngines {
   readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer' | 'removeContainer'>;
   readonly volumes: VolumeEngine;
   readonly pool?: VolumePool;
-  /** Returns where this node has a host path. It differs only in a lab. */
+  /** Maps a host path to its location on this node. The two differ only in a lab, whose nodes share one machine. */
   readonly locatePath?: (path: string) => string;
 }
 
@@ -35,7 +35,10 @@ export async function findDirectory(
   return directory;
 }
 
-/** Like `findDirectory`, for a volume whose data is to be replaced. That data may be lost, and the directory then leads nowhere. */
+/**
+ * Returns the directory of a volume whose data is to be replaced, or `undefined` if there is no such volume. The old
+ * data need not be reachable: if it is lost, the directory is a broken link.
+ */
 export async function findTarget(
   engines: HostEngines,
   volume: VolumeReference,
@@ -62,7 +65,7 @@ async function locateDirectory(
   } catch (error) {
     throw refused(messageOf(error));
   }
-  // The directory of such a volume is empty whenever no container uses it.
+  // Refuse a plugin's volume, and a local one with mount options. Its directory is empty whenever no container uses it.
   if (found.driver !== 'local' || Object.keys(found.options).length > 0)
     throw refused(`volume ${Name} has a driver or driver options, and only plain local volumes can be copied`);
   return await volumes.mountPoint(Name, signal);
@@ -76,7 +79,10 @@ export async function reserveInPool({ volumes, pool }: HostEngines, name: string
   await createPooledData(pool, volumes.dataPath(name), initial);
 }
 
-/** Both engines still list a local volume whose directory someone has deleted, but no container can mount it. This makes it an empty one. */
+/**
+ * Recreates the directory of a local volume as an empty one, if someone has deleted it. Both engines still list such a
+ * volume, but no container can mount it.
+ */
 export async function recreateDeletedDirectory(
   { volumes }: HostEngines,
   name: string,
@@ -93,7 +99,7 @@ export async function recreateDeletedDirectory(
   await mkdir(dataDirectory, { recursive: true });
 }
 
-/** Like `findDirectory`, but it refuses a volume that does not exist. */
+/** Returns the directory of a plain local volume. It refuses a volume that does not exist. */
 export async function requireDirectory(
   engines: HostEngines,
   volume: VolumeReference,
@@ -104,7 +110,10 @@ export async function requireDirectory(
   return directory;
 }
 
-/** Operators see these errors, and the name of a container would reveal a service of another stack. */
+/**
+ * Names a container in an error by its ID. Operators see these errors, and the container's name could reveal a service
+ * of another stack.
+ */
 export const describeContainer = ({ Id }: ContainerInspect): string => `container ${Id.slice(0, 12)}`;
 
 /** Returns the containers that mount a volume, whether or not they run. */
@@ -122,7 +131,8 @@ export async function inspectUsers(
 }
 
 /**
- * Removes the containers in the history of services, which keep a volume in use long after their tasks have ended.
+ * Removes the stopped containers of services' old tasks that mount a volume. They would keep the volume in use long
+ * after those tasks have exited.
  *
  * @throws {RucheError} `volume-operation-refused` if any other container mounts the volume.
  */

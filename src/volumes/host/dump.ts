@@ -15,9 +15,12 @@ const MAX_STDERR_CHARACTERS = 400;
 const STOP_TIMEOUT_MS = 30_000;
 
 const wrapped = (...args: string[]) => ['/bin/sh', '-c', readScript('backup-command.sh'), 'sh', ...args];
-/** An exec leads its own process group, whose ID is in the first line of stderr. That line also reports whether a pipeline can hide a failure. */
+/**
+ * Matches the first line that the wrapper script writes to stderr. It has the ID of the command's process group, and
+ * says `unchecked` if the shell has no `pipefail`, so that a pipeline can hide a failure.
+ */
 const GROUP_LINE = /^group (\d{1,10})( unchecked)?\n/;
-/** The first signal lets a script release its locks. */
+/** Stops a process group. It sends SIGTERM before SIGKILL, so that a script can release its locks. */
 const STOP_SCRIPT = 'kill -TERM "-$1" || exit 0; sleep 5; kill -KILL "-$1"';
 
 /**
@@ -46,7 +49,7 @@ export async function* dump(
     if (group !== undefined) stopGroup(engines, container.Id, group, log);
     group = undefined;
   };
-  // A stream whose reader is gone never reaches `finally`.
+  // Also stop the command on an abort. A generator whose reader is gone never reaches `finally`.
   signal.addEventListener('abort', stop);
   try {
     for (let next = await frames.next(); ; next = await frames.next()) {
@@ -94,7 +97,8 @@ export async function load(
   signal: AbortSignal,
 ): Promise<void> {
   const container = await requireRunning(engines, containerId, signal);
-  // The swap has made sure that all volumes are on one file system.
+  // One directory is enough to watch the free space, because the swap has checked that all volumes are on one file
+  // system.
   const [directory] = await Array.fromAsync(volumes, (volume) => requireDirectory(engines, volume, signal));
   if (directory === undefined) throw refused('a dump needs a volume');
   const inputFailed = new AbortController();
@@ -110,14 +114,17 @@ export async function load(
     }
   }
   const frames = engines.volumes.exec(container.Id, { Cmd: wrapped('load', command) }, space.signal, guardedInput());
-  // The reason of an abort is the cause of whatever the engine reports.
+  // If the command was aborted for lack of space, report that instead of the engine's error, which is only its effect.
   const { code, stderr } = await awaitExit(frames).finally(() => space.signal.throwIfAborted());
   if (code !== 0) throw failed(commandFailure('restore', [String(code)], stderr.trim()));
   if (!hasInputEnded) throw failed('the restore command has ended before the end of the dump');
   await syncFileSystem(directory, signal);
 }
 
-/** An engine also looks up names and prefixes, which could select another container once that of the task is gone. */
+/**
+ * Throws unless the container with exactly this ID is running. An engine also looks up names and prefixes, which could
+ * select another container once that of the task is gone.
+ */
 async function requireRunning({ engine }: HostEngines, id: string, signal: AbortSignal) {
   const container = await engine.inspectContainer(id, signal);
   if (container?.Id !== id || !container.State.Running) throw refused("the task's container is not running");
@@ -133,8 +140,9 @@ async function awaitExit(frames: AsyncGenerator<OutputFrame, number>): Promise<{
 }
 
 /**
- * Ends an abandoned command in the background. Otherwise, each retry of a dump that hangs would leave another one, with its locks and
- * connections. No engine kills the children of an exec, so a second exec does that, with only the container's own privileges.
+ * Kills an abandoned command in the background. Otherwise, each retry of a dump that hangs would leave another process,
+ * with its locks and connections. No engine kills the children of an exec, so a second exec does that, with only the
+ * container's own privileges.
  */
 function stopGroup({ volumes }: HostEngines, id: ContainerId, group: string, log: Pick<Log, 'warn'>): void {
   const command = { Cmd: ['/bin/sh', '-c', STOP_SCRIPT, 'sh', group] };

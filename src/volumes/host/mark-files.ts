@@ -7,7 +7,7 @@ import type { HostEngines } from './directories.ts';
 import type { MarkStorage, VolumeMark } from './marks.ts';
 import { identityOf, identityOfOwnDirectory } from './staging.ts';
 
-/** The fingerprint of data of which only the existence can be checked. */
+/** The fingerprint of data whose identity cannot be determined, such as a host path. Only its existence is checked. */
 const EXISTS = 'exists';
 
 /** Opens the directory that has one file for each marked volume. */
@@ -36,8 +36,12 @@ export async function readMarkFiles(directory: string): Promise<VolumeMark[]> {
 }
 
 /**
- * Both engines create a directory for each volume, with the data in a subdirectory. The outer one identifies the volume, because nothing is
- * mounted on it. A host path can be on any file system, and editors replace files, so its inode means nothing.
+ * Returns a text that changes when a volume is deleted and created again, or `undefined` if the volume or host path
+ * does not exist.
+ *
+ * Both engines create a directory for each volume, with the data in a subdirectory. The outer one identifies the
+ * volume, because nothing is mounted on it. A host path has no identity: it can be on any file system, and editors
+ * replace files, so its inode means nothing.
  */
 async function fingerprintOfData(
   { engine, volumes, locatePath }: HostEngines,
@@ -50,7 +54,8 @@ async function fingerprintOfData(
   const volume = await engine.findVolume(name, signal);
   if (volume === undefined) return undefined;
   if (volume.driver !== 'local' || !isRoot) return EXISTS;
-  // The embedded engine has its volumes in the state directory. Each sync to a standby gets here twice.
+  // The embedded engine keeps its volumes on the daemon's own disk, so the cheaper check that starts no program is
+  // safe. That matters because each sync to a standby calls this twice.
   const identify = volumes.dataPath === undefined ? identityOf : identityOfOwnDirectory;
   // The daemon cannot see the directories of an engine that is in a container.
   return (await identify(dirname(await volumes.mountPoint(name, signal)))) ?? EXISTS;

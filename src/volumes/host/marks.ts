@@ -4,21 +4,33 @@ import { failed } from '../errors.ts';
 
 const UNKNOWN_ID = '';
 
-/** What a node has noted about one of its volumes. It is not a label, because engines cannot add one to an existing volume. */
+/**
+ * A mark is what a node stores about one of its volumes: the volume record and the generation whose data it has. It is
+ * not a label, because engines cannot add one to an existing volume.
+ */
 export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Generation' | 'IsRequired' | 'Hostnames'> {
-  /** It differs for a volume that was deleted and created again. */
+  /** Identifies the volume's directory. It differs for a volume that was deleted and created again. */
   readonly Fingerprint: string;
   /** A later generation is on another node. */
   readonly IsSuperseded?: true;
-  /** The volume had no ID when it was superseded, so it can have other data, such as that of a move which has just arrived. */
+  /**
+   * The volume's mark had no record ID when it was superseded. The volume may therefore have other data, such as that
+   * of a move which has just arrived.
+   */
   readonly IsUnidentified?: true;
   /** The superseded volume has gone to the trash. */
   readonly IsRetired?: true;
   /** The generation that a superseded volume contains. `Generation` is then that of its successor. */
   readonly DataGeneration?: number;
-  /** It is set if the volume does not descend from the copy on its standby, to the generation of that copy. */
+  /**
+   * Set if the volume has diverged from the copy on its standby, that is, does not descend from it. The value is the
+   * generation of that copy.
+   */
   readonly DivergedFrom?: number;
-  /** It is set if the volume is in the trash. The ID and the generation are those of the data, and can be unknown. */
+  /**
+   * Set if the volume is in the trash. The mark's ID and generation are then those of the trashed data, and can be
+   * unknown.
+   */
   readonly Trash?: TrashEntry;
 }
 
@@ -32,17 +44,23 @@ export interface TrashEntry {
   readonly At: number;
   readonly Start?: TrashStart;
   readonly IsPooled?: true;
-  /** The volume was that of a former primary. */
+  /** The volume was that of a former primary, so it has the writes that a failover has lost. */
   readonly HasLostWrites?: true;
   /** An operation has put other data in its place, on this node or on another. */
   readonly IsReplaced?: true;
-  /** The ID of the restore that puts the data back if it fails. A review ends this hold. */
+  /**
+   * The ID of the restore that puts the data back if it fails. The hold is released when the managers report that this
+   * restore has finished.
+   */
   readonly HeldBy?: string;
-  /** The data may not have arrived yet. */
+  /** The entry is written before the data is moved. While this is set, the data may not have arrived yet. */
   readonly IsPending?: true;
 }
 
-/** The store time of the first review that has found a copy in the trash. Its seven days count from then. */
+/**
+ * The store time at which the managers first reviewed a copy in the trash. Its seven days count from then, so that a
+ * jump of the node's clock cannot shorten them.
+ */
 export interface TrashStart {
   readonly ClusterID: string;
   readonly At: Instant;
@@ -58,16 +76,23 @@ export function dataGenerationOf({ ID, Generation, IsSuperseded, DataGeneration 
   return ID === UNKNOWN_ID ? undefined : Generation;
 }
 
-/** @param known The volume's mark, if it has the expected ID and at least the expected generation. */
+/**
+ * Returns the mark that a volume should have, given what the managers expect of it.
+ *
+ * @param known The volume's present mark, if it has the expected ID and at least the expected generation.
+ */
 function updatedMark(expected: ExpectedVolume, Fingerprint: string, known: VolumeMark | undefined): VolumeMark {
   const { ID, Name, IsRequired } = expected;
   const { Generation } = known ?? expected;
-  // The check before the start of a task has no hostnames.
+  // Keep the known hostnames if the request has none, as is the case for the check before a task starts.
   const Hostnames = expected.Hostnames ?? known?.Hostnames;
   return { ID, Name, Generation, IsRequired, Fingerprint, ...(Hostnames && { Hostnames }) };
 }
 
-/** A record whose generation has risen above that of the standby's copy has left the divergence behind. */
+/**
+ * Returns the divergence that a mark still records. It no longer applies once the record's generation is above that of
+ * the standby's copy, because the user has then chosen which data continues.
+ */
 function findDivergence(
   mark: VolumeMark | undefined,
   fingerprint: string,
@@ -90,9 +115,15 @@ export interface MarkStorage {
 /** Decides whether this node has the data that a volume record stands for. See docs/decisions/80-volume-records.md. */
 export class VolumeMarks {
   readonly #storage: MarkStorage;
-  /** Guards each read of a mark with the write that follows. Fingerprints are taken outside of it, because a host path can hang. */
+  /**
+   * Makes each read of a mark atomic with the write that follows. Fingerprints are taken outside this lock, because a
+   * host path can hang.
+   */
   readonly #lock = new Semaphore(1);
-  /** A canceled request can still be running when it is repeated. */
+  /**
+   * Serializes the moves of superseded volumes to the trash. A canceled request can still be running when it is
+   * repeated.
+   */
   readonly #retiring = new Semaphore(1);
 
   constructor(storage: MarkStorage) {
@@ -108,8 +139,8 @@ export class VolumeMarks {
       const isMarkedVolume = mark !== undefined && mark.Fingerprint === Fingerprint;
       const isKnown = mark?.ID === expected.ID && mark.Generation >= expected.Generation;
       const hasReturned = mark?.ID === expected.ID && !isKnown;
-      // Managers whose state was restored still expect a retired volume, and must not take its data for lost. A new volume
-      // would start empty.
+      // Managers whose state was restored from a backup can still expect a volume that this node has moved to the trash
+      // as superseded. Report it as outdated and not as lost, or they would start the task with a new, empty volume.
       const expectsRetired = isKnown && mark.IsRetired && State !== 'new';
       if (Fingerprint === undefined) return { problem: expectsRetired ? 'superseded' : 'missing' };
       if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
@@ -151,8 +182,9 @@ export class VolumeMarks {
   }
 
   /**
-   * Saves and then removes this node's volume, if it is known to have an earlier generation of `current`. A request can be late, so
-   * this is checked again under the lock, which every way of putting a volume back into use takes first.
+   * Saves and then removes this node's volume, if it is known to have an earlier generation than `current`. A request
+   * can arrive late, so the check is repeated under the lock. Everything that puts a volume back into use takes that
+   * lock first.
    */
   retire(
     current: ExpectedVolume,
@@ -173,7 +205,10 @@ export class VolumeMarks {
     }, signal);
   }
 
-  /** Keeps a prune from deleting data without an ID: it has just arrived, or other data has replaced it. */
+  /**
+   * Marks a volume without naming a record, so that a prune does not delete it. This is for data that has just arrived,
+   * or that other data has replaced.
+   */
   async protect(Name: string, signal: AbortSignal): Promise<void> {
     const Fingerprint = await this.#storage.fingerprint(Name, signal);
     if (Fingerprint === undefined) return;
@@ -193,7 +228,11 @@ export class VolumeMarks {
     return this.#lock.run(() => (mark === undefined ? this.#storage.remove(name) : this.#storage.write(mark)));
   }
 
-  /** @throws {RucheError} `volume-operation-failed` if the volume does not exist. */
+  /**
+   * Returns the fingerprint that identifies a volume's directory.
+   *
+   * @throws {RucheError} `volume-operation-failed` if the volume does not exist.
+   */
   async requireFingerprint(name: string, signal: AbortSignal): Promise<string> {
     const fingerprint = await this.#storage.fingerprint(name, signal);
     if (fingerprint === undefined) throw failed(`volume ${name} has disappeared`);

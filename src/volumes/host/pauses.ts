@@ -21,7 +21,7 @@ export class Pauses {
   readonly #lock = new Semaphore(1);
   /** The containers that this daemon must resume, with the copies that still need each of them paused. */
   readonly #holders = new Map<ContainerId, Set<object>>();
-  /** The functions that cancel the guards. */
+  /** For each paused container, the function that cancels its guard process. */
   readonly #guards = new Map<ContainerId, () => void>();
   #retry: NodeJS.Timeout | undefined;
 

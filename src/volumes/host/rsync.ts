@@ -39,20 +39,29 @@ const REMOTE_SHELL = `sh -c 'setsid --fork cat >&4; exec cat <&3' sh`;
 /** With these codes, rsync reports files that it could not copy, or that have vanished. */
 const PARTIAL_TRANSFER_CODES = [23, 24];
 const NOT_FOUND_CODE = 127;
-/** These errors of the receiver would occur again, so a live pass reports them before the tasks are stopped. */
+/**
+ * Matches the receiver's errors that a retry would not fix. The copy that runs beside the tasks reports them, so that
+ * the move fails before any task is stopped.
+ */
 const LASTING_ERROR = /: (No space left on device|Disk quota exceeded|Operation not supported) \(\d+\)$/m;
 
 function inJail(directory: string, readOnly: boolean, command: readonly string[]) {
   return jailCommand({ mounts: [{ kind: 'bind', source: directory, target: '/volume', readOnly }] }, command);
 }
 
-/** Files that change during a live pass are left to the next one. */
+/**
+ * Reports whether an exit code of rsync counts as success. While the tasks still run, files may change or vanish, and
+ * the next run copies them.
+ */
 function hasSucceeded(code: number, pass: SyncPass): boolean {
   if (code === NOT_FOUND_CODE) throw refused('rsync is not installed; install it on both nodes');
   return code === 0 || (pass === 'live' && PARTIAL_TRANSFER_CODES.includes(code));
 }
 
-/** Serves a directory. Returns false if it has ended because of the receiver, which then has the better error. */
+/**
+ * Runs the sending end of rsync on a directory. Returns false if it has failed because of the receiver, which then has
+ * the more useful error.
+ */
 export async function* send(
   directory: string,
   pass: SyncPass,
@@ -91,8 +100,8 @@ export async function* receive(
 }
 
 /**
- * Leaves each file with one name. rsync restores the links that the source still has, but it would never break one that the source has
- * broken since the last pass.
+ * Removes all but one name of each file with hard links. rsync then restores the links that the source still has. On
+ * its own, it would never break a link that the source has broken since the last run.
  */
 async function separateHardLinks(directory: string, signal: AbortSignal): Promise<void> {
   const command = inJail(directory, false, ['find', '/volume', '!', '-type', 'd', '-links', '+1', '-delete']);

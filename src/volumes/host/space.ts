@@ -9,7 +9,10 @@ import { isPooled } from '../pool/pooled-data.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import { watchWhile } from '../streams.ts';
 
-/** A fast disk takes about 100 MB in this time, which is a small part of the default threshold. */
+/**
+ * How often the free space is checked during a copy. A fast disk writes about 100 MB in this time, which is a small
+ * part of the default threshold for disk pressure.
+ */
 export const SPACE_CHECK_MS = 100;
 
 export interface SpaceLimits {

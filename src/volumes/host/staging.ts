@@ -62,11 +62,14 @@ interface Bookkeeping {
   readonly copies: NodeCopies;
 }
 
-/** These volumes have no stack label, so no operator can mount them. */
+/** Returns a reference to a helper volume, such as a staged one. It has no stack label, so no operator can mount it. */
 const unowned = (Name: string): VolumeReference => ({ Name, Labels: {} });
 const stagedVolume = ({ volume, operationId }: Staging) => unowned(stagedVolumeName(volume.Name, operationId));
 const keptVolume = ({ volume, operationId }: Staging) => unowned(keptVolumeName(volume.Name, operationId));
-/** A node can be upgraded between a swap and its reversal. */
+/**
+ * Returns the name under which version 0.5 kept the data that a swap replaced. It is still needed, because a node can
+ * be upgraded between a swap and its reversal.
+ */
 const keptByVersion05 = ({ volume, operationId }: Staging) =>
   unowned(`${volume.Name.slice(0, 230)}-before-${operationId.slice(0, 8)}`);
 
@@ -84,7 +87,10 @@ export async function stage(
   await syncFileSystem(directory, signal);
 }
 
-/** Like `stage`, for a volume that a dump of `sizeBytes` is loaded into after the swap. Returns the receipt that `swap` needs. */
+/**
+ * Stages an empty volume, into which a dump of `sizeBytes` is loaded after the swap. Returns the receipt that `swap`
+ * needs.
+ */
 export async function stageEmpty(
   engines: HostEngines,
   limits: SpaceLimits,
@@ -93,7 +99,8 @@ export async function stageEmpty(
 ): Promise<string> {
   const directory = await createStaged(engines, limits, staging, signal);
   const current = await findTarget(engines, staging.volume, signal);
-  // A job may have given the volume to the service's user, and it does not run again.
+  // Copy the owner and the mode of the current directory. A job may have given the volume to the service's user, and
+  // that job does not run again.
   if (current !== undefined && (await identityOf(current)) !== undefined) {
     const { uid, gid, mode } = await stat(current);
     await chown(directory, uid, gid);
@@ -109,7 +116,7 @@ export async function stageClone(
   snapshot: string,
   signal: AbortSignal,
 ): Promise<string> {
-  // No task stops for a volume that the swap would refuse.
+  // Check now that the swap would accept the volume, so that no task is stopped in vain.
   await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await disposeOf('incomplete', () => engines.volumes.remove(staged.Name));
@@ -123,7 +130,7 @@ async function createStaged(
   staging: Staging & { readonly sizeBytes: number },
   signal: AbortSignal,
 ): Promise<string> {
-  // A volume that the swap would refuse is not worth the transfer.
+  // Check now that the swap would accept the volume, so that the data is not transferred in vain.
   await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await disposeOf('incomplete', () => engines.volumes.remove(staged.Name));
@@ -133,7 +140,10 @@ async function createStaged(
   return directory;
 }
 
-/** Like `stage`, for a user's archive, which can be read only once. Returns the receipt that `swap` needs. */
+/**
+ * Unpacks a user's archive into a staged volume. The archive can be read only once, so it is checked while it is
+ * unpacked. Returns the receipt that `swap` needs.
+ */
 export async function stageImport(
   engines: HostEngines,
   limits: SpaceLimits,
@@ -165,14 +175,14 @@ export async function* receiveStaged(
     await reserveInPool(engines, staged.Name, { sizeBytes: sizeBytes ?? 0 });
   const directory = await (pass === 'live' ? createVolume : requireDirectory)(engines, staged, signal);
   if (sizeBytes !== undefined) await requireSpace(limits, directory, sizeBytes - (await measure(directory, signal)));
-  // A verification writes nothing, so the sync of the previous pass can overlap with it.
+  // A verification writes nothing, so the data of the previous run can be flushed to disk at the same time.
   const earlySync = isReadOnlyPass(pass) ? Promise.allSettled([syncFileSystem(directory, signal)]) : undefined;
   using space = isReadOnlyPass(pass) ? undefined : watchSpace(limits, directory, signal);
   const difference = yield* receive(directory, pass, input, space?.signal ?? signal);
   if (difference !== undefined) return { difference };
   const [synced] = (await earlySync) ?? [];
   if (synced?.status === 'rejected') throw synced.reason;
-  // This keeps the bulk of the writes out of the time in which the tasks are stopped.
+  // Flush while the tasks still run, so that little remains to be written while they are stopped.
   if (pass === 'live') await syncFileSystem(directory, signal);
   return { receipt: await receiptOf(directory) };
 }
@@ -231,7 +241,7 @@ export async function revert(
     if (await hasData(previous)) {
       await requireUnused(engines, volume.Name, signal);
       const directory = (await findDirectory(engines, volume, signal)) ?? (await createVolume(engines, volume, signal));
-      // This comes before any write, because the disk may be full.
+      // Delete the new data before writing anything, because the disk may be full.
       await disposeOf('incomplete', async () => {
         if (engines.pool !== undefined) await removePooledData(engines.pool, directory);
         await removeTree(directory);
@@ -254,9 +264,12 @@ interface Found extends Staging {
   readonly receipt: string;
   /** Undefined if the volume does not exist. */
   readonly directory: string | undefined;
-  /** Undefined if the volume has no directory, because an earlier attempt ended between its two renames. */
+  /**
+   * Identifies the volume's directory. It is undefined if there is none, because an earlier attempt was interrupted
+   * between its two renames.
+   */
   readonly identity: string | undefined;
-  /** The directory links to a pool that is gone, so it has no identity either. */
+  /** Whether the directory is a link into a btrfs pool that is gone. It then has no identity either. */
   readonly isDataLost: boolean;
 }
 
@@ -279,7 +292,8 @@ export async function swap(
       found.push({ operationId, volume, receipt, directory, identity: await identityOf(directory), isDataLost });
     }
     for (const one of found) if (!isDone(one)) await checkSwap(engines, one, signal);
-    // The embedded engine fills a volume from the image only for its first container.
+    // Remove the containers of old tasks, because the embedded engine fills an empty volume from the image only for its
+    // first container.
     if (request.startsEmpty) for (const { volume } of found) await removeEndedTasks(engines, volume.Name, signal);
   } catch (error) {
     const isRefused = error instanceof RucheError && error.code === 'volume-operation-refused';
@@ -346,7 +360,7 @@ async function swapOne(
   const staged = await requireDirectory(engines, stagedVolume(one), signal);
   const directory = one.directory ?? (await createVolume(engines, one.volume, signal));
   const replaced = await subvolumeOf(directory);
-  // No snapshot of the replaced data will follow, so nothing else would end the report of a failed one.
+  // Clear any report of a failed snapshot of the replaced data. No later snapshot of it would do so.
   if (replaced !== undefined) engines.pool?.snapshots.failures.delete(replaced);
   const kept = keptVolume(one);
   await trashReplaced({
@@ -412,12 +426,16 @@ export async function identityOf(directory: string | undefined): Promise<string 
   return await identityOfOwnDirectory(directory);
 }
 
-/** Like `identityOf`, for a directory on the daemon's own disk. It starts no program. */
+/**
+ * Returns a text that identifies a directory on the daemon's own disk, or `undefined` if it does not exist. It starts
+ * no program to guard against a hanging file share.
+ */
 export async function identityOfOwnDirectory(directory: string): Promise<string | undefined> {
   const stats = await stat(directory, { bigint: true }).catch(undefinedIfNotFound);
   if (stats === undefined) return undefined;
   const inode = `${stats.ino}-${stats.birthtimeNs}`;
-  // A clone of a snapshot has the inode numbers and the birth times of its original.
+  // For a volume in the pool, include its subvolume. A clone of a snapshot has the same inode numbers and birth times
+  // as its original.
   const subvolume = await subvolumeOf(directory);
   return subvolume === undefined ? inode : `${inode}-${basename(subvolume)}`;
 }

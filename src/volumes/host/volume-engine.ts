@@ -36,7 +36,7 @@ export interface VolumeEngine {
   findContainer(id: string): Promise<ListedContainer | undefined>;
   pause(id: ContainerId): Promise<void>;
   unpause(id: ContainerId): Promise<void>;
-  /** Returns a command that does the same as `unpause` without this daemon, if there is one. */
+  /** Returns a command that unpauses a container without this daemon, if the engine has one. */
   resumeCommand(id: ContainerId): readonly string[] | undefined;
   /**
    * Runs a command in a container, yields its output with back pressure, and returns its exit code.
@@ -105,7 +105,7 @@ async function feed(stream: ProcessStream, input: AsyncIterable<Uint8Array>): Pr
 }
 
 const DOCKER_TIMEOUT_MS = 60_000;
-/** Measuring and removing visit every file. */
+/** The time limit for measuring or removing a volume in a Docker Engine. It is long because both visit every file. */
 const DOCKER_TREE_TIMEOUT_MS = 30 * 60_000;
 
 /** A program for Node.js that sends the HTTP request in its argument. A host need not have the docker CLI or curl. */

@@ -61,7 +61,7 @@ import {
   verify,
 } from './staging.ts';
 
-/** Any viewer can ask for sizes, and measuring them visits every file. */
+/** How long the sizes of volumes are cached. Any viewer can ask for them, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
 const SIZE_TIMEOUT_MS = 10 * 60_000;
 
@@ -138,7 +138,7 @@ export class VolumeHost {
       case 'copy-records':
         return this.copies.listRecordIds();
       case 'copy-review':
-        // Nodes trust managers.
+        // The input is not validated, because nodes trust managers.
         return await this.copies.review((await json(input)) as CopyReview, signal);
       case 'copy-purge':
         return await this.copies.purge((await json(input)) as string[]);
@@ -151,7 +151,8 @@ export class VolumeHost {
       case 'digest':
         return yield* this.#readStopped(request.volume, signal, (directory) => digest(directory, signal));
       case 'digest-staged':
-        // It is not a step, because it only reads, and it runs beside the pass `compare`.
+        // This does not cancel the operation's running step, because it only reads, and must run beside rsync's
+        // comparison.
         return await digestStaged(engines, request, signal);
       case 'send':
         return yield* this.#send(request.volume, request.pass, input, signal);
@@ -201,21 +202,22 @@ export class VolumeHost {
     const { Name, State, IsPooled } = expectedVolume;
     if (State === 'new' && IsPooled) await reserveInPool(this.#engines, Name, { sizeBytes: 0 });
     const directory = this.#dataPath(Name);
-    // The engine would create a new volume that is missing, but it cannot replace a link.
+    // Check for a link whose data is lost with the pool. The engine creates a volume that is missing, but it cannot
+    // replace a broken link.
     if (directory !== undefined && State !== 'new' && (await isLost(this.#engines.pool, directory)))
       return { problem: 'missing' };
     if (directory !== undefined) await requireReachable(Name, directory);
     return await this.marks.check(expectedVolume, signal);
   }
 
-  /** See `stageClone`. */
+  /** Stages a writable clone of the btrfs snapshot at a path. Returns the receipt that the swap needs. */
   stageClone(staging: Staging, snapshot: string, signal: AbortSignal): Promise<string> {
     return resultOf(
       this.#step(staging.operationId, signal, (inner) => stageClone(this.#engines, staging, snapshot, inner)),
     );
   }
 
-  /** Like `stageClone`, for the files in a directory outside the pool. */
+  /** Stages a copy of the files in a directory outside the pool. Returns the receipt that the swap needs. */
   stageDirectory(staging: Staging, directory: string, signal: AbortSignal): Promise<string> {
     return resultOf(
       this.#step(staging.operationId, signal, async (inner) => {
@@ -271,7 +273,10 @@ export class VolumeHost {
     return VOLUME_NAME.test(name) ? this.#engines.volumes.dataPath?.(name) : undefined;
   }
 
-  /** Runs one step of a staging operation. It first ends the previous step, which a former leader may have left running. */
+  /**
+   * Runs one step of a staging operation. It first aborts the previous step, which a former leader may have left
+   * running.
+   */
   async *#step<T>(
     operationId: string,
     signal: AbortSignal,
@@ -288,7 +293,8 @@ export class VolumeHost {
       combined.throwIfAborted();
       const running = work(combined);
       if (running instanceof Promise) return await running;
-      // A stream whose reader is gone never continues, and the abort has killed its program.
+      // Count the step as finished on an abort. A generator whose reader is gone never continues, and the abort has
+      // killed its program.
       combined.addEventListener('abort', () => ended.resolve());
       return yield* running;
     } finally {
@@ -297,7 +303,7 @@ export class VolumeHost {
     }
   }
 
-  /** A host path is never deleted. */
+  /** Drops the mark of a volume, and removes the volume if the request says so. A host path is never deleted. */
   async #forget(
     { volume: { Name, Labels }, deletesData, isPreview }: ForgetRequest,
     signal: AbortSignal,
@@ -322,7 +328,10 @@ export class VolumeHost {
     await this.marks.forget(Name, signal);
   }
 
-  /** See `pruneUnprotected`. */
+  /**
+   * Prunes unused volumes as the engine would, but spares the data that the cluster needs, and moves its other data to
+   * the trash.
+   */
   prune(filters: PruneFilters, signal: AbortSignal): Promise<PruneReport | undefined> {
     return pruneUnprotected(this.#engines.volumes, this, filters, signal);
   }
@@ -401,7 +410,10 @@ export class VolumeHost {
     return yield* this.#readStopped(volume, signal, (directory) => send(directory, pass, input, signal));
   }
 
-  /** Like `#readUnused`, for a move. That cannot accept a paused writer, which would continue on the old copy. */
+  /**
+   * Runs a reader of a volume's directory for a move, and fails unless every container that can write to it is stopped
+   * throughout. A paused writer is not enough, because it would continue on the old copy.
+   */
   async *#readStopped<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
     await this.requireStopped(volume.Name, signal);
     return yield* this.#readUnused(volume, signal, read);

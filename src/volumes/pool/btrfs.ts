@@ -12,7 +12,7 @@ import {
   undefinedIfNotFound,
 } from '../../os/index.ts';
 
-/** Most commands wait for a commit, which writes all dirty data of the pool. */
+/** The time limit of a btrfs command. Most wait for a commit, which writes all dirty data of the pool. */
 const COMMAND_TIMEOUT_MS = 5 * 60_000;
 /** The top directory of every subvolume has this inode number. */
 const SUBVOLUME_INODE = 256;
@@ -74,7 +74,10 @@ export async function hasDeviceErrors(sysfsDirectory: string): Promise<boolean> 
   return false;
 }
 
-/** The listing is not parsed, because a container chooses the names in it, and they can contain line breaks. */
+/**
+ * Reports whether a subvolume contains other subvolumes. The listing is only tested for being empty, because a
+ * container chooses the names in it, and they can contain line breaks.
+ */
 export async function hasNestedSubvolumes(subvolume: string, signal?: AbortSignal): Promise<boolean> {
   return (await runTool('btrfs', ['subvolume', 'list', '-o', subvolume], signal)) !== '';
 }
@@ -88,7 +91,7 @@ export async function hasChangedSince(subvolume: string, snapshot: string): Prom
   return current.latest > atSnapshot.atCreation;
 }
 
-/** It follows no link. */
+/** Reports whether a path is the top directory of a subvolume. It does not follow symbolic links. */
 export async function isSubvolume(path: string): Promise<boolean> {
   const stats = await lstat(path);
   return stats.isDirectory() && stats.ino === SUBVOLUME_INODE;
@@ -99,7 +102,8 @@ export function nestedDeletion(directory: string): string[][] {
   const isNested = ['-mindepth', '1', '-type', 'd', '-inum', String(SUBVOLUME_INODE)];
   const forEach = [...isNested, '-execdir', 'btrfs', '-q'];
   return [
-    // Most have no subvolumes of their own, and this spares visiting their files. `find` ignores the failures.
+    // First try to delete each subvolume without visiting its files. That works for most, which have no subvolumes of
+    // their own, and `find` ignores the failures.
     [directory, ...isNested, '-prune', '-execdir', 'btrfs', '-q', 'subvolume', 'delete', '{}', ';'],
     // Nothing can be deleted from a subvolume that its owner has made read-only.
     [directory, ...forEach, 'property', 'set', '-f', '-ts', '{}', 'ro', 'false', ';'],
@@ -107,7 +111,10 @@ export function nestedDeletion(directory: string): string[][] {
   ];
 }
 
-/** Deletes a subvolume that nothing uses, with any that are nested in it. It succeeds if there is none. The space returns later. */
+/**
+ * Deletes a subvolume that nothing uses, with any that are nested in it. It succeeds if there is none. The kernel frees
+ * the space later, in the background.
+ */
 export async function deleteSubvolume(subvolume: string): Promise<void> {
   if (!existsSync(subvolume)) return;
   if (await hasNestedSubvolumes(subvolume)) for (const args of nestedDeletion(subvolume)) await runTool('find', args);

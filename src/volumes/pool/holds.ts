@@ -3,19 +3,23 @@ import { isStandbyHolder, type SnapshotHolder, type SnapshotReason } from '../..
 import type { LocalSnapshot } from './retention.ts';
 
 /**
- * A hold ends when the leader's lists have omitted its holder for this long. That exceeds the deadline for taking a
- * release's snapshot, and the deadline for sending a list. A list that is late, or that comes from a former leader,
- * therefore releases nothing.
+ * A hold is released when the leader's lists have omitted its holder for this long. That exceeds the deadline for
+ * taking a pre-release snapshot, and the deadline for sending a list. A list that is late, or that comes from a former
+ * leader, therefore releases nothing.
  */
 const RELEASE_DELAY_MS = 45_000;
 
 /**
- * Returns the holds of a new snapshot. That of a release is needed before the leader has stored its ID. No list names
- * this holder, so the hold ends by itself once the managers have had time to add their own.
+ * Returns the holds of a new snapshot. A pre-release snapshot must be kept before the leader has stored its ID, so it
+ * gets a temporary hold. No list of holders names that hold, so it is released once the managers have had time to add
+ * their own.
  */
 export const initialHolds = (reason: SnapshotReason): string[] => (reason === 'release' ? ['new'] : []);
 
-/** Compares the holds on a node with the holders that the cluster's state has. Only a list ends a hold, and time alone does not. */
+/**
+ * Compares the holds on a node's snapshots with the leader's list of holders. Only such a list releases a hold, so a
+ * node without managers keeps all its holds.
+ */
 export class HoldReconciler {
   /** The monotonic time of the first list that omitted a hold, by snapshot and holder. */
   #omittedSince = new Map<string, number>();

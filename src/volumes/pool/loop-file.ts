@@ -5,7 +5,7 @@ import { type Log, messageOf } from '../../base/index.ts';
 import { readIfExists, syncDirectory } from '../../os/index.ts';
 import { findMount, runTool } from './btrfs.ts';
 
-/** docs/design/snapshots.md has the reasons for these options. */
+/** The mount options of the pool. docs/design/snapshots.md has the reason for each. */
 const MOUNT_OPTIONS = 'noatime,nodiscard,nodev,nodatacow,flushoncommit';
 /** Direct I/O needs sectors that are at least as large as those of the host's disk. */
 const SECTOR_BYTES = 4096;
@@ -30,7 +30,10 @@ export class LoopFile {
     return existsSync(this.path);
   }
 
-  /** The file gets its name only when it is complete, so a file with that name is never formatted. */
+  /**
+   * Creates and formats the file under a temporary name, and renames it when it is complete. A file that has the final
+   * name is therefore never formatted.
+   */
   async create(sizeBytes: number): Promise<void> {
     const partial = `${this.path}.new`;
     try {
@@ -70,7 +73,10 @@ export class LoopFile {
     return !this.exists || backingFile?.trimEnd().endsWith(' (deleted)') === true;
   }
 
-  /** The file has holes if someone has made a sparse copy of the state directory. */
+  /**
+   * Returns the size of the file, and how much of it is not allocated. It has holes if someone has made a sparse copy
+   * of the state directory.
+   */
   async measure(): Promise<{ readonly sizeBytes: number; readonly holeBytes: number }> {
     const { size, blocks } = await stat(this.path);
     return { sizeBytes: size, holeBytes: Math.max(0, size - blocks * BLOCK_BYTES) };
@@ -84,7 +90,10 @@ export class LoopFile {
   }
 }
 
-/** The size must be durable before btrfs learns of it, because btrfs refuses to mount a device that has become shorter. */
+/**
+ * Allocates a file up to a size, and flushes it. The size must be durable before btrfs learns of it, because btrfs
+ * refuses to mount a device that has become shorter.
+ */
 async function allocate(path: string, sizeBytes: number): Promise<void> {
   await runTool('fallocate', ['--length', String(sizeBytes), path]);
   await using file = await open(path, 'r');

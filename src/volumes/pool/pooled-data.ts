@@ -13,7 +13,10 @@ import { failed, volumeDataError } from '../errors.ts';
 import { runTool } from './btrfs.ts';
 import type { VolumePool } from './volume-pool.ts';
 
-/** Administrators also replace `_data` with links, and those must not match. */
+/**
+ * Matches the target of a link into the pool. It is strict, because administrators also replace `_data` with links of
+ * their own.
+ */
 const LINK_TARGET = /\/ruche\/volumes\/[0-9a-f]{24}\/data$/;
 
 /** Returns the subvolume behind the directory of a volume, or `undefined` if that is not in the pool. */
@@ -43,16 +46,20 @@ export async function isLost(pool: VolumePool | undefined, directory: string): P
 /** Gives a volume whose data is lost an empty directory in the pool. */
 export async function replaceLostData(pool: VolumePool, directory: string): Promise<void> {
   if (!(await isLost(pool, directory))) return;
-  // A lack of space must leave the link, by which the loss is recognized.
+  // Check for space before removing the broken link. If there is none, the link must stay, because it is how the loss
+  // is recognized.
   await pool.requireSpace(0);
   await rm(directory);
   await createPooledData(pool, directory, { sizeBytes: 0 });
 }
 
-/** A new volume is empty with space for a size, or it is a clone of the snapshot at a path. */
+/** The content of a new volume: either nothing, with room for `sizeBytes`, or a clone of the snapshot at a path. */
 export type InitialData = { readonly sizeBytes: number } | { readonly snapshot: string };
 
-/** Returns the volume's files in a subvolume or a snapshot. A container that had the top could snapshot it, or make it read-only. */
+/**
+ * Returns the directory with a volume's files in a subvolume or a snapshot. Containers get only this subdirectory,
+ * because with the top directory they could snapshot the subvolume, or make it read-only.
+ */
 export const dataOf = (subvolume: string): string => join(subvolume, 'data');
 
 /** Provides the directory of a volume that the engine is about to create. An existing directory stays as it is. */
@@ -68,7 +75,7 @@ export async function createPooledData(pool: VolumePool, directory: string, init
     await symlink(data, directory);
   } catch (error) {
     await disposeOf('incomplete', () => pool.deleteSubvolume(subvolume));
-    // Another task with this volume was faster.
+    // If the link exists, another task with this volume has won the race to create it.
     if (errorCode(error) !== 'EEXIST') throw error;
   }
   await syncDirectory(dirname(directory));

@@ -8,9 +8,12 @@ import type { TrashStart } from '../host/marks.ts';
 export interface LocalSnapshot extends ReportedSnapshot {
   /** The path of the subvolume of which it was taken. */
   readonly subvolume: string;
-  /** A snapshot has this if version 0.6 has taken it on this node. See `standby/ancestry.ts`. */
+  /**
+   * The snapshot's position in the history of its volume, with which a primary proves that it descends from its
+   * standby's copy. It is set if version 0.6 has taken the snapshot on this node.
+   */
   readonly ancestry?: readonly AncestryPosition[];
-  /** It was received, and the node has stopped being the standby of its volume. */
+  /** The snapshot was received in a sync, and the node has since stopped being the standby of its volume. */
   readonly isFormerStandby?: true;
   readonly trashStart?: TrashStart;
   /** Who needs the snapshot, such as a standby or an operation. With a hold, neither its age nor a lack of space deletes it. */
@@ -20,10 +23,16 @@ export interface LocalSnapshot extends ReportedSnapshot {
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
-/** Beyond this number for one volume, the older ones are thinned like automatic snapshots. */
+/**
+ * The most snapshots on request that one volume keeps. Beyond this number, the older ones are thinned like automatic
+ * snapshots.
+ */
 const MAX_REQUESTED_SNAPSHOTS = 100;
 
-/** Each spacing is a multiple of the previous one, so a snapshot that a later one needs has survived the earlier ones. */
+/**
+ * Returns the interval at which snapshots of an age are kept. Each interval is a multiple of the previous one, so a
+ * snapshot that is needed at a higher age has survived the earlier thinning.
+ */
 function spacingAt(ageMs: number): number {
   if (ageMs < HOUR_MS) return MINUTE_MS;
   return ageMs < DAY_MS ? HOUR_MS : DAY_MS;
@@ -65,8 +74,8 @@ export function findObsolete(snapshots: readonly LocalSnapshot[], now: number): 
 }
 
 /**
- * Returns the next snapshots to give up for space. It takes every second one, which keeps the reach of each history. When no history has
- * more than two, it takes the oldest.
+ * Returns the next snapshots to delete for space. It takes every second one, so that each history still reaches as far
+ * back. When no history has more than two, it takes the oldest.
  */
 export function chooseForSpace(snapshots: readonly LocalSnapshot[]): LocalSnapshot[] {
   const histories = unheldHistories(snapshots);

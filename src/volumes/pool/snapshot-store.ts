@@ -11,7 +11,10 @@ import { HoldReconciler } from './holds.ts';
 import type { LocalSnapshot } from './retention.ts';
 
 const SNAPSHOT_ID = /^[0-9a-z]{1,64}$/;
-/** A standby renews idle snapshots every few seconds. Renewals are written once in this time, which is half the shortest retention. */
+/**
+ * How often the extended life of a snapshot is written to disk. Syncs extend the life of an idle volume's snapshot
+ * every few seconds, which is too often to write. This is half the shortest retention.
+ */
 const RENEWAL_WRITE_MS = 5 * 60_000;
 
 const ID_BYTES = 12;
@@ -21,7 +24,10 @@ export function newSnapshotId(random: Random): string {
 }
 
 type Times = Pick<LocalSnapshot, 'takenAt' | 'unchangedUntil' | 'expiresAt'>;
-/** Runs `work` while nothing writes to the volumes. A snapshot must have no write from after the time that this returns for it. */
+/**
+ * Runs `work` while nothing writes to the volumes. It returns the times of the snapshots, which must contain no write
+ * from after those times.
+ */
 export type WhilePaused = (work: (signal: AbortSignal) => Promise<unknown>) => Promise<Times>;
 
 /**
@@ -34,9 +40,13 @@ export class SnapshotStore {
   readonly failures = new Map<string, { readonly message: string; readonly until: number }>();
   readonly #root: string;
   readonly #snapshots = new Map<string, LocalSnapshot>();
-  /** Failed attempts are deleted later, because an aborted command may still be running. */
+  /**
+   * The snapshots whose creation has failed. They are deleted later, because an aborted command may still be running.
+   */
   readonly #abandoned = new Set<LocalSnapshot>();
-  /** The holds that end with this process. */
+  /**
+   * The snapshots that are being read. These holds are only in memory, so they are released when this process exits.
+   */
   readonly #readers = new Set<{ readonly id: string }>();
   readonly #holds = new HoldReconciler();
   /** The snapshots whose records lack a change, because the pool was full or read-only. */
@@ -78,7 +88,10 @@ export class SnapshotStore {
     });
   }
 
-  /** No container may ever get this path, because the owner of a snapshot can make it writable. */
+  /**
+   * Returns the path of a snapshot. No container may ever get this path, because the owner of a snapshot can make it
+   * writable.
+   */
   pathOf({ volume, id }: LocalSnapshot): string {
     return join(this.#root, 'snapshots', volume, id);
   }
@@ -125,7 +138,10 @@ export class SnapshotStore {
     }
   }
 
-  /** Notes that a snapshot still has the current data of its volume. It never shortens the snapshot's life, but a restart can undo it. */
+  /**
+   * Extends the life of a snapshot that still has the current data of its volume. It never shortens that life. The
+   * change is not always written to disk, so a restart can undo it.
+   */
   renew(id: string, unchangedUntil: number, expiresAt: number): Promise<LocalSnapshot> {
     return this.#lock.run(async () => {
       const snapshot = this.#require(id);
@@ -147,7 +163,7 @@ export class SnapshotStore {
   }
 
   /**
-   * Adds or releases a hold, durably. The hold also ends unless the leader lists its holder; see `reconcileHolds`.
+   * Adds or releases a hold, durably. A hold is also released later if the leader's lists keep omitting its holder.
    *
    * @throws {RucheError} `volume-operation-refused` if a snapshot to be held has been deleted.
    */
@@ -167,7 +183,10 @@ export class SnapshotStore {
     return this.#lock.run(() => this.#update(this.#holds.reconcile(this.#snapshots.values(), holders, now)));
   }
 
-  /** The changes take effect even if they cannot be written, because a full pool is when holds matter. */
+  /**
+   * Stores changed records of snapshots. The changes take effect in memory even if they cannot be written, because
+   * holds matter most when the pool is full.
+   */
   async #update(changed: readonly LocalSnapshot[]): Promise<void> {
     for (const snapshot of changed) {
       this.#snapshots.set(snapshot.id, snapshot);

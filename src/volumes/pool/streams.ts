@@ -15,12 +15,15 @@ import { failed } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import { deleteSubvolume, isSubvolume, nestedDeletion, runTool } from './btrfs.ts';
 
-/** The tasks of the node come first. The idle class could starve a program that holds a lock of the file system. */
+/**
+ * Runs a stream at a low CPU and I/O priority, so that the node's tasks come first. It avoids the idle class, which
+ * could starve a program that holds a lock of the file system.
+ */
 const LOW_PRIORITY = ['-n', '10', 'ionice', '--class', 'best-effort', '--classdata', '7'];
 /** The pool's mount point as the jail sees it, and its only writable directory. */
 const JAIL_POOL = '/pool';
 const WRITABLE = 'new';
-/** The root of a jail is a tmpfs, with which a stream could fill the node's memory. */
+/** Makes the root of a jail read-only. It is a tmpfs, through which a stream could otherwise fill the node's memory. */
 const READ_ONLY_ROOT = ['/bin/sh', '-c', 'mount -n -o remount,bind,ro / && exec "$@"', 'sh'];
 
 /** Streams a snapshot, or its differences from a parent. */
@@ -65,7 +68,8 @@ export class Inbox {
     signal: AbortSignal,
     keep: (subvolume: string) => Promise<void>,
   ): Promise<void> {
-    // `btrfs receive` would find a leftover of a crash instead of the parent, which has the same identity.
+    // First delete what a crash has left. `btrfs receive` could mistake a leftover for the parent, because both have
+    // the same UUID.
     await this.sweep();
     const directory = await this.#lock.run(async () => {
       await mkdir(this.#root, { recursive: true, mode: 0o700 });
@@ -137,7 +141,10 @@ export class Inbox {
   }
 }
 
-/** btrfs requires CAP_SYS_ADMIN to look up and to delete subvolumes. */
+/**
+ * Returns the command line that runs a btrfs command in a jail. It keeps CAP_SYS_ADMIN, which btrfs requires to look up
+ * and to delete subvolumes.
+ */
 function inJail(mounts: readonly JailMount[], command: readonly string[]) {
   return jailCommand({ mounts, extraCapabilities: ['sys_admin'] }, command);
 }

@@ -23,16 +23,25 @@ import { Inbox } from './streams.ts';
 const MIB = 1024 ** 2;
 /** The free space that a pool keeps. It must last until the next check has grown the pool. */
 const HEADROOM_BYTES = 1024 * MIB;
-/** A large pool keeps a share of its size instead, because btrfs allocates larger chunks in it. */
+/** The share of its size that a large pool keeps free instead, because btrfs allocates larger chunks in it. */
 const HEADROOM_SHARE = 0.05;
 /** The file grows in multiples of this, since btrfs cannot use small additions. */
 const GROWTH_UNIT_BYTES = 64 * MIB;
-/** The history is given up before the file takes this last share of the host's disk. */
+/**
+ * The share of the host's disk that the pool leaves free. Old snapshots are deleted before the pool's file grows into
+ * it.
+ */
 const HOST_RESERVE_SHARE = 0.1;
-/** A task can write a few hundred MiB into the page cache in this time. The check starts no program. */
+/**
+ * How often the pool's free space is checked. A task can write a few hundred MiB into the page cache in this time. The
+ * check is cheap, because it starts no program.
+ */
 const SPACE_CHECK_MS = 200;
 const MAINTENANCE_MS = 15_000;
-/** It outlasts the interval at which the leader checks the volumes. */
+/**
+ * How long a missing pool is reported after a volume has needed it. This is longer than the interval at which the
+ * leader checks the volumes.
+ */
 const LOSS_REPORT_MS = 2 * 60_000;
 const ID_BYTES = 12;
 
@@ -45,7 +54,9 @@ export interface VolumePoolOptions {
   readonly headroomBytes?: number;
 }
 
-/** Decides which of the pool's copies are deleted. See `NodeCopies`. */
+/**
+ * Deletes the snapshots that have expired, and frees space when the pool is nearly full. `NodeCopies` implements it.
+ */
 export interface PoolCleaner {
   applyRetention(): Promise<void>;
   canFreeSpace(place: 'pool'): boolean;
@@ -57,13 +68,16 @@ export class VolumePool {
   readonly snapshots: SnapshotStore;
   readonly inbox: Inbox;
   readonly #options: VolumePoolOptions;
-  /** Undefined if the operator provides the file system. */
+  /** The file that contains the pool. It is undefined if the operator provides the file system. */
   readonly #file: LoopFile | undefined;
   readonly #mountPoint: string;
   readonly #root: string;
   /** Guards the creation, the mount and the size. */
   readonly #lock = new Semaphore(1);
-  /** The cleaner can wait for the engine, which can wait for `#lock`, so maintenance has a lock of its own. */
+  /**
+   * Serializes maintenance. It cannot use `#lock`, because the cleaner can wait for the engine, which can wait for
+   * `#lock`.
+   */
   readonly #maintaining = new Semaphore(1);
   readonly #closing = new AbortController();
   #watching: Promise<void> | undefined;
@@ -74,14 +88,18 @@ export class VolumePool {
   #isLoaded = false;
   #sysfsDirectory: string | undefined;
   #problem: string | undefined;
-  /** A node without a file may never have had a pool. Only a volume that needs it proves a loss, until this monotonic time. */
+  /**
+   * The monotonic time until which the pool is reported as lost. A missing file alone proves nothing, because the node
+   * may never have had a pool. It counts as a loss only when a volume needs it.
+   */
   #missedUntil = 0;
 
   private constructor(options: VolumePoolOptions) {
     const { stateDirectory, volumePool } = options.configuration;
     const file = new LoopFile(stateDirectory);
     this.#options = options;
-    // A new setting must not cut volumes off from their data.
+    // Keep using an existing pool file even if the setting now names another file system, because the volumes' data is
+    // still in it.
     this.#file = volumePool === '' || file.exists ? file : undefined;
     this.#mountPoint = this.#file?.mountPoint ?? volumePool;
     this.#root = join(this.#mountPoint, 'ruche');
@@ -98,12 +116,17 @@ export class VolumePool {
     return pool;
   }
 
-  /** The pool opens before the engine, which has the volumes. Until this call, it deletes no snapshot. */
+  /**
+   * Gives the pool its cleaner. That happens after the pool has opened, because the cleaner needs the engine, which
+   * opens later. Until this call, the pool deletes no snapshot.
+   */
   attach(cleaner: PoolCleaner): void {
     this.#cleaner = cleaner;
   }
 
-  /** What is wrong with the pool, and what to do. It has no amounts, because every change is a Raft write. */
+  /**
+   * What is wrong with the pool, and what to do. The text has no sizes, because each change of it causes a Raft write.
+   */
   get problem(): string | undefined {
     return this.#problem;
   }
@@ -117,7 +140,12 @@ export class VolumePool {
     return this.#isLoaded || isBtrfsAvailable();
   }
 
-  /** @throws {RucheError} if the node has a pool that is not mounted, whose history must not appear to be empty. */
+  /**
+   * Lists the snapshots in the pool.
+   *
+   * @throws {RucheError} if the node has a pool that is not mounted. An empty list would look as if the snapshots were
+   *   gone.
+   */
   listSnapshots(): LocalSnapshot[] {
     if (!this.#isLoaded && this.#file?.exists === false) return [];
     if (!this.#isLoaded && this.#problem !== undefined)
@@ -125,7 +153,10 @@ export class VolumePool {
     return this.snapshots.list();
   }
 
-  /** Reports whether the subvolume of a volume is gone, unlike one in a pool that is only not mounted. */
+  /**
+   * Reports whether the subvolume of a volume is permanently gone. It is false if the pool exists and is only not
+   * mounted.
+   */
   async hasLost(subvolume: string): Promise<boolean> {
     if (existsSync(subvolume)) return false;
     if (!(await this.#isAbsent()))
@@ -135,7 +166,7 @@ export class VolumePool {
     return true;
   }
 
-  /** The pool stays mounted, because containers outlive the daemon. */
+  /** Stops the maintenance. The pool stays mounted, because containers outlive the daemon. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#watching;
@@ -162,7 +193,8 @@ export class VolumePool {
   }
 
   /**
-   * Like `requireSpace`, for the copy of another node's data, and it returns the result of `measureSpareSpace`.
+   * Creates or grows the pool, so that it can take a copy of another node's data without deleting its own snapshots.
+   * Returns how many bytes it can take.
    *
    * @throws {RucheError} `volume-operation-refused` if there is not enough space.
    */
@@ -179,7 +211,7 @@ export class VolumePool {
    * @throws {RucheError} `volume-operation-refused` if that is less than `sizeBytes`.
    */
   async measureSpareSpace(sizeBytes: number): Promise<number> {
-    // The margin ends a stream before the pool gives up history for it.
+    // Leave a margin, so that an incoming transfer is aborted before the pool deletes old snapshots to make room.
     const marginBytes = this.#headroomBytes(0) / 4;
     const spareBytes = (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) - (await this.#missingBytes(marginBytes));
     if (spareBytes < sizeBytes) throw lackOfSpace(sizeBytes - spareBytes);
@@ -193,7 +225,7 @@ export class VolumePool {
       this.#flushing = runTool('sync', ['--file-system', this.#mountPoint]);
       return this.#flushing;
     };
-    // The one in progress may have begun before the caller's data was written.
+    // Wait for the next flush, because the one in progress may have begun before the caller's data was written.
     this.#nextFlush ??= this.#flushing.then(start, start);
     await this.#nextFlush;
   }
@@ -246,7 +278,8 @@ export class VolumePool {
     try {
       await this.#cleaner?.applyRetention();
     } finally {
-      // Moving a snapshot to the trash is a write, which fails in a full pool.
+      // Free space before applying the retention. Moving a snapshot to the trash is a write, which fails in a full
+      // pool.
       await this.#freeSpace();
     }
     if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, 0));
@@ -268,7 +301,7 @@ export class VolumePool {
     const { signal } = this.#closing;
     let dueAt = clock.now();
     let isStuck = false;
-    // `maintain` reports why the pool cannot be measured.
+    // If the pool cannot be measured, run the maintenance, which reports the reason.
     const needsSpace = async () => this.#isLoaded && (await this.#missingBytes(0).catch(() => 1)) > 0;
     for (;;) {
       await sleep(clock, SPACE_CHECK_MS, signal);
@@ -294,7 +327,10 @@ export class VolumePool {
     this.#isLoaded = false;
   }
 
-  /** A file that is deleted while it is mounted still has its data. */
+  /**
+   * Reports whether the node has no pool. A file that was deleted while it is mounted still has its data, and counts as
+   * present.
+   */
   async #isAbsent(): Promise<boolean> {
     return this.#file?.exists === false && (await findMount(this.#mountPoint)) === undefined;
   }
@@ -347,7 +383,7 @@ export class VolumePool {
     const mustFree = async () =>
       (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
       this.#cleaner?.canFreeSpace('pool') === true;
-    // Earlier deletions may be enough.
+    // Wait for the space of earlier deletions first, because that may be enough.
     if (await mustFree()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     while (await mustFree()) {
       await this.#cleaner?.freeSpace('pool');
@@ -355,7 +391,10 @@ export class VolumePool {
     }
   }
 
-  /** The result is negative if there is more than enough space. btrfs reports none as free when it has no space for metadata. */
+  /**
+   * Returns how many bytes the pool lacks to take `sizeBytes` and keep its headroom. The result is negative if there is
+   * more than enough space. btrfs reports no free space at all when it has none for metadata.
+   */
   async #missingBytes(sizeBytes: number): Promise<number> {
     const pendingBytes = this.#sysfsDirectory === undefined ? 0 : await measurePendingBytes(this.#sysfsDirectory);
     const { totalBytes, freeBytes } = await measureDisk(this.#mountPoint);

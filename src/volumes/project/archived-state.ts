@@ -10,7 +10,10 @@ import { refused } from '../errors.ts';
 import type { FileListing } from './file-set.ts';
 
 const PREFIX = 'ruche-project-files:';
-/** After an interrupted update, there are several listings. */
+/**
+ * The size limit of the archived state. It allows for several file listings, because a volume has more than one after
+ * an interrupted update.
+ */
 const MAX_STATE_BYTES = 4 * MAX_MANIFEST_BYTES;
 
 export interface ArchivedState {

@@ -61,7 +61,10 @@ export async function openFileSet(
   return { version, entries, layers: layers.map(({ digest }) => digest), read };
 }
 
-/** Returns `undefined` if it is not JSON. The error would quote a file that may belong to another stack. */
+/**
+ * Parses the first file of a tar archive as JSON, or returns `undefined` if it is not JSON. The parser's error is
+ * dropped, because it would quote a file that may belong to another stack.
+ */
 async function parseFirstFile(archive: Buffer): Promise<unknown> {
   for await (const { body } of readTar(Readable.from([archive]))) return await json(body()).catch(() => undefined);
   return undefined;

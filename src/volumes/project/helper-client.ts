@@ -5,7 +5,7 @@ import type { FileChange } from './changes.ts';
 import type { AccessRequest, MergeRequest } from './merge.ts';
 
 const STALL_TIMEOUT_MS = 120_000;
-/** Each helper takes about 50 MB. */
+/** The most helper processes at once. Each takes about 50 MB. */
 const MAX_CONCURRENT_HELPERS = 8;
 
 export interface BindRequest {

@@ -8,7 +8,10 @@ import { openInside } from './open-inside.ts';
 
 const ROOT = '/volume';
 
-/** A container can replace the path with a link at any time, so this mounts the very file that it has opened. */
+/**
+ * Bind-mounts a path inside a volume. A container can replace the path with a link at any time, so this mounts the open
+ * file descriptor and not the path.
+ */
 function bind({ directory, subpath, target }: BindRequest): void {
   const fd = openInside(directory, subpath);
   const stats = fstatSync(fd);

@@ -10,7 +10,10 @@ import type { FileOwner, ProjectEntry } from '../../model/index.ts';
 import { reportProgress } from '../../os/index.ts';
 import { type FileChange, parentOf } from './changes.ts';
 
-/** New files wait here, so that each one appears complete, and none appears if the download fails. */
+/**
+ * The directory in which new files wait until all have arrived. Each file then appears complete, and none appears if
+ * the download fails.
+ */
 const STAGING = '.ruche-staging';
 const READ_BYTES = 1024 * 1024;
 
@@ -57,7 +60,10 @@ export function findConflicts(root: string, changes: readonly FileChange[]): str
   return [...conflicts];
 }
 
-/** Owners and modes do not count, because many images change them at every start. */
+/**
+ * Reports whether a file has the content of a project's entry. Owners and modes are not compared, because many images
+ * change them at every start.
+ */
 function hasContent(file: string, stats: fs.Stats, entry: ProjectEntry | undefined): boolean {
   if (entry?.kind === 'symlink') return stats.isSymbolicLink() && fs.readlinkSync(file) === entry.content;
   if (entry?.kind !== 'file' || !stats.isFile() || stats.size !== entry.sizeBytes) return false;
@@ -101,7 +107,8 @@ export async function merge(
       if (after === undefined) continue;
       const file = join(root, path);
       const existing = isNew ? undefined : statOf(file);
-      // An image that starts as root often gives the directory to the user that it then runs as.
+      // Choose the owner. For a task that starts as root, use the owner of the parent directory, because such an image
+      // often gives it to the user that it then runs as.
       const owner = after.owner ?? existing ?? (user.uid === 0 ? fs.statSync(join(root, parentOf(path))) : user);
       if (after.kind !== 'directory') {
         replaceEntry(file, after, owner, staging);
@@ -172,18 +179,21 @@ function setAttributes(file: string, { kind, mode }: ProjectEntry, { uid, gid }:
 export function grantAccess(root: string, { subpath, writer, paths }: AccessRequest): void {
   const mounted = join(root, subpath);
   if (statOf(mounted) === undefined) fs.mkdirSync(mounted, { recursive: true });
-  // The mount reports a link that leads out of the volume.
+  // A path that does not exist here may be a link that leads out of the volume. Leave it, because the mount reports
+  // that error.
   if (writer === undefined || !fs.existsSync(mounted)) return;
   const stats = fs.statSync(mounted);
   const { uid, gid, mode } = stats;
   const isWritable = (mode & 0o002) !== 0 || (gid === writer.gid && (mode & 0o020) !== 0);
   if (uid === writer.uid || isWritable) return;
   if (uid !== 0) {
-    // Another user needs the directory too. One that has made it private, as databases do, would refuse to start with another mode.
+    // The directory belongs to another user, so open it to everyone instead of changing its owner. Leave a private
+    // directory alone: databases refuse to start if its mode has changed.
     if (stats.isDirectory() && (mode & 0o005) === 0o005) fs.chmodSync(mounted, mode | 0o077);
     return;
   }
-  // The mounted path comes last, so that an interrupted run is repeated.
+  // Change the owner of the mounted path last. It is what shows that the work is done, so an interrupted run is
+  // repeated.
   for (const path of [...paths.toReversed(), subpath]) {
     reportProgress();
     const file = join(root, path);

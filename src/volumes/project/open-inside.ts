@@ -3,7 +3,7 @@ import { errorCode } from '../../os/index.ts';
 
 /** Opens a file of any type without reading it. Node.js has no constant for this flag. */
 const O_PATH = 0o10000000;
-/** The kernel has the same limit. */
+/** The most symbolic links that one lookup follows. The kernel has the same limit. */
 const MAX_LINKS = 40;
 
 /**

@@ -26,26 +26,29 @@ import { type FileChange, findChanges } from './changes.ts';
 import { type FileListing, type OpenImage, openFileSet, versionOf } from './file-set.ts';
 import { runHelper } from './helper-client.ts';
 
-/** This is more than the revisions that a stack keeps. */
+/**
+ * How many earlier versions of a project directory a volume remembers. This is more than the revisions that a stack
+ * keeps, so every rollback is recognized.
+ */
 const MAX_EARLIER_VERSIONS = 50;
 const NO_FILES: FileListing = { version: '', entries: [] };
 
 /** What a node has noted about the project's files in one volume. */
 interface VolumeState {
-  /** It differs once the volume has been replaced, as by a move or a restore. */
+  /** Identifies the volume's directory. It differs once the volume has been replaced, as by a move or a restore. */
   readonly identity: string | undefined;
   /** The version that was applied last, and then those whose update was interrupted. */
   readonly bases: readonly FileListing[];
   readonly earlierVersions: readonly string[];
   /** What the user has chosen for the conflicts of a version that is about to be deployed. */
   readonly choice?: { readonly version: string; readonly resolution: ConflictResolution };
-  /** The bases are those of a snapshot, and no task has started since its restore. */
+  /** Set if `bases` come from a restored snapshot, and no task has started since that restore. */
   readonly restored?: Pick<ArchivedState, 'hasUntracked'>;
 }
 
 export interface ProjectVolumesOptions {
   readonly engines: HostEngines;
-  /** It has one file for each volume. */
+  /** The directory in which the node stores its state of project directories, with one file for each volume. */
   readonly stateDirectory: string;
   readonly limits: SpaceLimits;
   readonly openImage: OpenImage;
@@ -96,7 +99,7 @@ export class ProjectVolumes {
       if (changes.length > 0) {
         const kept = await this.#pathsToKeep(directory, changes, state, files, signal);
         const written = changes.flatMap(({ after }) => after ?? []);
-        // Each file is staged before it is copied to its place.
+        // Twice the size is needed, because each file is staged before it is copied to its place.
         await requireSpace(limits, directory, 2 * written.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
         if (!state.bases.some(({ version }) => version === next.version))
           await this.#save(volume.Name, { ...state, bases: [...state.bases, next] });
@@ -117,7 +120,7 @@ export class ProjectVolumes {
     signal: AbortSignal,
   ): Promise<FileComparison> {
     return this.#exclusively(volume.Name, signal, async () => {
-      // Nodes trust managers.
+      // The input is not validated, because nodes trust managers.
       const { current = NO_FILES, next = NO_FILES } = (await json(input)) as FileVersions<FileListing>;
       const directory = await findDirectory(this.#options.engines, volume, signal);
       if (directory === undefined) return { written: 0, deleted: 0, conflictCount: 0, conflicts: [] };
@@ -131,7 +134,7 @@ export class ProjectVolumes {
       const modified = await runHelper({ operation: 'compare', directory, changes }, signal);
       const conflicts = [...new Set([...modified, ...protectedPaths])];
       if (resolution !== undefined) {
-        // Without a base, the files count as those of the application.
+        // If the project has never written to this volume, all existing files count as those of the application.
         const bases =
           resolution === 'keep' ? state.bases.map((base) => withoutPaths(base, protectedPaths)) : state.bases;
         await this.#save(volume.Name, { ...state, bases, choice: { version: next.version, resolution } });
@@ -179,7 +182,10 @@ export class ProjectVolumes {
     return identity;
   }
 
-  /** Like `noteSnapshot`, for data that is staged already. `prefix` starts with what `archivePrefix` has yielded. */
+  /**
+   * Stores which of the project's files some staged data has, so that the first task applies the later releases again.
+   * `prefix` starts with the listing that precedes the archive of a snapshot.
+   */
   async noteRestored(name: string, identity: string, prefix: Buffer): Promise<void> {
     const archived = decodeArchivedState(prefix);
     if (archived === undefined) return;
@@ -225,7 +231,8 @@ export class ProjectVolumes {
     const conflicts = await runHelper({ operation: 'compare', directory, changes }, signal);
     if (conflicts.length === 0) return [];
     const listed = conflicts.slice(0, MAX_LISTED_CONFLICTS).join(', ');
-    // A rollback or a restore cannot prompt, and it must bring the service back.
+    // Refuse conflicts only for a new version. A rollback or a restore cannot ask the user, and must bring the service
+    // back.
     if (resolution === undefined && state.restored === undefined && !state.earlierVersions.includes(version))
       throw refused(
         `both the project and the application have changed ${listed} in ${Path}; deploy with --file-conflicts keep or --file-conflicts overwrite`,
@@ -234,7 +241,11 @@ export class ProjectVolumes {
     return conflicts;
   }
 
-  /** @param assumed Returns the version of a volume that has arrived with its files, as after a move. */
+  /**
+   * Reads what the node has stored about the project's files in a volume.
+   *
+   * @param assumed Returns the version to assume for a volume that has arrived with its files, as after a move.
+   */
   async #load(name: string, directory: string, assumed: () => Promise<FileListing>): Promise<VolumeState> {
     const identity = await identityOf(directory);
     const stored = await this.#find(name, identity);
@@ -276,7 +287,10 @@ export class ProjectVolumes {
   }
 }
 
-/** The state of staged data must not replace that of the volume, because the restore can still fail. */
+/**
+ * Returns the key under which the state of staged data is stored. It must not replace the state of the volume itself,
+ * because the restore can still fail.
+ */
 const stagedKey = (name: string, identity: string | undefined) => `${name} ${identity}`;
 
 function withoutPaths({ version, entries }: FileListing, paths: ReadonlySet<string>): FileListing {
@@ -287,7 +301,8 @@ function changesSince({ bases, restored }: VolumeState, next: FileListing): File
   const before = bases.map(({ entries }) => entries);
   if (restored === undefined || (!restored.hasUntracked && next.entries.length > 0))
     return findChanges(before, next.entries);
-  // A deployment asks before it deletes such files, and a restore does not know the answer. So they count as those of the application.
+  // Keep files that were not in Git and that the project no longer has. A deployment asks before it deletes such files,
+  // and a restore cannot know the answer, so they count as those of the application.
   const remaining = new Set(next.entries.map(({ path }) => path));
   const ofProject = before.map((entries) => entries.filter(({ path }) => remaining.has(path)));
   return findChanges(ofProject, next.entries);

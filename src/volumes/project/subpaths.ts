@@ -13,7 +13,9 @@ const UNMOUNT_TIMEOUT_MS = 20_000;
  * nothing that cleans up the run directory can reach the data.
  */
 export class Subpaths {
-  /** It has a directory for each volume of which a path has been mounted since the boot. */
+  /**
+   * The parent of the mount points. It has a directory for each volume of which a path has been mounted since the boot.
+   */
   readonly #directory: string;
 
   constructor(directory: string) {
@@ -26,7 +28,11 @@ export class Subpaths {
       for (const name of await readdir(join(this.#directory, volume))) await this.release(this.sourceOf(volume, name));
   }
 
-  /** @param name Identifies one mount of one task. */
+  /**
+   * Returns the host path at which a path inside a volume is bound for the engine.
+   *
+   * @param name Identifies one mount of one task.
+   */
   sourceOf(volume: string, name: string): string {
     return join(this.#directory, volume, name);
   }
@@ -44,7 +50,8 @@ export class Subpaths {
   async release(source: string): Promise<void> {
     const stats = await lstat(source).catch(undefinedIfNotFound);
     if (stats === undefined) return;
-    // This fails for a source that is only reserved. After any other failure, the removal fails too.
+    // Ignore a failure, which is normal for a source that was reserved and never mounted. If a mount remains, the
+    // removal below fails.
     await exec('umount', ['-n', '--lazy', source], { env: TOOL_ENVIRONMENT, timeoutMs: UNMOUNT_TIMEOUT_MS });
     await (stats.isDirectory() ? rmdir(source) : unlink(source));
   }

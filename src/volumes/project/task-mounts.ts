@@ -33,7 +33,7 @@ interface ResolvedMount {
   readonly files: ProjectFileSet;
   readonly volume: VolumeReference;
   readonly subpath: string;
-  /** What the engine gets. */
+  /** The mount that is passed to the engine. */
   readonly mount: Mount & { readonly Source: string };
 }
 
@@ -91,7 +91,8 @@ export class TaskMounts implements ProjectMounts {
     if (files === undefined || mount.Type !== 'volume') return undefined;
     const { Target = '', VolumeOptions: { Labels = {}, Subpath = '' } = {} } = mount;
     const isContent = files.directory.Kind === 'content';
-    // An empty or large single file is content too. Its writers get a volume of their own, so that readers see the file as it was sent.
+    // An empty or large single file is uploaded like a directory of read-only content. A task that writes to it gets a
+    // volume of its own, so that readers still see the file as it was sent.
     const isWritableFile = isContent && Subpath !== '' && writablePaths.includes(cleanPath(Target));
     const identity = [files.stack, versionOf(files), user.uid, user.gid, ...(isWritableFile ? ['writable'] : [])];
     const key = hash('sha256', JSON.stringify(identity)).slice(0, 32);
@@ -102,7 +103,8 @@ export class TaskMounts implements ProjectMounts {
       const VolumeOptions = { NoCopy: true, Labels: volume.Labels };
       return { files, volume, subpath, mount: { ...common, Type: 'volume', Source: volume.Name, VolumeOptions } };
     }
-    // Engines allow a bind mount in these places, because it usually needs a privilege.
+    // Refuse targets in /proc, /sys and /dev. Engines allow a bind mount there, because they assume that a bind mount
+    // needs a privilege, and this one does not.
     if (/^\/(proc|sys|dev)(\/|$)/.test(cleanPath(Target)))
       throw refused(
         `a path in ${files.directory.Path} cannot be mounted at ${Target}, which the container runtime uses`,
@@ -118,7 +120,8 @@ export class TaskMounts implements ProjectMounts {
   ): Promise<void> {
     const { volumes, subpaths } = this.#options;
     if (step === 'create') {
-      // The task's predecessor may still be running, so its data must not change yet.
+      // Only read-only content is written now. The task that this one replaces may still be running, so its writable
+      // data must not change yet.
       if (files.directory.Kind === 'content') await volumes.update(volume, files, user, signal);
       else await volumes.ensure(volume, signal);
       if (subpath !== '') await subpaths.reserve(mount.Source);

@@ -29,7 +29,7 @@ export class TaskUsers {
   async resolve(reference: string, requested: string | undefined, signal: AbortSignal): Promise<FileOwner> {
     const image = await this.#engine.findImage(reference, signal);
     const user = requested || image?.user || 'root';
-    // The engine reports a missing image when it creates the container.
+    // If the image is missing, the result does not matter, because the engine fails when it creates the container.
     if (image === undefined || user === 'root') return { uid: 0, gid: 0 };
     const key = `${image.id} ${user}`;
     const find = async () => {
@@ -42,7 +42,10 @@ export class TaskUsers {
     return this.#cache.get(key) ?? (await this.#lock.run(async () => this.#cache.get(key) ?? (await find()), signal));
   }
 
-  /** Engines read files only from containers. This one never starts. */
+  /**
+   * Reads /etc/passwd and /etc/group of an image. Engines read files only from containers, so this creates one that
+   * never starts.
+   */
   async #readAccounts(Image: string): Promise<{ passwd: string; group: string }> {
     const engine = this.#engine;
     const signal = AbortSignal.timeout(LOOKUP_TIMEOUT_MS);

@@ -11,13 +11,19 @@
 import type { AncestryPosition, StandbyEntry } from '../../model/index.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
 
-/** A standby must miss this many restarts of its primary before its copy is too old to be recognized. */
+/**
+ * The most timelines that an ancestry lists. A standby must miss this many restarts of its primary before its copy is
+ * too old to be recognized.
+ */
 const MAX_TIMELINES = 16;
 
 /** The last position on each timeline, oldest first. The last one is that of the snapshot itself. */
 type Ancestry = readonly AncestryPosition[];
 
-/** The descent is `unknown` for a copy from version 0.5 or from a forgotten timeline, unless the primary still has that snapshot. */
+/**
+ * Whether a volume descends from its standby's copy. That is `unknown` for a copy from version 0.5 or from a forgotten
+ * timeline, unless the primary still has that snapshot.
+ */
 export type Descent = 'proven' | 'diverged' | 'unknown';
 
 interface LiveVolume {
@@ -34,7 +40,7 @@ export function nextAncestry(snapshots: readonly LocalSnapshot[], volume: LiveVo
 
 /** Compares a volume on this node with its standby's copy. `snapshots` are all that the node has. */
 export function checkDescent(snapshots: readonly LocalSnapshot[], volume: LiveVolume, copy: StandbyEntry): Descent {
-  // A restore or a move has replaced an earlier generation on purpose.
+  // A later generation needs no proof, because a restore or a move has replaced the earlier one on purpose.
   if (copy.generation !== volume.generation) return copy.generation < volume.generation ? 'proven' : 'diverged';
   if (snapshots.some(({ id, isReceived }) => id === copy.snapshotId && !isReceived)) return 'proven';
   if (copy.position === undefined) return 'unknown';
@@ -47,7 +53,10 @@ export function checkDescent(snapshots: readonly LocalSnapshot[], volume: LiveVo
   return isForgotten ? 'unknown' : 'diverged';
 }
 
-/** A volume descends from all its snapshots. The newest one is found by its number, because a wall clock can jump. */
+/**
+ * Returns the ancestry of a volume, which is that of its newest snapshot. The newest one is found by its number,
+ * because a wall clock can jump.
+ */
 function ancestryOf(snapshots: readonly LocalSnapshot[], { recordId, generation }: LiveVolume): Ancestry {
   const ancestries = snapshots
     .filter((snapshot) => snapshot.recordId === recordId && snapshot.generation === generation)

@@ -28,12 +28,15 @@ export interface StandbyHostOptions {
 export class StandbyHost {
   readonly #options: StandbyHostOptions;
   readonly #ledger: StandbyLedger;
-  /** A canceled stream can still be finishing when the next one of its volume arrives. */
+  /**
+   * A lock for each volume that receives a stream. A canceled stream can still be finishing when the next one arrives.
+   */
   readonly #receiving = new Map<string, Semaphore>();
 
   constructor(options: StandbyHostOptions) {
     const { pool, host, stateDirectory } = options;
-    // Outside the pool, a confirmation does not make the next flush of the pool commit a transaction.
+    // This file is written after every sync. It is outside the pool, where it would make each flush of an idle pool
+    // commit a transaction.
     const file = join(stateDirectory, 'standby.json');
     let state: LedgerState | undefined;
     const storage = {
@@ -47,7 +50,7 @@ export class StandbyHost {
           await replaceFile(file, JSON.stringify(next));
           state = next;
         } catch (error) {
-          // The file can have either content now.
+          // After a failed write, the file can have the old or the new content, so read it again.
           state = undefined;
           throw error;
         }
@@ -96,7 +99,7 @@ export class StandbyHost {
     using held = new DisposableStack();
     const snapshot = held.use(await store.open(id));
     const parent = parentId === undefined ? undefined : held.use(await store.open(parentId));
-    // A stream whose reader is gone never continues.
+    // Also release the hold on an abort, because a generator whose reader is gone never continues.
     using _listener = addAbortListener(signal, () => held.dispose());
     yield* sendSnapshot(snapshot.path, parent?.path, signal);
   }
@@ -142,14 +145,17 @@ export class StandbyHost {
         holds,
         isReceived: true,
       } as const;
-      // It has no history to serve, so the retention ends with its hold.
+      // A received snapshot expires at once, so it is kept only while it has a hold. A standby keeps no history.
       const times = { takenAt, unchangedUntil: takenAt, expiresAt: 0 };
       await pool.snapshots.take([snapshot], (work) => work(signal).then(() => times), signal);
     });
   }
 }
 
-/** Snapshots and clones keep the birth time of the volume's directory. */
+/**
+ * Returns a value that is equal for snapshots that descend from the same subvolume. It is the birth time of the
+ * volume's directory, which snapshots and clones keep.
+ */
 async function lineageOf(pool: VolumePool, snapshot: LocalSnapshot): Promise<bigint> {
   return (await lstat(dataOf(pool.snapshots.pathOf(snapshot)), { bigint: true })).birthtimeNs;
 }

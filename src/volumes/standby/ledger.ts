@@ -20,7 +20,10 @@ import type {
 } from '../transport/operations.ts';
 import { checkDescent, type Descent } from './ancestry.ts';
 
-/** The snapshot of the last sync and one of an interrupted sync are enough. The others help after an exchange of roles. */
+/**
+ * The most snapshots that a standby offers as parents of an incremental stream. That of the last sync and one of an
+ * interrupted sync are usually enough. The others help after the nodes have exchanged roles.
+ */
 const MAX_OFFERED_SNAPSHOTS = 4;
 
 export interface LedgerState {
@@ -32,10 +35,10 @@ export interface LedgerState {
 export interface LedgerStorage {
   read(): Promise<LedgerState | undefined>;
   write(state: LedgerState): Promise<void>;
-  /** It throws if the pool is not mounted. */
+  /** Lists the snapshots in the pool. It throws if the pool is not mounted. */
   listSnapshots(): readonly LocalSnapshot[];
   setHold(id: string, holder: string, isHeld: boolean): Promise<void>;
-  /** See `intoTrash` and `outOfTrash`. */
+  /** Moves a snapshot into the trash, or takes it out again. */
   setTrashed(id: string, isTrashed: boolean): Promise<void>;
   /** Reports whether two snapshots descend from the same subvolume. */
   areRelated(a: LocalSnapshot, b: LocalSnapshot): Promise<boolean>;
@@ -107,14 +110,15 @@ export class StandbyLedger {
     await this.#requireOriginals(volumes, signal);
     const taken = await take();
     return await this.#lock.run(async () => {
-      // An operation may have replaced a volume meanwhile.
+      // Check the generations again, because an operation may have replaced a volume while the snapshots were taken.
       await this.#requireOriginals(volumes, signal);
       return await Array.fromAsync(taken, async (snapshot) => {
         const { id, recordId, takenAt } = snapshot;
         const own = this.#snapshotsOf(recordId).filter(isAvailable);
         const common = offeredIds.flatMap((offered) => own.find((each) => each.id === offered) ?? []);
         const parentId = offeredIds.includes(id) ? undefined : await this.#findParent(snapshot, common);
-        // Either of the first two can be the standby's copy, which is the parent if the nodes exchange their roles.
+        // Also hold the two newest common snapshots. Either can be the standby's complete copy, which is needed as the
+        // parent if the nodes exchange their roles.
         await this.#holdOnly(recordId, [id, ...common.slice(0, 2).map((each) => each.id), parentId]);
         const position = snapshot.ancestry?.at(-1);
         return {
@@ -162,13 +166,15 @@ export class StandbyLedger {
       if (isOvertaken) return { isAccepted: false, inventory: this.#inventory(state, recordIds) };
 
       for (const { recordId, snapshotId } of volumes) await this.#hold(recordId, snapshotId);
-      // After a lost primary was restored from an older backup, the previous copy is the only one with the writes in between.
+      // Move the previous copy to the trash if the new one may not continue it. After a lost primary was restored from
+      // an older backup, the previous copy is the only one with the writes in between.
       for (const { recordId, generation, isUnproven } of volumes) {
         const previous = entryOf(state, recordId);
         if (previous !== undefined && (previous.generation < generation || isUnproven))
           await this.#storage.setTrashed(previous.snapshotId, true);
       }
-      // An idle volume can return to a former standby, whose trash still has that very snapshot.
+      // Take the committed snapshots out of the trash. An idle volume can be synced to a former standby again, whose
+      // trash still has that very snapshot.
       const trashed = this.#storage.listSnapshots().filter(({ trashedAt }) => trashedAt !== undefined);
       for (const { id } of trashed)
         if (volumes.some(({ snapshotId }) => snapshotId === id)) await this.#storage.setTrashed(id, false);
@@ -184,7 +190,10 @@ export class StandbyLedger {
     }, signal);
   }
 
-  /** An entry ends when its snapshot goes to the trash, which happens once the leader no longer lists its holder. */
+  /**
+   * Reads the ledger, without the entries whose snapshot has gone to the trash. That happens once the leader no longer
+   * lists this node as the standby.
+   */
   async #read(): Promise<LedgerState> {
     const { sequence = 0, entries = [] } = (await this.#storage.read()) ?? {};
     const existing = new Set(
@@ -259,7 +268,10 @@ export class StandbyLedger {
     if (!snapshot.holds.includes(holder)) await this.#storage.setHold(id, holder, true);
   }
 
-  /** It writes nothing if the holds are right, as in an idle sync. */
+  /**
+   * Makes the given snapshots the only ones that the syncs of a record hold. It writes nothing if the holds are right
+   * already, as in an idle sync.
+   */
   async #holdOnly(recordId: string, ids: ReadonlyArray<string | undefined>): Promise<void> {
     const holder = standbyHolder(recordId);
     for (const id of ids) if (id !== undefined) await this.#hold(recordId, id);
@@ -268,7 +280,10 @@ export class StandbyLedger {
   }
 }
 
-/** A sync moves the previous copy to the trash before it replaces the entry. That copy counts until its hold ends. */
+/**
+ * Reports whether a snapshot can still serve as the standby's copy. A sync moves the previous copy to the trash before
+ * it replaces the ledger's entry, so a trashed snapshot counts while it has a hold.
+ */
 function isAvailable({ trashedAt, holds }: LocalSnapshot): boolean {
   return trashedAt === undefined || holds.some(isStandbyHolder);
 }

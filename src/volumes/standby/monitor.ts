@@ -3,12 +3,17 @@ import type { NodeId, StandbyResponse, StandbyResponses } from '../../model/inde
 import type { View } from '../../store/index.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 
-/** Readers wait for a call only during its first second. The call continues, and later readers get its response. */
+/**
+ * How long readers wait for a call to a standby. After that, the call continues, and later readers get its response.
+ */
 const WAIT_MS = 1_000;
 const CALL_TIMEOUT_MS = 10_000;
-/** Any viewer can read the status, so a node is called at most once in this time. */
+/** How long a response is reused. Any viewer can read the status, so a node is called at most once in this time. */
 const REUSE_MS = 1_000;
-/** An old response overstates the lag of a copy. This is well below the lag at which a copy no longer counts as current. */
+/**
+ * The oldest response that is still used. An old one overstates the lag of a copy, so this is well below the lag at
+ * which a copy no longer counts as current.
+ */
 const MAX_RESPONSE_AGE_MS = 30_000;
 
 /** Asks the standbys for their copies, on behalf of the status, the API and the metrics of any manager. */

@@ -18,16 +18,28 @@ import { previewOf } from '../task-preview.ts';
 import type { CommitRequest, StreamRequest, SyncSnapshot } from '../transport/operations.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 
-/** A node responds from its memory, or after one small write. */
+/** The time limit of a short call, to which a node responds from its memory, or after one small write. */
 const CALL_TIMEOUT_MS = 30_000;
-/** A task waits for this, so it ends before the node's own deadline of five seconds. */
+/**
+ * The time limit of a proof of ancestry. A task's start waits for the proof, so this is below the node's own deadline
+ * of five seconds.
+ */
 const PROOF_TIMEOUT_MS = 4_500;
-/** A node first writes all dirty data of its pool, both before a snapshot and at the end of a stream. */
+/**
+ * The time limit of a call that first writes all dirty data of the node's pool, as a snapshot and the end of a stream
+ * do.
+ */
 const FLUSH_TIMEOUT_MS = 5 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
-/** Only a sync that was canceled, or one of a former leader, can overtake another. */
+/**
+ * How often a sync is tried if another one commits first. That is rare: only a canceled sync, or one of a former
+ * leader, can race with it.
+ */
 const ATTEMPTS = 3;
-/** All streams pass through the leader. Full ones have their own limits, so that they never delay an incremental one. */
+/**
+ * The most full streams at once. All streams pass through the leader, and full ones have their own limit, so that they
+ * never delay an incremental one.
+ */
 const MAX_FULL_STREAMS = 4;
 const STREAMS_PER_PAIR = { full: 1, incremental: 4 } as const;
 
@@ -117,13 +129,18 @@ export class StandbyRunner implements StandbyIo {
     for (const template of templates) await transport.prepare(nodeId, previewOf(manager().view(), template), signal);
   }
 
-  /** `known` must be from before the call, so that its sequence orders these snapshots after those of the standby's copy. */
+  /**
+   * Runs one attempt of a sync. `known` is the standby's inventory, and must be from before the call: its sequence
+   * number is what proves that the new snapshots are later than the standby's copy.
+   */
   async #attempt(plan: SyncPlan, known: StandbyInventory, signal: AbortSignal) {
     const { manager, transport } = this.#options;
-    // The snapshots are taken later, so they have every write from before this time, however long the sync takes.
+    // Read the time before the snapshots are taken. They then have every write from before this time, however long the
+    // sync takes.
     const confirmedAt = manager().storeNow();
     const { from: _from, to: _to, ...contents } = plan;
-    // A manager of version 0.5 would reject the report of a volume that has diverged.
+    // Ask for a proof of ancestry only when all nodes run 0.6. A manager of version 0.5 would reject the report of a
+    // volume that has diverged.
     const proof = hasFeatureLevel(manager().view(), LEVEL_0_6) && { copies: known.entries };
     const request = { ...contents, ...proof, offeredIds: known.snapshotIds };
     const taken = await this.#call('taking the snapshots', FLUSH_TIMEOUT_MS, signal, (inner) =>
@@ -149,7 +166,8 @@ export class StandbyRunner implements StandbyIo {
         const relay = () => this.#relay(plan, { volume, id, takenAt, parentId, sizeBytes: 0 }, signal);
         return await this.#lane('incremental', plan).run(relay, signal);
       } catch (error) {
-        // After a lost connection, the next sync can be incremental again.
+        // Only a stream that a node has rejected is retried in full. After a lost connection, the next sync can be
+        // incremental again.
         if (!(error instanceof RucheError && error.code === 'volume-node-failed')) throw error;
       }
     }

@@ -13,9 +13,12 @@ import { failed } from '../errors.ts';
 import type { StandbyRunner, StandbyRunnerOptions } from './runner.ts';
 
 const DESCRIBE_TIMEOUT_MS = 30_000;
-/** A clone waits until the pool has written its dirty data. */
+/** The time limit for cloning a snapshot. A clone waits until the pool has written its dirty data. */
 const CLONE_TIMEOUT_MS = 5 * 60_000;
-/** This is longer than the node's own limit for a pull, which has the better error. */
+/**
+ * The time limit for pulling an image. It is longer than the node's own limit, so that the node's more detailed error
+ * is the one reported.
+ */
 const PREPARE_TIMEOUT_MS = 70 * 60_000;
 
 export interface StandbyStepOptions extends StandbyRunnerOptions {
@@ -32,7 +35,10 @@ export function standbySteps({
   runner,
   isHostRunning,
 }: StandbyStepOptions): Pick<VolumeOperationIo, 'promote' | 'catchUp' | 'sendLast'> {
-  /** A sync can replace the copy meanwhile. Then a clone fails, and the next attempt stages all volumes again. */
+  /**
+   * Stages a clone of each of the standby's snapshots. If a sync replaces the copy meanwhile, a clone fails, and the
+   * next attempt stages all volumes again.
+   */
   function stageClones({ ID: operationId, Spec }: StepInput, snapshotIds: readonly string[], signal: AbortSignal) {
     const { NodeID, Hostname } = Spec.Target;
     const deadline = { timeoutMs: CLONE_TIMEOUT_MS, what: `preparing the copy on ${Hostname}`, signal };
@@ -51,7 +57,10 @@ export function standbySteps({
     return plan;
   }
 
-  /** The data can return before `retirementJob` has had its turn, as in a reboot of one node after another. */
+  /**
+   * Moves the target's superseded volumes to its trash. The background job usually does that, but the data can move
+   * back before it has run, as when the nodes reboot one after another.
+   */
   async function retireOldVolumes({ to, volumes }: SyncPlan, signal: AbortSignal): Promise<void> {
     const deadline = { timeoutMs: CLONE_TIMEOUT_MS, what: 'taking a snapshot of the superseded volume', signal };
     for (const { recordId } of volumes) {
@@ -61,7 +70,7 @@ export function standbySteps({
       try {
         await withTimeout(clock, deadline, (inner) => transport.retire(retirement, inner));
       } catch (error) {
-        // Old data must not prevent the move. The swap moves it to the trash.
+        // Ignore a failure, because old data must not prevent the move. The swap moves that data to the trash.
         if (!(error instanceof RucheError && error.code === 'volume-node-failed')) throw error;
       }
     }
@@ -72,7 +81,8 @@ export function standbySteps({
       const { Target, Volumes } = failover.Spec;
       const { NodeID, Hostname, DownSince } = sourceAs('standby', failover);
       const primary = manager().view().get('node', NodeID);
-      // A daemon that hangs closes no connection, so the managers take it for a dead host. It enforces no lease either.
+      // Do not fail over from a host that still runs. The managers cannot tell a hanging daemon from a dead host, and a
+      // hanging daemon does not stop its tasks when their leases expire, so there would be two writers.
       if (DownSince !== undefined && primary !== undefined && (await isHostRunning(primary)))
         return { refusal: `the host of ${Hostname} still responds, so its tasks may still run` };
 

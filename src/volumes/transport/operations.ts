@@ -22,7 +22,7 @@ export const PAUSE_LEASE_MS = 30_000;
 
 /** Names the data that one operation, such as a restore, prepares for a volume. */
 export interface Staging {
-  /** An object ID. */
+  /** The ID of the volume operation. */
   readonly operationId: string;
   readonly volume: VolumeReference;
 }
@@ -32,7 +32,7 @@ export interface SwapRequest {
   readonly volumes: ReadonlyArray<{ readonly volume: VolumeReference; readonly receipt: string }>;
   /** The staged volumes are empty, and the next container must get the files and the owner from its image, as with a new volume. */
   readonly startsEmpty?: boolean;
-  /** A `revert` can follow, so the trash must keep the replaced data until the operation has ended. */
+  /** The swap may be reverted, so the trash must keep the replaced data until the operation has finished. */
   readonly isRevertible?: boolean;
   /** The staged volumes have the same files as those that they replace. */
   readonly isConversion?: true;
@@ -49,7 +49,7 @@ export interface LoadRequest {
 export interface RevertRequest {
   readonly operationId: string;
   readonly volumes: readonly VolumeReference[];
-  /** The result of the swap. */
+  /** The names of the volumes in the trash that have the replaced data, as the swap has returned them. */
   readonly keptVolumes: readonly string[];
 }
 
@@ -79,7 +79,10 @@ export interface AdoptionRequest {
   readonly isDryRun: boolean;
 }
 
-/** Asks for an archive that lists the project's files. See `project/archived-state.ts`. */
+/**
+ * Asks for an archive that begins with a list of the project's files in the volume, so that a restore can tell them
+ * from the application's files.
+ */
 export interface SnapshotOptions {
   readonly hasUntracked: boolean;
 }
@@ -100,7 +103,10 @@ export type VolumeRequest =
   | ({ readonly operation: 'receive' } & SyncRequest)
   | { readonly operation: 'check' | 'supersede'; readonly volumes: readonly ExpectedVolume[] }
   | ({ readonly operation: 'forget' } & ForgetRequest)
-  /** The input of a review is a `CopyReview` as JSON, and that of a purge is a list of IDs. Version 0.5 has none of these. */
+  /**
+   * These requests manage the trash, and version 0.5 has none of them. The input of a review is a `CopyReview` as JSON,
+   * and that of a purge is a list of IDs.
+   */
   | { readonly operation: 'copy-records' | 'copy-review' | 'copy-purge' }
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
@@ -147,7 +153,7 @@ export interface ProofRequest {
 /** Announces the stream of one snapshot. Without a parent, it is a full one. */
 export interface StreamRequest extends Pick<SyncSnapshot, 'id' | 'takenAt' | 'parentId'> {
   readonly volume: StandbyVolume;
-  /** The standby refuses unless it can spare this much. */
+  /** The expected size of the stream. The standby refuses it unless it can spare this much. */
   readonly sizeBytes: number;
 }
 
@@ -155,9 +161,12 @@ export interface CommitRequest {
   readonly volumes: ReadonlyArray<
     StandbyVolume & Pick<SyncSnapshot, 'position' | 'isUnproven'> & { readonly snapshotId: string }
   >;
-  /** The sequence of an inventory from before the snapshots were taken. */
+  /**
+   * The sequence number of the standby's inventory before the snapshots were taken. The commit is rejected if another
+   * sync has completed since.
+   */
   readonly afterSequence: number;
-  /** A store time from before the snapshots were taken. */
+  /** A store time from before the snapshots were taken. The copy has every write up to this time. */
   readonly confirmedAt: number;
 }
 
@@ -211,7 +220,10 @@ const MAX_LISTED_SNAPSHOTS = 20_000;
 const MAX_ULIMITS = 32;
 const MAX_SWAPPED_VOLUMES = 32;
 
-/** Plugins have their own rules for names, so this is free text. */
+/**
+ * The schema of a name that a node reports. Volume plugins have their own rules for names, so only the length is
+ * limited.
+ */
 const text = Type.String({ maxLength: 1_024 });
 
 const nodeVolume = Type.Object({

@@ -69,10 +69,10 @@ import { callOperation } from './wire.ts';
 
 type Bytes = AsyncIterable<Uint8Array>;
 
-/** After an election, a node needs a few seconds to open a new session. */
+/** How often a connection to a node is tried. After an election, a node needs a few seconds to open a new session. */
 const CONNECT_ATTEMPTS = 10;
 const CONNECT_RETRY_MS = 1_000;
-/** It keeps a request below the size limit of a message. */
+/** The most volumes in one check. This keeps a request below the size limit of a message. */
 const MAX_VOLUMES_PER_CHECK = 100;
 const RELAY_QUEUE_CHUNKS = 2;
 const HEARTBEAT_MS = PAUSE_LEASE_MS / 6;
@@ -105,7 +105,9 @@ export class VolumeTransport {
     }));
   }
 
-  /** Returns what a node has for each expected volume, in order. See `VolumeMarks`. */
+  /**
+   * Returns, for each expected volume in order, whether the node has that data, lacks it, or has another generation.
+   */
   async check(nodeId: NodeId, expectedVolumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<VolumeCheck[]> {
     const checks: VolumeCheck[] = [];
     for (let at = 0; at < expectedVolumes.length; at += MAX_VOLUMES_PER_CHECK) {
@@ -144,7 +146,10 @@ export class VolumeTransport {
     return Object.fromEntries(limits.map(({ name, ceiling }) => [name, ceiling]));
   }
 
-  /** See `ProjectVolumes.compare`. The listings can be larger than a request. */
+  /**
+   * Has a node find the files that an update of a project directory would overwrite. The file listings are sent as a
+   * stream, because they can be larger than a request.
+   */
   compareFiles(
     nodeId: NodeId,
     request: FileComparisonRequest,
@@ -154,7 +159,10 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'compare-files', ...request }, signal, jsonInput(listings));
   }
 
-  /** See `adoptAnonymous` in `host/staging.ts`. */
+  /**
+   * Has a node move the data of a container's anonymous volume into a named volume. Returns whether the container has
+   * an anonymous volume at that path.
+   */
   adoptAnonymous(nodeId: NodeId, request: AdoptionRequest, signal: AbortSignal): Promise<boolean> {
     return this.#result(nodeId, { operation: 'adopt', ...request }, signal);
   }
@@ -164,7 +172,7 @@ export class VolumeTransport {
     await resultOf(this.#call(nodeId, { operation: 'forget', volume, deletesData }, signal));
   }
 
-  /** Like `forget`, for a volume of a preview. The node deletes it with its snapshots. */
+  /** Has a node delete a preview's volume with its snapshots. It does not go to the trash. */
   async deletePreviewVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'forget', volume, deletesData: true, isPreview: true }, signal));
   }
@@ -174,7 +182,7 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'copy-records' }, signal);
   }
 
-  /** See `NodeCopies.review`. */
+  /** Tells a node the state of the volume records of which it has copies, so that it can expire its trash. */
   async reviewCopies(nodeId: NodeId, review: CopyReview, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'copy-review' }, signal, jsonInput(review)));
   }
@@ -220,7 +228,9 @@ export class VolumeTransport {
     return this.#call(nodeId, { operation: 'read', volume, ...(snapshot && { snapshot }) }, signal);
   }
 
-  /** See `SnapshotHost.take`. */
+  /**
+   * Has a node take snapshots that show all volumes of a group at one instant. They are returned in the group's order.
+   */
   async takeSnapshots(
     nodeId: NodeId,
     group: SnapshotGroup,
@@ -239,7 +249,10 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'snapshot-list', includesCopies: true }, signal);
   }
 
-  /** Keeps a node from deleting snapshots until the result is disposed of. Like a pause, that also ends if the node loses this manager. */
+  /**
+   * Keeps a node from deleting snapshots until the result is disposed of. The hold is also released if the node loses
+   * its connection to this manager.
+   */
   async holdSnapshots(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<Disposable> {
     const released = new AbortController();
     if (ids.length > 0)
@@ -247,12 +260,15 @@ export class VolumeTransport {
     return { [Symbol.dispose]: () => released.abort(failed('the snapshots were released')) };
   }
 
-  /** Sends the complete list of those who need snapshots on a node. Their holds are durable. See `HoldReconciler`. */
+  /**
+   * Sends a node the complete list of the stored objects that need its snapshots. The node holds these snapshots
+   * durably, and eventually releases those that the list omits.
+   */
   async sendHolders(nodeId: NodeId, holders: readonly SnapshotHolder[], signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'snapshot-holders', holders }, signal));
   }
 
-  /** Like `measure`, for a local snapshot. */
+  /** Returns the disk usage of a local snapshot in bytes. */
   measureSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): Promise<number> {
     return this.#result(nodeId, { operation: 'snapshot-measure', id }, signal);
   }
@@ -276,7 +292,10 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'standby-describe', recordIds }, signal);
   }
 
-  /** Has a primary compare its volumes with the copies of their standby. See `StandbyLedger.prove`. */
+  /**
+   * Has a primary check that its volumes descend from the copies on their standby. No task starts with a volume that
+   * has diverged.
+   */
   async proveAncestry(nodeId: NodeId, { volumes, copies }: ProofRequest, signal: AbortSignal): Promise<void> {
     for (let at = 0; at < volumes.length; at += MAX_VOLUMES_PER_CHECK) {
       const part = volumes.slice(at, at + MAX_VOLUMES_PER_CHECK);
@@ -306,7 +325,7 @@ export class VolumeTransport {
     await resultOf(this.#call(to, { operation: 'standby-receive', ...request }, signal, counted(stream, onBytes)));
   }
 
-  /** Completes a sync. See `StandbyLedger.commit`. */
+  /** Completes a sync: the standby makes the received snapshots its complete copy, in one durable write. */
   commitStandby(nodeId: NodeId, request: CommitRequest, signal: AbortSignal): Promise<CommitResponse> {
     return this.#result(nodeId, { operation: 'standby-commit', ...request }, signal);
   }
@@ -341,7 +360,10 @@ export class VolumeTransport {
     await resultOf(this.#call(nodeId, { operation: 'stage', sizeBytes, ...staging }, signal, archive));
   }
 
-  /** Like `stage`, but the node checks that the archive is complete, and returns the receipt for `swap`. */
+  /**
+   * Unpacks a user's archive beside a volume. The node checks that the archive is complete, and returns the receipt for
+   * `swap`.
+   */
   stageImport(
     nodeId: NodeId,
     staging: Staging,
@@ -367,7 +389,7 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'digest', volume }, signal);
   }
 
-  /** Like `digest`, for a staged volume. */
+  /** Returns a digest of the contents of a staged volume's files. */
   digestStaged(nodeId: NodeId, staging: Staging, signal: AbortSignal): Promise<string> {
     return this.#result(nodeId, { operation: 'digest-staged', ...staging }, signal);
   }
@@ -494,7 +516,7 @@ export class VolumeTransport {
   }
 }
 
-/** Carries a value that can be larger than a request. */
+/** Encodes a value as JSON for the input stream of an operation, which can carry more than the request itself. */
 function jsonInput(value: unknown): Bytes {
   return Readable.from([Buffer.from(JSON.stringify(value))]);
 }
