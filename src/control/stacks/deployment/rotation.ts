@@ -40,7 +40,7 @@ export interface RotationScope {
 }
 
 export interface RotationOptions extends WriteContext {
-  /** Undefined for an administrator. */
+  /** The user who supplies the new content. It is undefined for an administrator. */
   readonly author?: Author | undefined;
   /** Throws unless the user may change everything in the scope. It is called before any error can name a service. */
   readonly authorize: (scope: RotationScope) => void;
@@ -142,14 +142,17 @@ function usersOf(view: View, kind: PayloadKind, versions: readonly Payload[]): S
   return [...new Set(users)].sort((a, b) => compareText(nameOfSpec(a.Spec), nameOfSpec(b.Spec)));
 }
 
-/** Leaves out one-off tasks, which keep the version that they started with. */
+/**
+ * Returns the services that use any of the versions. It leaves out one-off tasks, which keep the version that they
+ * started with.
+ */
 function updatableUsersOf(view: View, kind: PayloadKind, versions: readonly Payload[]): Service[] {
   return usersOf(view, kind, versions).filter(({ Internal }) => Internal.Run === undefined);
 }
 
 /**
- * Removes the versions that a stack manages and no service uses, as far as the batch has capacity. No revision needs
- * them anymore. The version in use stays until later, because a failed update returns to it.
+ * Removes the replaced versions that a stack manages and no service uses, as far as the batch has capacity. No revision
+ * needs them anymore. The version in use stays until later, because a failed update is rolled back to it.
  */
 function removeUnusedVersions(view: View, kind: PayloadKind, replaced: readonly Payload[], batch: Batch): void {
   for (const old of replaced) {
@@ -233,7 +236,7 @@ function rotatedService(view: View, service: Service, spec: ServiceSpec, context
   if (service.Internal.Canary !== undefined)
     throw controlError('stack-conflict', { reason: 'it has a canary; promote or cancel that first' });
   const { Credentials } = service.Internal;
-  // A canary would leave most replicas with the old content.
+  // Update without a canary, which would leave most replicas with the old content.
   const request = {
     spec,
     credentials: Credentials,

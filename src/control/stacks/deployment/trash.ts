@@ -1,4 +1,4 @@
-/** Restores a removed stack from the trash, and ends its time there. See docs/design/copies.md. */
+/** Restores a removed stack from the trash, and deletes it from there when it expires. See docs/design/copies.md. */
 import { formatList } from '../../../base/index.ts';
 import {
   equalCanonical,
@@ -28,7 +28,7 @@ import { DEFAULT_TIMEOUT_MS } from './rollout/progress.ts';
 
 /** A script that deploys and removes a stack over and over must not fill the memory of the managers. */
 const MAX_REMOVALS_PER_STACK = 20;
-/** How often an expiry that waits for a node is examined. */
+/** How often an expired removal is examined again while it waits for a node that is down. */
 const RECHECK_MS = 3_600_000;
 
 /**
@@ -56,7 +56,10 @@ export function nextRestoreWrite(
   );
 }
 
-/** Mixing the old data with the passwords of a new deployment would leave neither of them working. */
+/**
+ * Throws if the stack has been deployed again since its removal. Mixing the old data with the passwords of a new
+ * deployment would leave neither of them working.
+ */
 function checkNoSuccessor(view: View, removal: TrashedStack): void {
   const { name, removedAt } = removal;
   const records = trashedRecordsOf(removal);
@@ -92,7 +95,7 @@ function nextRecordWrite(view: View, records: readonly VolumeRecord[], context: 
   }
   const { Internal: _internal, Version: _version, Standby: _standby, ...fields } = record;
   const writes = new RecordWrites(view, context);
-  // The leader would drop the record of a missing volume that is not required.
+  // Mark the record as required, because the leader drops the record of a missing volume that is not.
   writes.create({ ...fields, State: 'marked', Problem: 'missing', IsRequired: true });
   return writes.transactions()[0];
 }
@@ -190,7 +193,7 @@ export function trashExpiryLoop(): Loop {
 function decideExpiry(view: View, name: string, { now }: LoopContext): Decision {
   const removals = trashedStacks(view, name);
   if (removals.length === 0) return settled;
-  // The trash of a node that is away does not expire either.
+  // Keep the removal while a node with its volumes is down, because that node's trash does not expire either.
   const isAway = ({ NodeID }: VolumeRecord) => (view.get('node', NodeID)?.Status.State ?? 'ready') !== 'ready';
   const isExpired = (removal: TrashedStack) => now >= removal.expiresAt && !trashedRecordsOf(removal).some(isAway);
   const expired = removals.length > MAX_REMOVALS_PER_STACK ? removals[0] : removals.find(isExpired);

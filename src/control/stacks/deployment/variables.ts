@@ -25,9 +25,9 @@ import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
 const DOTENV = '.env';
 /** The names that a `.env` file can have. */
 const VARIABLE_NAME = /^[\p{L}\p{N}_.[\]-]{1,255}$/u;
-/** This limit also applies to the removals that are remembered. */
+/** The most variables of one stack. The same limit applies to the removed ones that are remembered. */
 const MAX_VARIABLES = 500;
-/** A shorter value appears in other text by chance. */
+/** The shortest value that is searched for in other text. A shorter one would appear there by chance. */
 const MIN_RECOGNIZED_CHARACTERS = 6;
 
 interface NewValue {
@@ -40,7 +40,7 @@ export interface VariableChange {
   readonly values: ReadonlyMap<string, NewValue>;
   /** Leaves the variables alone that already have a value, either in the store or in the running release. */
   readonly keepsExisting: boolean;
-  /** It is undefined for an administrator. */
+  /** The user who makes the change. It is undefined for an administrator. */
   readonly author: Author | undefined;
 }
 
@@ -163,7 +163,10 @@ function deployedDotenv(base: RevisionContent | undefined): Map<string, string> 
   return new Map(Object.entries(base?.Checkout?.VariableFiles?.[DOTENV] ?? {}));
 }
 
-/** A URL that has a copy of a password, instead of a reference, does not follow that password. */
+/**
+ * Warns if another variable contains the old value of a changed one. For example, a URL that has a copy of a password,
+ * instead of a reference, does not change with that password.
+ */
 function staleCopyWarning(
   name: string,
   oldValue: string | undefined,
@@ -197,7 +200,7 @@ function isNewerThan(base: RevisionContent | undefined, { Generation }: StackVar
   return Generation > (base?.Inputs?.VariablesGeneration ?? 0);
 }
 
-/** Leaves out the removals that have been deployed. */
+/** Returns a stack's stored variables, without the removed ones whose removal has been deployed. */
 function currentVariables(stored: StackVariables | undefined, base: RevisionContent | undefined): StackVariable[] {
   return stored?.Internal.Variables.filter((each) => each.Value !== undefined || isNewerThan(base, each)) ?? [];
 }

@@ -32,7 +32,10 @@ import {
 } from '../deployment/index.ts';
 import { stackOf } from '../deployment/stack-of.ts';
 
-/** A deployment creates images, networks, secrets and volumes before its stack. They are abandoned if no stack follows within this time. */
+/**
+ * How long the objects of a preview may exist without their stack. A deployment creates images, networks, secrets and
+ * volumes first, and they count as abandoned if no stack follows within this time.
+ */
 const ORPHAN_GRACE_MS = 3_600_000;
 /** A removal is repeated after this time if objects remain, such as a network that a stopping task still used. */
 const REPEAT_DELAY_MS = 30_000;
@@ -54,7 +57,7 @@ export interface PreviewVolumeIo {
 type Step =
   /** Submits the revision that removes the services, networks, secrets and configs. */
   | { readonly kind: 'remove-objects'; readonly dueAt: Instant }
-  /** A one-off task would make that revision fail. */
+  /** Stops a task of `ruche run`, which would keep the preview's networks and secrets from being removed. */
   | { readonly kind: 'stop-run'; readonly dueAt: Instant; readonly serviceId: string }
   /** Deletes the volumes, and then forgets the preview. */
   | { readonly kind: 'delete-volumes'; readonly stack: string; readonly nodes: readonly NodeVolumes[] };
@@ -125,7 +128,7 @@ function affectedStacks(view: View, changed: Changed): Array<string | undefined>
 }
 
 function nextStep(view: View, name: string): Step | undefined {
-  // An operation would create its volume again after the deletion.
+  // Wait for running volume operations, which would create their volume again after the deletion.
   if (activeOperations(view).some(({ Spec }) => Spec.Stack === name)) return undefined;
   const stack = view.get('stack', stackId(name));
   if (stack === undefined) return orphanStep(view, name);
@@ -147,7 +150,7 @@ function orphanStep(view: View, name: string): Step | undefined {
   if (!isUndeployedPreview(view, name)) return undefined;
   const objects = [...objectsOf(view, name), ...view.find('volumeRecord', 'stack', name)];
   const catalogEntries = [...entriesOf(view, 'imageUpload', name), ...entriesOf(view, 'registryLogin', name)];
-  // A repeated upload updates its entry.
+  // Use the time of an image's last upload, which updates its entry in the catalog.
   const times = [...objects.map(({ CreatedAt }) => CreatedAt), ...catalogEntries.map(({ UpdatedAt }) => UpdatedAt)];
   if (times.length === 0) return undefined;
   const newestAt = times.reduce((newest, time) => Math.max(newest, Date.parse(time)), 0);
@@ -162,7 +165,10 @@ function entriesOf(view: View, table: 'imageUpload' | 'registryLogin', name: str
   return [...view.list(table)].filter(({ Spec }) => Spec.Stack === name);
 }
 
-/** Some volumes have no record, so all ready nodes are searched. The removal waits for another node only if that has recorded data. */
+/**
+ * Returns the nodes on which to delete a preview's volumes. Some volumes have no record, so all ready nodes are
+ * included. A node that is not ready is included only if it has recorded data, and the removal then waits for it.
+ */
 function nodesOf(view: View, name: string): NodeVolumes[] {
   const records = [...view.find('volumeRecord', 'stack', name)];
   return [...view.list('node')].filter(hasVolumeHost).flatMap((node) => {
@@ -187,7 +193,8 @@ async function deleteVolumes(io: PreviewVolumeIo, stack: string, nodes: readonly
     if (!isReady) throw new Error('the node is not ready');
     const volumes = await io.list(nodeId, false, signal);
     const own = volumes.filter(({ Stack }) => Stack === stack).map(({ Name }) => Name);
-    // The node may still have the mark of a volume that is gone.
+    // Also send the recorded volumes that the node does not list, so that it drops the marks that it still has for
+    // them.
     const missing = recorded.filter((name) => !volumes.some(({ Name }) => Name === name));
     for (const Name of [...own, ...missing]) await io.deletePreviewVolume(nodeId, { Name, Labels }, signal);
   };

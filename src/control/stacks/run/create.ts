@@ -80,7 +80,7 @@ export function runCreation(view: View, origin: Service, request: RunRequest, co
     Origin: { ID: origin.ID, Name, Labels, ...(slot !== undefined && { Slot: slot }) },
     ExpiresAt: context.now + RUN_LEASE_MS,
   };
-  // Resolving the tag again could find another image than the one that the service runs.
+  // Use the exact image that the service runs. Resolving the tag again could find another one.
   const { Image: ownResolution, ...internal } = put.object.Internal;
   const image = Image?.State === 'resolving' ? ownResolution : Image;
   const object = { ...put.object, Internal: { ...internal, ...(image && { Image: image }), Run: run } };
@@ -100,7 +100,7 @@ function runSpec(origin: ServiceSpec, Name: string, request: RunRequest, nodeId:
     EndpointSpec: { Mode: 'dnsrr' },
     TaskTemplate: {
       ContainerSpec: runContainer(ContainerSpec, request),
-      // A reservation of CPU or memory could keep the run off the only node that has the data.
+      // Drop the reservations of CPU and memory, which could keep the run off the only node that has the data.
       Resources: { ...limits, ...(GenericResources && { Reservations: { GenericResources } }) },
       RestartPolicy: { Condition: 'none' },
       Placement: {
@@ -108,14 +108,16 @@ function runSpec(origin: ServiceSpec, Name: string, request: RunRequest, nodeId:
         ...(Platforms && { Platforms }),
       },
       Networks: taskNetworks(origin).map(({ Aliases: _aliases, ...attachment }) => attachment),
-      // The output can be a database dump, which belongs neither on the node's disk nor in a log that viewers read.
+      // Keep no log. The output can be a database dump, which belongs neither on the node's disk nor in a log that
+      // viewers read.
       LogDriver: { Name: 'none' },
     },
   };
 }
 
 function runContainer(origin: ContainerSpec, request: RunRequest): ContainerSpec {
-  // On a network that is local to a node, the hostname is a DNS name too.
+  // Drop the hostname. On a network that is local to a node it is a DNS name too, so the run would get the service's
+  // traffic.
   const { Hostname: _hostname, EnabledLabels: _enabled, Command = [], Args = [], ...kept } = origin;
   const { command, entrypoint, user, workingDirectory } = request;
   const isContainerOption = (label: string) =>

@@ -94,7 +94,8 @@ function anonymousMessage({ code, params, message }: RucheError, view: View, vis
   if (code === 'route-secret-in-use' && !hasName('service', params.service))
     return `secret '${params.name}' is in use outside your stacks`;
   if (code === 'volume-operation-impossible') {
-    // Any replica that shares the volume can be the reason. The request has only names that the user may use.
+    // Hide every word that is the name of a service which the user may not see. The error can name any service that
+    // shares a volume.
     const isHidden = (word: string) => view.byName('service', word).length > 0 && !hasName('service', word);
     return message.split(/[^\w-]+/).some(isHidden) ? 'a service that you do not operate uses the volume' : undefined;
   }

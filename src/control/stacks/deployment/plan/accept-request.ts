@@ -41,13 +41,16 @@ const MAX_SOURCE_CHARACTERS = 100;
 /** A request that has passed the checks that need no other object. Its specs still refer to objects by name. */
 export interface AcceptedRequest {
   readonly stack: string;
-  /** A caller that has resolved a tag may add its `Pin`. Clients cannot send one. */
+  /**
+   * The requested services. The API may add the `Pin` of a service after resolving its image tag, but clients cannot
+   * send one.
+   */
   readonly services: readonly RevisionService[];
-  /** The keys are the names of the services. */
+  /** The pull policy of each service, by the service's name. */
   readonly pullPolicies: ReadonlyMap<string, PullPolicy>;
   /** The names of the services whose images the project builds. */
   readonly built: ReadonlySet<string>;
-  /** Whether the stack's other services stay. */
+  /** Whether the request names only some services, so that the stack's other services stay. */
   readonly isPartial: boolean;
   /** The names of the project's services that a partial deployment leaves out. */
   readonly unselected: ReadonlySet<string>;
@@ -69,7 +72,7 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     throw invalidStack(
       'a stack name has up to 63 letters, digits, "_", "." and "-", and starts with a letter or digit',
     );
-  // A deployment removes the services that it does not list.
+  // Refuse an empty request, because a deployment removes the services that it does not list.
   if (Services.length === 0) throw invalidStack(`the request has no services; use "ruche stack rm ${stack}" instead`);
   if (request.FileConflicts !== undefined && !conflictResolutions.includes(request.FileConflicts))
     throw invalidStack(`FileConflicts must be one of ${conflictResolutions.join(', ')}`);
@@ -160,7 +163,10 @@ function withNamesAsIds(spec: ServiceSpec): ServiceSpec {
 
 type RequestedDependencies = NonNullable<NonNullable<StackRequest['Services']>[number]['DependsOn']>;
 
-/** A service can only depend on earlier ones, so there are no cycles. */
+/**
+ * Validates the dependencies of a service. A service can depend only on those that come before it in the request, so
+ * there are no cycles.
+ */
 function acceptDependencies(
   requested: RequestedDependencies,
   earlier: ReadonlyMap<string, RevisionService>,

@@ -55,7 +55,8 @@ export function taskEffects(view: View, { action, startsTasks, live, desired, mo
   }
   if (action === 'replace') return { started: target, replaced: 0, stopped: replicas.length };
   const kept = Math.min(replicas.length, target);
-  // A global task cannot move, so a node that is no longer eligible only loses its task.
+  // Count the tasks that must move to another node. A global task cannot move: a node that is no longer eligible only
+  // loses its task.
   const misplaced = desired.Spec.Mode?.Global ? 0 : countMisplaced(view, replicas, desired.Spec);
   const replaced = startsTasks ? kept : Math.min(kept, misplaced + (move?.tasks ?? 0));
   const hasCompleted = !startsTasks && live !== undefined && staysCompleted(view, live, desired);
@@ -63,7 +64,10 @@ export function taskEffects(view: View, { action, startsTasks, live, desired, mo
   return { started: target - present, replaced, stopped: replicas.length - kept };
 }
 
-/** Reports whether tasks are replaced only to join their group. They then stop first, whatever the update policy says. */
+/**
+ * Reports whether a service's tasks are replaced only to move them to the node of their group. The old task then stops
+ * first, whatever the update policy says.
+ */
 export function onlyMoves({ move, startsTasks }: ServiceChange): boolean {
   return move !== undefined && !startsTasks;
 }

@@ -44,7 +44,10 @@ interface Context {
   readonly hosts: ReadonlyMap<NodeId, HostState>;
 }
 
-/** A group that the deployment forms. Without a hostname, the scheduler chooses its node, and replaces a node that fails. */
+/**
+ * Services that the deployment places on one node. If the group has no hostname, the scheduler chooses its node, and
+ * chooses another if that one fails.
+ */
 interface PlannedGroup {
   readonly members: NodeGroup;
   readonly needs: readonly Need[];
@@ -86,9 +89,13 @@ export function withColocation(
   return withFindings({ ...proposed, content: { ...content, Services } }, [...notes, ...warningsOf(unmet)]);
 }
 
-/** Returns what the nodes must report before `withColocation` can name one of them. It is empty for most stacks. */
+/**
+ * Returns the host paths and limits about which the nodes must be asked before the plan can choose a node for a group.
+ * It is empty for most stacks.
+ */
 export function checksBeforeColocation(view: View, specs: readonly ServiceSpec[]): StartCheck[] {
-  // The container labels of a request are not enabled yet, so `findNeeds` would not see which ports are on the loopback address.
+  // Look at the ports directly. The labels that bind a port to the loopback address take effect only after
+  // authorization, so `findNeeds` would not see them in a request.
   const hasHostPort = (spec: ServiceSpec) =>
     spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host');
   const mayNameNode = specs.some((spec) => usesHostNetwork(spec) || hasHostPort(spec));
@@ -102,18 +109,19 @@ export function checksBeforeColocation(view: View, specs: readonly ServiceSpec[]
   }));
 }
 
-/** Returns the service that the others of a need join. */
+/** Returns the service whose node the others join, among services that need one node. */
 function anchorOf(groups: GroupBuilder, { kind, specs }: Need): ServiceSpec {
   const movable = kind === 'host' ? specs.find((spec) => groups.obstacleOf(spec) === undefined) : undefined;
   return movable ?? specs[0] ?? {};
 }
 
-/** Groups as many services of a need as possible, and returns a warning about the rest. */
+/** Puts as many as possible of the services that need one node into a group, and returns a warning about the rest. */
 function meetNeed(groups: GroupBuilder, need: Need): string[] {
   const anchor = anchorOf(groups, need);
   const others = need.specs.filter((spec) => spec !== anchor);
   if (others.length === 0) return describeLoneService(groups, anchor, need);
-  // If not all can join, the services that work now must keep working, so they come first.
+  // Add the services that already run on the anchor's node first. If not all can join, those that work now must keep
+  // working.
   const anchorNodes = new Set(groups.nodesOf(anchor));
   const neighbors = others.filter((spec) => groups.nodesOf(spec).some((node) => anchorNodes.has(node)));
   const obstacles = new Map<ServiceSpec, string>();
@@ -175,14 +183,18 @@ function chooseHost(context: Context, members: NodeGroup, needs: readonly Need[]
     const isPreviousPresent = previous !== undefined && proposed.view.byName('node', previous).length > 0;
     return dataHost ?? written ?? (isPreviousPresent ? previous : bestHost(context, members, hostNeed));
   }
-  // The scheduler knows only the data of services that are in the group already. A new member that comes before the one with the data
-  // could create its own volume elsewhere. The hostname then stays in the label, so that the next plan has no change.
+  // Name the node in the label if the group has data and gains a member. The scheduler knows only the data of services
+  // that are in the group already, so a new member that starts first could create its own volume on another node. The
+  // hostname then stays in the label, so that the next plan has no change.
   const hasNewMember = members.some((spec) => groups.liveSpec(spec) === undefined);
   const keepsLabel = previous !== undefined && members.some(hasRequiredData);
   return hasNewMember || keepsLabel || written !== undefined ? (dataHost ?? written) : undefined;
 }
 
-/** The order does not depend on the load, so that a deployment chooses the node that its plan has named. */
+/**
+ * Chooses the node for a group that must stay on one host. The choice does not depend on the current load, so that a
+ * deployment chooses the node that its plan has named.
+ */
 function bestHost({ groups, proposed, localNode, hosts }: Context, members: NodeGroup, need: Need): string | undefined {
   const { view, content } = proposed;
   const inUse = need.specs.flatMap((spec) => groups.nodesOf(spec));
@@ -201,12 +213,16 @@ function bestHost({ groups, proposed, localNode, hosts }: Context, members: Node
     return host !== undefined && requirements.every((each) => startObstacles(each, node, host).length === 0);
   });
   const candidates = prepared.length > 0 ? prepared : ranked;
-  // If the group fits nowhere, the plan's forecast gives the scheduler's reason.
+  // If the group fits nowhere, choose the first candidate. The plan's placement forecast then reports the scheduler's
+  // reason.
   const best = candidates.find((node) => fitsTogether(view, node, services)) ?? candidates[0];
   return best?.Description?.Hostname;
 }
 
-/** Each member names all members, so that the group holds in whichever order they are created. */
+/**
+ * Returns a spec with the placement labels of its group. Each member names all members, so that the group holds in
+ * whichever order they are created.
+ */
 function withGroupLabels(stack: string, spec: ServiceSpec, { members, hostname }: PlannedGroup): ServiceSpec {
   const shortName = (name: string) => {
     const key = name.slice(stack.length + 1);
@@ -252,7 +268,9 @@ function describeLostRedundancy({ groups }: Context, group: PlannedGroup): strin
   ];
 }
 
-/** A partial deployment cannot label the services that it leaves out. */
+/**
+ * Warns about members of a group that a partial deployment leaves out, and therefore cannot give the placement labels.
+ */
 function describeKeptMembers({ groups, proposed }: Context, { members }: PlannedGroup): string[] {
   const kept = members.filter((spec) => proposed.kept?.has(nameOfSpec(spec)));
   const outdated = kept.filter((spec) => new Set(groups.rules.targetsOf(spec, 'with')).size < members.length);
@@ -261,7 +279,10 @@ function describeKeptMembers({ groups, proposed }: Context, { members }: Planned
     : [`${listNames(outdated)}: not kept with the whole group until you deploy all services`];
 }
 
-/** A rule reaches only its own stack, so nothing keeps these services with a proxy in another one. */
+/**
+ * Warns about services whose reverse proxy seems to be in another stack. A placement rule applies only within its own
+ * stack, so nothing keeps them on the proxy's node.
+ */
 function describeOutsideProxy(specs: readonly ServiceSpec[], needs: readonly Need[]): string[] {
   if (needs.some(({ kind }) => kind === 'socket') || specs.some((spec) => mountsApiSocket(spec) && runsOnAnyNode(spec)))
     return [];

@@ -4,7 +4,8 @@ import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 
 /**
- * Adds the labels that select Compose's behavior. A service of `docker stack deploy` gets them with its next change.
+ * Adds the labels that make a service start and restart as it would under Compose. A service that `docker stack deploy`
+ * has created gets them with its next change.
  */
 export function withComposeStartup(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, content } = proposed;

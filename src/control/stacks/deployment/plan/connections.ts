@@ -22,7 +22,10 @@ import { gatewayNamesOf, isLoopbackHost, logAddressOf, usesHostNetwork } from '.
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { isProxy, isProxyBackend, listNames } from './single-host-needs.ts';
 
-/** Each dependency without a common network is compared with all services, and a request can have thousands of them. */
+/**
+ * The most dependencies without a common network that are examined. Each is compared with all services, and a request
+ * can have thousands of them.
+ */
 const MAX_EXAMINED_DEPENDENCIES = 100;
 
 export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevision {
@@ -73,7 +76,11 @@ function hasOtherChannel(client: ServiceSpec, server: ServiceSpec): boolean {
   return isPublished || isProxyBackend(server) || sharesFiles || [client, server].some(mountsApiSocket);
 }
 
-/** A proxy often waits for a database that only the application behind it uses. That dependency just orders their starts. */
+/**
+ * Reports whether a service uses its dependency only through another service. For example, a proxy often waits for a
+ * database that only the application behind it uses. Such a dependency only orders their starts, and needs no common
+ * network.
+ */
 function isUsedIndirectly(client: RevisionService, server: ServiceSpec, stack: readonly RevisionService[]): boolean {
   const dependsOn = ({ DependsOn }: RevisionService, { Name }: ServiceSpec) =>
     DependsOn.some(({ Service }) => Service === Name);
@@ -86,7 +93,10 @@ function isUsedIndirectly(client: RevisionService, server: ServiceSpec, stack: r
     .some((middle) => dependsOn(client, middle.Spec) || dependsOn(middle, server) || namesServer(middle.Spec));
 }
 
-/** With Compose, a proxy on the host's network reaches every container. The node has no route into an overlay network. */
+/**
+ * Warns about a reverse proxy on the host's network whose backends are on overlay networks. With Compose, it reaches
+ * every container, but a node has no route into an overlay network.
+ */
 function proxyWarnings({ Services, Networks }: RevisionContent): Warning[] {
   const specs = Services.map(({ Spec }) => Spec);
   const proxies = specs.filter(isProxy);

@@ -24,7 +24,8 @@ export function planData(
     return { record: {}, deployment: { Data }, notes: [note] };
   }
   if (origin !== 'deploy' || fallback === undefined) return { record: {}, deployment: {}, notes: [] };
-  // The data that a failed release has left does not belong to the fallback revision.
+  // Check whether the services still run the revision that a failure would roll back to. Data that a failed release has
+  // left does not belong to that revision.
   const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
   const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
   const { preReleaseSnapshots, notes } = planPreReleaseSnapshots(view, changes, Snapshots);

@@ -18,8 +18,9 @@ export function addsSocketUser(live: Iterable<Service>, requested: readonly Revi
 }
 
 /**
- * Returns `spec` with the derived container labels of the live service. The caller uses it unless the containers change anyway, so
- * that a database is not restarted for labels that the user has not written.
+ * Returns `spec` with the container labels that Ruche has derived for the live service, such as those for
+ * `container_name`. The caller uses this unless the containers change anyway, so that a database is not restarted for
+ * labels that the user has not written.
  *
  * @param needsNames Whether a new service may look for the containers by their `container_name`, which cannot wait.
  */
@@ -35,7 +36,11 @@ export function withLiveDerivedLabels(spec: ServiceSpec, live: ServiceSpec, need
   };
 }
 
-/** If both specs have a kind of label, a difference comes from the file, such as from `expose` or `:ro`, and must take effect. */
+/**
+ * Returns the derived labels whose change can wait until the containers are replaced for another reason. If both specs
+ * have a kind of label, a difference comes from the Compose file, such as from `expose` or `:ro`, and must take effect
+ * now.
+ */
 function deferrableLabels(spec: ServiceSpec, live: ServiceSpec, needsNames: boolean): string[] {
   const isInBoth = (label: string) => label in labelsOf(spec) && label in labelsOf(live);
   const followsFile = isInBoth(COMPOSE_SERVICE_LABEL) || (needsNames && CONTAINER_NAME_LABEL in labelsOf(spec));

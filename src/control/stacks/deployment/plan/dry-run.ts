@@ -15,8 +15,8 @@ import { writeService } from '../rollout/write-service.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 
 /**
- * How often the dry run tries a write whose port or route another service has yet to give up. It bounds the cost of a
- * request.
+ * How often the dry run retries a write whose port or route another service has yet to release. The limit bounds the
+ * cost of a request.
  */
 const MAX_DRY_RUN_ROUNDS = 3;
 

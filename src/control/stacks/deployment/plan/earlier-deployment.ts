@@ -12,7 +12,8 @@ export function endEarlierDeployment({ view, stack, origin, kept }: ProposedRevi
     const stopped = endForRemoval(view, stored, now);
     return { stored: stopped, history: stopped.History, warnings: [] };
   }
-  // A partial deployment would accept the failing versions of the services that it leaves out.
+  // A partial deployment cannot replace a failing one that has changed services which it leaves out. It would accept
+  // their failing versions as they are.
   const leavesRemains = stored?.Deployment.Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
   const ended = origin === 'deploy' && !leavesRemains ? endFailingDeployment(view, stored, now) : undefined;
   if (ended === undefined) return { stored, ...endBlockedDeployment(view, stored, now) };

@@ -46,9 +46,9 @@ export interface FoundVolume {
   readonly NodeID: NodeId;
   readonly Name: string;
   readonly Stack?: string;
-  /** It is a plugin's volume or a network volume. */
+  /** Whether it is a plugin's volume or a network volume, whose data is not on one node. */
   readonly IsShared?: boolean;
-  /** It is a host path without files. */
+  /** Whether it is a host path without files. */
   readonly IsEmpty?: boolean;
 }
 
@@ -75,7 +75,8 @@ interface VolumeLookup {
  */
 export function volumesToLookUp(view: View, stack: string, specs: readonly ServiceSpec[]): VolumeLookup[] {
   const liveServices = servicesOfStack(view, stack);
-  // A name that depends on the node is not known before the task has one.
+  // Skip a volume whose name is a template with the node's name or ID, because it is not known before the task has a
+  // node.
   const hasFixedNames = (spec: ServiceSpec) =>
     !recordedMounts(spec).some(({ Source = '' }) => /\.(Node\.|Service\.ID)/.test(Source));
   const mountsOfSpec = (Spec: ServiceSpec) =>
@@ -195,7 +196,10 @@ function describeSilentNodes(
   );
 }
 
-/** Ruche cannot know under which hostname a container of Compose has written the data that a service adopts. */
+/**
+ * Advises setting `hostname` for a service that adopts an existing volume. Some servers file their data under their
+ * hostname, and Ruche cannot know which one the container of Compose had.
+ */
 function adviseOnHostname(
   view: View,
   { spec, mount, isDeployed }: VolumeLookup,
@@ -252,7 +256,8 @@ export function findUnusableData(view: View, changes: readonly ServiceChange[]):
     const problems = slots.flatMap((slot) => {
       const data = locateReplica(view, { ID: live?.ID, Spec: desired.Spec }, slot);
       if (data.kind === 'split') return describeSplit(view, data);
-      // One lost member must not block the releases of a replicated database.
+      // Check only services with a single replica. The lost data of one replica must not block the releases of a
+      // replicated database.
       const records = data.kind === 'node' && slots.length === 1 ? data.records : [];
       return records.flatMap((record) => describeRecordProblem(view, record) ?? []);
     });

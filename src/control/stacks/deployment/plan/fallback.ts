@@ -58,7 +58,10 @@ export function withAdoptedData(
   return isUnchanged ? fallback : { number: undefined, content: { ...fallback.content, Services } };
 }
 
-/** If a failed deployment has run a new image with a service's data, the failure of its successor must not restore the old image either. */
+/**
+ * Returns the services whose data a failed earlier deployment has already used with a new image. If the next deployment
+ * fails too, it must not roll them back to the old image, which may be unable to read that data.
+ */
 export function touchedData(
   stored: StoredStack | undefined,
   fallback: Fallback | undefined,
@@ -84,7 +87,7 @@ export function isStackReady(view: View, name: string, now: number): boolean {
 
 /**
  * Reports whether the user has tried to roll back from the current revision. A rollback that follows a failed release
- * was meant to leave that release, whose remains must not become the fallback.
+ * does not count: it was meant to undo that release, and not the current revision.
  */
 function isCurrentRejected(stack: StoredStack): boolean {
   const left = stack.History.findLast((record) => record.Origin !== 'rollback' || !isFailure(record));

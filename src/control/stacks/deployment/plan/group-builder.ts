@@ -20,7 +20,9 @@ import { checkedSlots } from '../revisions/stack-volumes.ts';
 import { usesHostNetwork } from './node-local-calls.ts';
 import { isGlobal, usesSwarmApi } from './single-host-needs.ts';
 
-/** Services that run on one node. All members share one object. */
+/**
+ * Services that run on one node. All members of a group refer to the same array, so groups can be compared by identity.
+ */
 export type NodeGroup = readonly ServiceSpec[];
 
 /**
@@ -105,7 +107,10 @@ export class GroupBuilder {
     for (const spec of merged) this.#groups.set(spec, merged);
   }
 
-  /** Reports whether all rules of a service say that it shares one node with itself and with others. */
+  /**
+   * Reports whether a service's placement rules only declare a group: each names the service itself along with the
+   * others.
+   */
   #declaresGroup(spec: ServiceSpec): boolean {
     return affinityRules(spec).every(requiresSameNode) && this.rules.targetsOf(spec, 'with').includes(spec);
   }

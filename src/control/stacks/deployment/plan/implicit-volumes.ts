@@ -47,7 +47,7 @@ const MAX_PATH_CHARACTERS_IN_NAME = 100;
 /** What a manager has read from the image of a service. The paths are normalized. */
 export interface ImagePaths {
   readonly volumes: readonly string[];
-  /** The volumes, including anonymous ones, at which an image that the project builds has files. */
+  /** The paths of volumes, including anonymous ones, at which an image that the project builds has files of its own. */
   readonly withBuiltFiles: readonly string[];
 }
 
@@ -95,7 +95,7 @@ class Namer {
   readonly #images: ReadonlyMap<string, ImagePaths>;
   readonly #specs: ReadonlyMap<string, ServiceSpec>;
   readonly #live: ReadonlyMap<string, Service>;
-  /** The stack's implicit volumes. Those of live services come first. */
+  /** The volumes that this or earlier deployments have named for the stack. Those of live services come first. */
   readonly #known: readonly KnownVolume[];
   readonly #takenNames: Set<string | undefined>;
 
@@ -151,8 +151,8 @@ class Namer {
   }
 
   /**
-   * Returns the volume that a service has had at a path, also under another name. It throws if there is doubt about
-   * that.
+   * Returns the volume that a service has had at a path, even if the service had another name then. It throws if it is
+   * unclear which volume that is.
    */
   #findVolume(spec: ServiceSpec, path: string): string | undefined {
     const name = nameOfSpec(spec);
@@ -197,7 +197,8 @@ class Namer {
     const reason = scratchReason(spec, path);
     const hasBuiltFiles = this.#images.get(name)?.withBuiltFiles.includes(path);
     if (reason !== undefined) {
-      // The data of a service that has no named volume yet is deleted with its container.
+      // Check whether the running service has data in an anonymous volume here. Without a name, that data would be
+      // deleted with its container.
       const hasData = live !== undefined && !hasBuiltFiles && this.#hasAnonymousData(live.Spec, path);
       this.#report(
         hasData ? 'question' : 'warning',
@@ -206,7 +207,8 @@ class Namer {
       return undefined;
     }
     if (hasBuiltFiles) {
-      // The files can be code, which a release must replace, or a seeded database.
+      // Ruche cannot tell whether the image's files at this path are code, which a release must replace, or a seeded
+      // database, which it must keep.
       this.#report(
         live === undefined ? 'question' : 'warning',
         `${name}: the built image has files in ${path}, so each new task gets those files again; ${advice}`,
@@ -233,7 +235,8 @@ class Namer {
   }
 
   /**
-   * The anonymous volume of a removed service is deleted with its container, so a rename must wait until it has a name.
+   * Refuses to rename a service that still has data in an anonymous volume. That volume is deleted with the old
+   * service's container, so it must first get a name in a deployment without the rename.
    */
   #checkRename(spec: ServiceSpec, path: string): void {
     const { Repository } = volumeOriginOf(spec, path);

@@ -30,7 +30,7 @@ import { seriesName } from '../revisions/payload-versions.ts';
 import { buildKey, findKeptPayload, inputRevision, inputStackOf } from './previews.ts';
 import type { InheritedInput, ProposedRevision } from './proposed-revision.ts';
 
-/** Stands for a user who supplied content through the Docker API, which records no author. */
+/** The author of content that was supplied through the Docker API, which records no author. It has no privileges. */
 export const UNKNOWN_AUTHORS: readonly Author[] = [{ Name: 'unknown', Grants: [] }];
 
 export const variableKey = ({ Name, Generation }: StackVariable): string => `variable ${Name} ${Generation}`;
@@ -54,7 +54,7 @@ export function inputAuthors(view: View, stack: string) {
     ([path, keys]) => [path, [...keys].flatMap(authorsOf)] as const,
   );
   return {
-    // The revision knows who has taken over a variable with `--trust`.
+    // Prefer the authors in the revision, which name a user who has accepted the variable with `--trust`.
     variables: new Map(stored.map((each) => [each.Name, recorded.get(variableKey(each)) ?? each.Authors])),
     files: new Map(paths.map((path) => [path, authorsOf(variableFileKey(path))])),
     directories: new Map(directories),
@@ -240,7 +240,10 @@ class Attribution {
     }
   }
 
-  /** A build record is trusted only as much as its author, because the inputs of an image cannot be verified. */
+  /**
+   * Records the authors of the images that the project builds. A build record is trusted only as much as its author,
+   * because the inputs of an image cannot be verified.
+   */
   #addBuilds(): void {
     const { content, kept } = this.#proposed;
     const keptImages = new Set(this.#request.KeptImages);
@@ -269,12 +272,15 @@ class Attribution {
     }
   }
 
-  /** Attributes content that the request itself has. The key must identify that content. */
+  /** Records the caller as the author of content that the request itself has. The key must identify that content. */
   #addSent(key: string): void {
     this.#after.set(key, this.#isByAdministrator(key) ? [] : this.#user);
   }
 
-  /** Lists an input for the authorization, and returns its authors. The user takes the place of those whom they trust. */
+  /**
+   * Lists an input from the cluster for the authorization, and returns its authors. The caller replaces those authors
+   * whom they have chosen to trust.
+   */
   #inherit(input: InheritedInput): readonly Author[] {
     const authors = input.authors.flatMap((author) => (this.#trusted.has(author.Name) ? this.#user : author));
     this.#inherited.push({ ...input, authors });

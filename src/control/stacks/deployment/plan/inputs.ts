@@ -20,7 +20,7 @@ export interface DeployRequest {
 interface RollbackRequest {
   readonly kind: 'rollback';
   readonly stack: string;
-  /** The default is the last revision that succeeded and differs from what runs. */
+  /** The revision to roll back to. The default is the last one that succeeded and differs from what runs. */
   readonly revision?: number | undefined;
   /** Whether the volumes are restored from their pre-release snapshots. */
   readonly withData?: boolean | undefined;
@@ -37,13 +37,22 @@ export type PlanRequest = DeployRequest | RollbackRequest | RemovalRequest;
 
 /** Who has sent a request, and what they may do. Each `authorize` function throws if they may not. */
 export interface Caller extends Pick<RevisionContext, 'permissions' | 'visible'> {
-  /** The name in the history of the stack. */
+  /** The user's name, as it appears in the history of the stack. */
   readonly user: string | undefined;
-  /** Recorded with the files and variables that the request supplies. It is undefined for an administrator. */
+  /**
+   * The caller as an author, which is recorded with the files and variables that the request supplies. It is undefined
+   * for an administrator.
+   */
   readonly author: Author | undefined;
-  /** Runs before the networks are planned, because an error about a subnet would reveal the networks of other stacks. */
+  /**
+   * Checks the requested networks. It runs before they are planned, because an error about a subnet would reveal the
+   * networks of other stacks.
+   */
   authorizeNetworks(specs: readonly NetworkSpec[]): void;
-  /** Must also cover `fallback`, the target of an automatic rollback, because the rollout has no caller to ask. */
+  /**
+   * Checks the proposed revision. It must also cover `fallback`, the target of an automatic rollback, because the
+   * rollout has no caller to ask.
+   */
   authorizeRevision(proposed: ProposedRevision, fallback: RevisionContent | undefined): void;
 }
 
@@ -67,7 +76,10 @@ export interface PlanInputs extends WriteContext {
   readonly caller: Caller;
   /** How long the deployment may make no progress, in milliseconds. */
   readonly timeoutMs?: number | undefined;
-  /** Without it, anonymous and existing volumes are not examined. That suits only a plan that is never committed. */
+  /**
+   * What the images and the nodes have reported about volumes. Without it, anonymous and existing volumes are not
+   * examined, which suits only a plan that is never committed.
+   */
   readonly volumes?: VolumeInputs | undefined;
   /** The node that has received the request. It is the first choice for services that must share a host. */
   readonly localNode?: NodeId | undefined;

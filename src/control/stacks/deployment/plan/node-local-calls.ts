@@ -13,15 +13,20 @@ import {
 } from '../../../../model/index.ts';
 import { settingsOf } from '../revisions/service-names.ts';
 
-/** A service that only its own node serves, and the services that call it there. */
+/**
+ * A service that can be reached only on its own node, such as through a host port, and the services that call it there.
+ */
 export interface LocalCall {
   readonly server: ServiceSpec;
   readonly clients: readonly ServiceSpec[];
-  /** A clause that can follow "because". */
+  /** Why they must share a node, as a clause that can follow "because". */
   readonly reason: string;
 }
 
-/** A service on the host's network declares no ports, so only its image or its name shows that it collects logs. */
+/**
+ * Matches the image or the name of a log collector. A service on the host's network declares no ports, so nothing else
+ * shows that it collects logs.
+ */
 const LOG_COLLECTOR = /fluent|syslog|logstash|graylog|vector|promtail|alloy/;
 
 export const isLoopbackHost = (host: string) => host === 'localhost' || isLoopbackAddress(host);
@@ -32,7 +37,10 @@ export function logAddressOf({ TaskTemplate }: ServiceSpec): LogAddress | undefi
   return isShippingLogDriver(Name) ? parseLogAddress(Name, Options[`${Name}-address`]) : undefined;
 }
 
-/** A port in the routing mesh is served on every node, so it never appears in the result. */
+/**
+ * Finds the services that call another one through their own node. A port in the routing mesh is served on every node,
+ * so calls to it are not included.
+ */
 export function findLocalCalls(specs: readonly ServiceSpec[]): LocalCall[] {
   const callers = specs.map((spec) => ({ spec, logAddress: logAddressOf(spec), ports: calledPorts(spec) }));
   return specs.flatMap((server) => {
@@ -62,7 +70,10 @@ function isCollector({ Name, TaskTemplate }: ServiceSpec): boolean {
   return LOG_COLLECTOR.test(`${TaskTemplate?.ContainerSpec?.Image} ${Name}`);
 }
 
-/** A service that mounts the socket itself is another sender. The collector needs the directory. */
+/**
+ * Reports whether a service could create the Unix socket at a host path, for which it must mount the socket's
+ * directory. A service that mounts the socket itself only sends to it.
+ */
 function createsSocket({ TaskTemplate }: ServiceSpec, path: string): boolean {
   return (TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
     ({ Type = 'bind', Source = '', ReadOnly }) =>
@@ -78,7 +89,7 @@ function publishedPorts({ EndpointSpec }: ServiceSpec, mode?: 'host'): number[] 
 /** Returns the ports of its own node that the settings of a service name, such as `host.docker.internal:5432`. */
 function calledPorts(spec: ServiceSpec): number[] {
   const aliases = gatewayNamesOf(spec);
-  // On any other network, the loopback address is that of the container.
+  // The loopback address is the node's only on the host's network. On any other, it is the container's own.
   const isOwnNode = (host: string) => aliases.includes(host) || (usesHostNetwork(spec) && isLoopbackHost(host));
   const addresses = settingsOf(spec)
     .split(/[^\w.:-]+/)

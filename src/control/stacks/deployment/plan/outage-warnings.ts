@@ -38,7 +38,7 @@ interface ServingChange extends ServiceChange {
 /** Returns a warning for each expected outage. Reads all tasks of the stack. */
 export function outageWarnings(view: View, stack: string, changes: readonly ServiceChange[]): Warning[] {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
-  // Whoever removes a stack expects it to stop.
+  // A removal of the stack needs no warning, because the user expects it to stop.
   if (specs.length === 0) return [];
   const owners = routeOwners(specs);
   const serving = servingChanges(view, changes);
@@ -92,7 +92,8 @@ function stopWarnings(view: View, change: ServingChange, changes: readonly Servi
     ...((live.Spec.EndpointSpec?.Ports ?? []).length > 0 ? ['its published ports'] : []),
     ...dependentsOf(name, changes),
   ];
-  // Many files omit `depends_on`, because Swarm ignores it.
+  // If no service declares a dependency, warn about its neighbors anyway. Many files omit `depends_on`, because Swarm
+  // ignores it.
   if (affected.length === 0 && hasNeighbors(change, changes)) affected.push('any service that uses it');
   return affected.length === 0 ? [] : [`${name}: expect an outage for ${formatList(affected)}, because ${cause}`];
 }
@@ -156,7 +157,8 @@ function missingCheckWarnings(view: View, change: ServingChange, changes: readon
   if (spec === undefined || hasCheck(spec) || updatePolicy(spec).order !== 'start-first') return [];
   const port = spec.EndpointSpec?.Ports?.find(({ Protocol = 'tcp' }) => Protocol === 'tcp');
   const hasClients = port !== undefined || dependentsOf(change.name, changes).length > 0;
-  // This condition implies that the image has a health check.
+  // If another service waits for this one with `service_healthy`, the image must have a health check that the spec does
+  // not show.
   const isAwaitedAsHealthy = changes
     .flatMap(({ desired }) => desired?.DependsOn ?? [])
     .some(({ Service, Condition }) => Service === change.name && Condition === 'healthy');

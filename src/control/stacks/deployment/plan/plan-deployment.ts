@@ -13,7 +13,7 @@ import { decideSubmission, type Submission } from './submit.ts';
 
 /** What a request would do, and the state on which that was decided. */
 export interface DeploymentPlan {
-  /** The store without the proposed revision's preparations. */
+  /** The store as it is before the revision's networks, secrets, configs and volume records are created. */
   readonly view: View;
   readonly proposed: ProposedRevision;
   readonly submission: Submission;
@@ -46,7 +46,8 @@ export function planDeployment(
     forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
     authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
   });
-  // A request that changes nothing is not refused, so a refusal can be left over.
+  // Drop any refusal that is left. It would have been thrown, unless the request changes nothing and is therefore not
+  // refused.
   const accepted = proposed.findings.filter(({ severity }) => severity !== 'refusal');
   return {
     view,
@@ -82,7 +83,10 @@ function runSteps(
   return proposed;
 }
 
-/** A rollback runs no steps, because its revision passed through them when it was first deployed. */
+/**
+ * Proposes a copy of an earlier revision for a rollback. The planning steps do not run, because that revision passed
+ * through them when it was first deployed.
+ */
 function copyRevision(
   view: View,
   request: Extract<PlanRequest, { kind: 'rollback' }>,

@@ -35,7 +35,7 @@ export interface Fit {
   readonly lostData: readonly string[];
   /** Where the stack's volumes would be. */
   readonly locations: ReadonlyArray<Pick<VolumeRecord, 'Name' | 'NodeID'>>;
-  /** What the nodes must confirm for the services that find one. */
+  /** What to check on the nodes, such as host paths, for the services that can be placed. */
   readonly startChecks: readonly StartCheck[];
 }
 

@@ -25,17 +25,21 @@ import { stackOf } from '../stack-of.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 
 /**
- * The number of previews of one stack that can own objects before their first revision. Their images and data arrive earlier, and the
- * leftovers of a failed attempt stay for an hour. They do not count against the stack's limit, because they would then block others.
+ * The most previews of one stack that can own objects before their first revision. A preview's images and data are
+ * uploaded before that revision, and the leftovers of a failed attempt stay for an hour. They do not count against the
+ * stack's limit of previews, because they would then block others.
  */
 const MAX_UNDEPLOYED_PREVIEWS = 20;
 
 const refused = (reason: string) => controlError('preview-refused', { reason });
 
-/** A removed preview stays in the store until its volumes are deleted. */
+/** Reports whether a preview has been removed. It stays in the store until its volumes are deleted. */
 export const isRemoved = (stack: StoredStack): boolean => latestRecord(stack).Origin === 'removal';
 
-/** The name alone does not tell, because a stack from before version 0.5 could have such a name too. */
+/**
+ * Reports whether a stack is a preview. The name alone does not tell, because a stack from before version 0.5 could
+ * have such a name too.
+ */
 export function isPreview(view: View, stack: string | undefined): boolean {
   return parentStackOf(stack) !== undefined && view.get('stack', stackId(stack ?? ''))?.Preview !== undefined;
 }
@@ -54,7 +58,10 @@ export function isUndeployedPreview(view: View, stack: string): boolean {
   return hasHadPreviews && view.get('stack', stackId(stack)) === undefined && servicesOfStack(view, stack).size === 0;
 }
 
-/** Returns the stack of each object that can precede a revision. It reads all such objects. */
+/**
+ * Returns the stacks that own any object of a kind that is created before a revision, such as a network or a secret. It
+ * reads all such objects.
+ */
 export function stacksWithPreparations(view: View): Set<string> {
   const stacks = [
     ...[...view.list('network'), ...view.list('secret'), ...view.list('config')].map(stackOf),
@@ -120,7 +127,8 @@ export function previewFields(
   const { Preview, Previews } = view.get('stack', stackId(stack)) ?? {};
   if (origin === 'removal') {
     if (isUndeployedPreview(view, stack)) return { Preview: { ExpiresAt: now } };
-    // A later stack of the same name must not share its secrets unless an administrator decides so again.
+    // Removing a stack disables its previews. A later stack of the same name must not share its secrets with previews
+    // unless an administrator decides so again.
     return { ...(Preview && { Preview }), ...(Previews && { Previews: { ...Previews, Enabled: false } }) };
   }
   const settings = admitPreview(view, stack);
@@ -129,7 +137,10 @@ export function previewFields(
   return { Preview: { ExpiresAt: now + settings.TTLSeconds * 1_000, ...(isComplete && { IsComplete: true }) } };
 }
 
-/** Ends the deployment in progress of a preview that is being removed. A pull request can be closed at any time. */
+/**
+ * Aborts the deployment in progress of a preview that is being removed, because a pull request can be closed at any
+ * time.
+ */
 export function endForRemoval(view: View, stack: StoredStack, now: Instant): StoredStack {
   if (stack.Deployment.Phase === 'ended') return stack;
   const stopped = stopDeployment(stack, { Message: 'a removal has replaced it' }, 'It was not rolled back.');

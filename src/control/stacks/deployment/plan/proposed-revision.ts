@@ -69,7 +69,10 @@ export interface ProposedRevision {
   readonly preparations: readonly Transaction[];
   /** The store as it will be after the preparations. */
   readonly view: View;
-  /** A refusal can reveal what data the nodes have, so it is thrown only after the revision has been authorized. */
+  /**
+   * The notes, warnings, questions and refusals of the plan so far. A refusal can reveal what data the nodes have, so
+   * it is thrown only after the revision has been authorized.
+   */
   readonly findings: readonly Finding[];
   readonly source?: RevisionSource | undefined;
   /** The files and variables that come from the cluster, and not from the user. Their authors must be authorized too. */
@@ -276,7 +279,7 @@ class Resolver {
   readonly #preparations: Transaction[] = [];
   readonly #warnings: string[] = [];
   readonly #networks = new Map<string, RevisionNetwork>();
-  /** The keys are the kind and the name in the stack. */
+  /** The chosen version of each secret and config, by its kind and its name in the stack. */
   readonly #payloads = new Map<`${PayloadKind} ${string}`, RevisionPayload>();
 
   constructor(view: View, stack: string, context: RevisionContext) {
@@ -384,7 +387,7 @@ class Resolver {
     const known = this.#payloads.get(`${Kind} ${name}`);
     if (known !== undefined) return known;
     const visible = this.#context.visible(this.#view);
-    // The first version can have been removed after a rotation.
+    // Also look for rotated versions, because the one with the plain name can have been removed after a rotation.
     const [named] = [...visible.byName(Kind, name), ...visible.find(Kind, 'rotationOf', name)];
     if (named === undefined) throw missingExternal(Kind, name);
     const object = successorOf(this.#view, Kind, named.ID) ?? named;
@@ -423,7 +426,10 @@ function mapNetworks(spec: ServiceSpec, mapTarget: (target: string) => string): 
   return { ...rest, TaskTemplate: { ...spec.TaskTemplate, Networks } };
 }
 
-/** Leaves out the differences that are no reason to replace the containers, unless those are replaced anyway. */
+/**
+ * Returns the desired spec without the differences that are no reason to replace the service's containers, such as
+ * derived labels. If the containers are replaced anyway, the spec keeps them.
+ */
 function keepContainers(desired: RevisionService, live: Service, needsNames: boolean): ServiceSpec {
   const Spec = keepResolvedImage(withLiveDerivedLabels(desired.Spec, live.Spec, needsNames), live.Spec, desired.Pin);
   const hasSameImage = !isMutableReference(imageReferenceOf(Spec)) || hasPin(live, desired);

@@ -1,4 +1,7 @@
-/** Finds the running tasks that a revision ties to each other or to a node. It reads only the specs, so it covers rollbacks too. */
+/**
+ * Finds the running tasks that must move, because a revision ties them to each other or to a node. It reads only the
+ * specs, so it covers rollbacks too.
+ */
 import { compareText, formatList } from '../../../../base/index.ts';
 import { hasGroupNode, isJob, nameOf, pinnedHostname, type ServiceSpec } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
@@ -27,7 +30,8 @@ export function planRegrouping(
   if (view.count('node') < 2 || !specs.some(hasGroupNode)) return { changes, warnings: [] };
   const groups = new GroupBuilder(view, stack, specs);
   const running = runningMembers(view, changes);
-  // A user who names the node of any other service has asked for the move.
+  // Ask for confirmation only for the groups that the deployment forms by itself. A user who names the node of any
+  // other service has asked for the move.
   const assumingOneMachine = new Set(findNeeds(specs).flatMap((need) => need.specs));
   const moves = new Map<string, GroupMove>();
   const regrouped: string[] = [];
@@ -75,7 +79,10 @@ function getsNewTie(
   return !groups.dataHostsOf(running).includes(hostname);
 }
 
-/** Without a hostname, the group gathers on the node with most of its tasks, as in `AffinityCheck`. */
+/**
+ * Returns the move of each member whose tasks are not on the group's node. Without a hostname, that is the node with
+ * most of the group's tasks, which the scheduler would choose too.
+ */
 function movesOf(members: readonly RunningMember[], to: string | undefined): Array<[string, GroupMove]> {
   const all = members.flatMap(({ presences }) => presences);
   const tasksOn = ({ node }: Presence) => countTasks(all.filter((other) => other.node.ID === node.ID));

@@ -17,8 +17,8 @@ import { stopDeployment } from '../rollout/fail-deployment.ts';
 import { activeProgress } from '../rollout/progress.ts';
 
 /**
- * Returns the history to which a new deployment is added. A deployment that has made all its writes, and only waits for
- * availability budgets, ends there as a failure. Its updates continue without it.
+ * Returns the history to which a new deployment is added. If the deployment in progress has made all its writes, and
+ * only waits for availability budgets, it is recorded as failed. Its updates continue without it.
  *
  * @throws {RucheError} `stack-busy` during any other deployment.
  */
@@ -50,7 +50,7 @@ export function endBlockedDeployment(
   };
 }
 
-/** Warns of each update that cannot finish before a node returns. */
+/** Warns of each update that cannot finish until a node is back online. */
 export function blockedUpdateWarnings(view: View, stack: string, changes: readonly ServiceChange[]): Warning[] {
   const hasOtherChanges = changes.filter(({ action }) => action !== 'none').length > 1;
   return changes.flatMap(({ name, live, startsTasks }) => {

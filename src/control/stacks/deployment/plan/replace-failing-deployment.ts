@@ -25,7 +25,10 @@ import { hasStopped } from '../rollout/write-service.ts';
 /** A new task that is not ready this long after its start period counts as failing. In milliseconds. */
 const STALLED_AFTER_MS = 30_000;
 
-/** Returns the stack with its deployment ended where it is, or `undefined` unless that deployment is failing and can be interrupted. */
+/**
+ * Returns the stack with its deployment aborted and no rollback, or `undefined` unless that deployment is failing and
+ * can be interrupted.
+ */
 export function endFailingDeployment(
   view: View,
   stack: StoredStack | undefined,
@@ -44,7 +47,10 @@ export function endFailingDeployment(
   return withDeployment(withNote(failed, 'A newer deployment replaced it.'), { Phase: 'ended' });
 }
 
-/** A job may be in the middle of a migration. A removed service may still write to a volume, which only this deployment knows. */
+/**
+ * Reports whether a service keeps its deployment from being interrupted. A job may be in the middle of a migration. A
+ * removed service may still write to a volume, and only this deployment knows to wait for it.
+ */
 function mustFinish(view: View, { RemovedID }: ServiceProgress, live: Service | undefined): boolean {
   if (RemovedID !== undefined && !hasStopped(view, RemovedID)) return true;
   if (live === undefined || !isJob(live.Spec) || isScheduled(live.Spec)) return false;
@@ -66,7 +72,7 @@ function isFailing(view: View, entry: ServiceProgress, live: Service | undefined
     ({ state, task }) =>
       state === 'waiting' &&
       task !== undefined &&
-      // Such a task only waits for its predecessor to stop.
+      // A task whose desired state is `ready` is not stalled. It only waits for its predecessor to stop.
       task.DesiredState !== 'ready' &&
       !isDirty(view, live, task) &&
       creationTime(task, clockOffsetMs(view)) <= dueAt,

@@ -50,7 +50,8 @@ export function newRevisions(
   const runningRevision = adopted ?? fallback?.number;
   const revision = (adopted ?? latest) + 1;
   const jobs = changes.filter((change) => isSkippedByRollback(view, change)).map(({ name }) => name);
-  // A restore undoes their work, and its plan names the volumes that it leaves out.
+  // A rollback does not undo what jobs have done, such as a migration. One that restores the data does, and its plan
+  // names the volumes that it leaves out.
   const leavesWorkOfJobs = origin === 'rollback' && restores === undefined && jobs.length > 0;
   const record: RevisionRecord = {
     Number: revision,

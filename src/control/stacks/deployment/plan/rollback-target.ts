@@ -15,8 +15,8 @@ import { hasFailed } from './fallback.ts';
 
 /**
  * Returns the revision that a manual rollback copies. By default, that is the last one that succeeded and differs from
- * the live services, except for those that an earlier rollback has left. A rollback that has just failed is tried
- * again.
+ * the live services. Revisions that an earlier rollback has undone are skipped. A rollback that has just failed is
+ * tried again.
  *
  * @throws {RucheError} `stack-conflict` if there is no such revision, or if the requested one is a removal.
  */

@@ -24,7 +24,10 @@ export function convertedDataWarnings(
     );
 }
 
-/** The tasks of a removed service are gone, so nothing tells a rollback whether it was a one-shot service. */
+/**
+ * Warns that a rollback which brings back a removed one-shot service runs it again. Its old tasks are gone, so nothing
+ * shows that it has already completed.
+ */
 export function repeatedRunWarnings({ name, action, desired }: ServiceChange): Warning[] {
   if (desired === undefined || (action !== 'create' && action !== 'replace')) return [];
   const { Spec } = desired;

@@ -19,12 +19,13 @@ import { findLocalCalls, gatewayNamesOf, usesHostNetwork } from './node-local-ca
 /** Services that work only if they are on one node. */
 export interface Need {
   /**
-   * With `socket`, the first service must see the others. With `call`, the others must reach the first one through their own node.
-   * With `host`, all are equal, and their node must not change.
+   * Why they need one node. With `socket`, the first service must see the others' containers through the API socket.
+   * With `call`, the others must reach the first one through their own node. With `host`, they share something on the
+   * host, so their node must not change.
    */
   readonly kind: 'host' | 'call' | 'socket';
   readonly specs: readonly ServiceSpec[];
-  /** A clause that can follow "because". */
+  /** The reason for the plan, as a clause that can follow "because". */
   readonly reason: string;
 }
 
@@ -45,7 +46,8 @@ export function findNeeds(stack: readonly ServiceSpec[]): Need[] {
   const backends = specs.filter(isProxyBackend);
   const watchers = specs.filter((spec) => mountsApiSocket(spec) && !usesSwarmApi(spec, stack));
   const proxies = backends.length === 0 ? [] : watchers.filter(isProxy);
-  // Any other program may read every container. A global one does that on each node.
+  // A program with the API socket that is not a proxy may read every container. A global one needs no group, because it
+  // runs on each node.
   const readers = watchers.filter((spec) => !proxies.includes(spec) && !isGlobal(spec));
   const servers = specs.filter((spec) => !isJob(spec));
   const onHost = hostNeeds(specs);
@@ -103,7 +105,10 @@ function hasProxyLabels(labels: Readonly<Record<string, string>> = {}): boolean 
   return labels['traefik.enable'] !== 'false' && Object.keys(labels).some((label) => PROXY_LABEL.test(label));
 }
 
-/** A proxy that the project builds has no telling image, so the name of its service counts too. A socket proxy serves any program. */
+/**
+ * Reports whether a service looks like a reverse proxy. One that the project builds has no recognizable image, so the
+ * name of its service counts too. A proxy for the API socket does not count, because it can serve any program.
+ */
 export function isProxy(spec: ServiceSpec): boolean {
   const description = `${imageReferenceOf(spec)} ${spec.Name}`;
   return !isSocketProxy(spec) && (PROXY_PROGRAM.test(imageReferenceOf(spec)) || /_(reverse-)?proxy$/.test(description));

@@ -35,15 +35,20 @@ import { isGlobal, listNames } from './single-host-needs.ts';
 const LABEL = 'ruche.volume.standby';
 const ACTION_LABEL = 'ruche.unreachable.action';
 const MANUAL_ADVICE = `to fail over only by hand, set the service label ${ACTION_LABEL}=keep`;
-/** With fewer managers, the failure of one would end every lease. */
+/**
+ * The fewest managers with which tasks get leases for an automatic failover. With fewer, the failure of one manager
+ * loses the quorum, and every lease would expire.
+ */
 const MIN_MANAGERS_FOR_LEASES = 3;
 
 /**
- * Gives the label to each service with data that shares its node with one that has the label, which puts its volumes into the pool.
- * With three managers, it also gives all members of such a group leases, unless one of them has `ruche.unreachable.action=keep`.
- * It reads the placement labels, so the services must have been colocated first.
+ * Adds `ruche.volume.standby` to each service with data that shares its node with a service that has this label, so
+ * that they fail over together. With three managers, it also gives all members of such a group leases, unless one of
+ * them has `ruche.unreachable.action=keep`. It reads the placement labels, so the services must have been colocated
+ * first.
  *
- * @throws {RucheError} `stack-invalid` if a standby could not have the data of such a service, or the service cannot have a lease.
+ * @throws {RucheError} `stack-invalid` if a standby could not have the data of such a service, or the service cannot
+ *   have a lease.
  */
 export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, content, kept } = proposed;
@@ -91,7 +96,8 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     const Spec = leased.has(service.Spec) ? withLease(claiming) : claiming;
     return { ...service, Spec: interval === undefined ? Spec : withLabel(Spec, LABEL, interval) };
   });
-  // A service with snapshots gets this warning from its own spec.
+  // Warn only about the services that get snapshots through their group. One that has the label itself gets the same
+  // warning when its spec is checked.
   const unlabeled = [...followers].filter((spec) => !hasSnapshots(spec) && !intervals.has(spec));
   const warnings = [
     ...unlabeled.flatMap(uncopiedVolumeWarnings),
@@ -101,7 +107,10 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   return withFindings({ ...proposed, content: { ...content, Services } }, findings);
 }
 
-/** Names the label in the plan that creates a service with data, if the cluster is large enough for a failover. */
+/**
+ * Adds a note that suggests `ruche.volume.standby` to a plan that creates a service with data, if the cluster is large
+ * enough for a failover.
+ */
 export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, content } = proposed;
   const isNew = (spec: ServiceSpec) => [...view.byName('service', nameOfSpec(spec))].length === 0;
@@ -114,7 +123,7 @@ export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision 
   return withFindings(proposed, [finding('note', 'placement', stack, advice)]);
 }
 
-/** Names the volumes of plugins and the network volumes of a service that follows a failover. */
+/** Warns that a failover does not copy a service's plugin volumes and network volumes. */
 function uncopiedVolumeWarnings(spec: ServiceSpec) {
   const local = localVolumeMounts(spec.TaskTemplate);
   const targets = mountsOf(spec)
@@ -135,7 +144,8 @@ function neededVolumes(spec: ServiceSpec): Mount[] {
   const fetched = projectDirectories(spec.TaskTemplate).flatMap(({ Kind, Volume }) =>
     Kind === 'content' ? Volume : [],
   );
-  // With required affinity, these include the mounts that are only read.
+  // Pretend that the service has required volume affinity, because the recorded mounts then include those that it only
+  // reads.
   const mounts = recordedMounts(withLabel(spec, 'ruche.volume.affinity', 'require'));
   return mounts.filter(({ Source = '' }) => !isHostPath(Source) && !fetched.includes(Source));
 }
@@ -195,7 +205,10 @@ function withLabel(spec: ServiceSpec, label: string, value: string): ServiceSpec
   return { ...spec, Labels: { ...spec.Labels, [label]: value } };
 }
 
-/** A slot with a lease never has two tasks, so its updates and rollbacks must stop the old one first. */
+/**
+ * Returns a spec whose tasks stop when their node is cut off from the managers. Such a slot must never have two tasks,
+ * so its updates and rollbacks stop the old one first.
+ */
 function withLease(spec: ServiceSpec): ServiceSpec {
   const { UpdateConfig, RollbackConfig } = spec;
   const leased: ServiceSpec = {

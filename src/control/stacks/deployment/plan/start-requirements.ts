@@ -17,7 +17,7 @@ import { nameOfSpec } from '../revisions/lookup.ts';
 interface StartRequirements {
   /** The sources of bind mounts that must exist before the deployment. */
   readonly paths: readonly string[];
-  /** A `hard` limit of -1 is unlimited. */
+  /** The ulimits that the node must allow. A `hard` limit of -1 is unlimited. */
   readonly ulimits: ReadonlyArray<{ readonly name: string; readonly hard: number }>;
   /** The CPU limit, or 0. An engine rejects one that exceeds the node's CPUs. */
   readonly nanoCpus: number;
@@ -29,7 +29,7 @@ export interface StartCheck extends StartRequirements {
   readonly nodes: readonly Node[];
   /** Whether each of the nodes gets a task. Otherwise, the scheduler chooses among them. */
   readonly needsAllNodes: boolean;
-  /** The services that run on one node have the same value. */
+  /** Identifies the group of the service, if it must run on one node with others. All members have the same value. */
   readonly group?: string;
 }
 
@@ -81,7 +81,11 @@ function isEmpty({ paths, ulimits, nanoCpus }: StartRequirements): boolean {
   return paths.length === 0 && ulimits.length === 0 && nanoCpus === 0;
 }
 
-/** @param stack The specs of all services in the revision. */
+/**
+ * Returns what a node needs in order to start a service's tasks: host paths, ulimits and CPUs.
+ *
+ * @param stack The specs of all services in the revision.
+ */
 export function requirementsOf(spec: ServiceSpec, stack: readonly ServiceSpec[]): StartRequirements {
   const { TaskTemplate = {} } = spec;
   const otherBinds = stack.filter(({ Name }) => Name !== spec.Name).flatMap(bindMounts);

@@ -51,7 +51,10 @@ function resolveNames(proposed: ProposedRevision, { accepted }: DeployRequest, {
   return { ...resolved, findings: [...proposed.findings, ...resolved.findings] };
 }
 
-/** An anonymous volume gets its name only just before the commit, so the inventory of its node does not list it yet. */
+/**
+ * Creates records for the volumes that the nodes already have. This includes the anonymous volumes that are about to be
+ * named, which their nodes do not list yet, because they get their names only just before the commit.
+ */
 function adoptExistingVolumes(
   proposed: ProposedRevision,
   { sent }: DeployRequest,

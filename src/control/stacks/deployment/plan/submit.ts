@@ -43,7 +43,7 @@ export interface SubmitOptions extends WriteContext {
   readonly user: string | undefined;
   /** How long the deployment may make no progress, in milliseconds. */
   readonly timeoutMs?: number | undefined;
-  /** Makes a removal forget where the volumes are. */
+  /** Whether a removal also deletes the records of the stack's volumes. */
   readonly forgetsVolumes?: boolean | undefined;
   /**
    * Throws unless the user may cause everything that the deployment can do, because the loop has no caller to ask.
@@ -55,7 +55,10 @@ export interface SubmitOptions extends WriteContext {
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
-  /** The services whose tasks stop for their data, even if their specs are unchanged. Each has the reason. */
+  /**
+   * The services whose tasks stop for a snapshot, a restore or a conversion of their volumes, even if their specs are
+   * unchanged. Each has the reason.
+   */
   readonly dataStops?: ReadonlyMap<string, string>;
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
@@ -99,7 +102,7 @@ export function decideSubmission(
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
-  // Every deployment of a preview postpones its expiry.
+  // A preview always gets a new revision, because every deployment of it postpones its expiry.
   const needsRevision = adoptsData || proposed.restores !== undefined || previews.Preview !== undefined;
   const mayBeUnchanged = stored !== undefined && !hasFailed(stored) && !needsRevision;
   if (mayBeUnchanged && fallback?.number !== undefined && isAlreadyRunning(proposed, changes, fallback.content, now))
@@ -107,7 +110,7 @@ export function decideSubmission(
 
   checkRevision(proposed, changes);
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);
-  // A rollback runs no job, not even one that loses its schedule.
+  // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
   const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
   const findings: Finding[] = [
     ...regroupings,
@@ -194,7 +197,7 @@ function checkRevision(proposed: ProposedRevision, changes: readonly ServiceChan
 }
 
 function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
-  // Notes and paths can differ between two checkouts of one release.
+  // Ignore notes and absolute paths, which can differ between two checkouts of the same release.
   const { Notes: _notes, AbsolutePaths: _paths, ...record } = Checkout;
   return { record, generation: Inputs?.VariablesGeneration ?? 0 };
 }

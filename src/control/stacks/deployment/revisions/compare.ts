@@ -33,13 +33,16 @@ export interface ServiceChange {
   readonly startsTasks: boolean;
   /** Why the service is written although it matches the revision. */
   readonly reason?: string;
-  /** Another service has put a different version of the project's files into a volume that they share. */
+  /**
+   * Set if the tasks must restart because another service has put a different version of the project's files into a
+   * volume that they share.
+   */
   readonly hasOtherFiles?: true;
   /** The tasks that leave their nodes to join their group. `planRegrouping` adds this. */
   readonly move?: GroupMove;
-  /** It is absent if the service is created. */
+  /** The service as it runs now. It is absent if the service is created. */
   readonly live: Service | undefined;
-  /** It is absent if the service is removed. */
+  /** The service as the revision has it. It is absent if the service is removed. */
   readonly desired: RevisionService | undefined;
 }
 
@@ -47,14 +50,14 @@ export interface GroupMove {
   readonly tasks: number;
   /** The hostnames of the nodes that the tasks leave. */
   readonly from: readonly string[];
-  /** It is absent if the scheduler chooses the node. */
+  /** The hostname of the node to which they move. It is absent if the scheduler chooses the node. */
   readonly to: string | undefined;
 }
 
 export interface CompareOptions {
   /** The current store time. */
   readonly now: Instant;
-  /** A rollback restores the specs of jobs without running them. */
+  /** Whether jobs run. A rollback restores their specs without running them. */
   readonly runsJobs: boolean;
   /** The services that a partial deployment leaves out. They are not repaired if they have failed. */
   readonly kept?: ReadonlySet<string> | undefined;
@@ -114,8 +117,8 @@ export function matches(live: Service | undefined, desired: RevisionService): bo
 }
 
 /**
- * Like `matches`, but ignores the replica count of a service with a canary. Its deployment can wait for hours for a
- * promotion, and the service may be scaled meanwhile.
+ * Reports whether a service has the spec and the image of a revision, but ignores the replica count of a service with a
+ * canary. Its deployment can wait for hours for a promotion, and the service may be scaled meanwhile.
  */
 export function matchesDuringDeployment(live: Service | undefined, desired: RevisionService): boolean {
   const Mode = live?.Spec.Mode;
@@ -183,7 +186,7 @@ function withNewTasks(change: ServiceChange, reason: string, { runsJobs }: Compa
   return runsJobs ? { ...change, action: 'run', startsTasks: true, reason } : change;
 }
 
-/** Returns a live service in the form of a revision's. */
+/** Converts a live service to the form in which a revision stores it. */
 export function asRevisionService({ Spec, Internal }: Service): RevisionService {
   const Pin = pinOf(Internal.Image);
   return { Spec, DependsOn: [], ...(Pin && { Pin }) };

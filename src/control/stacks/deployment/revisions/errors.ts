@@ -9,7 +9,7 @@ export function about<Result>(subject: string, check: () => Result): Result {
     return check();
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    // The code and the parameters stay, because they decide which names a user may see.
+    // Keep the error's code and parameters, because they decide which names a user may see.
     const { code, params, retryable } = error;
     const kind = error.kind === 'internal' ? 'invalid' : error.kind;
     throw new RucheError({ code, kind, retryable, message: `${subject}: ${plainMessageOf(error)}` }, params);

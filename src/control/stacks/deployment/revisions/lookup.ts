@@ -27,14 +27,22 @@ export function servicesOfStack(view: View, stack: string): ReadonlyMap<string, 
   return new Map(entries.sort(([a], [b]) => compareText(a, b)));
 }
 
-/** @throws {RucheError} `object-not-found` */
+/**
+ * Returns the stored stack with a name.
+ *
+ * @throws {RucheError} `object-not-found`
+ */
 export function requireStack(view: View, name: string): StoredStack {
   const stack = view.get('stack', stackId(name));
   if (stack === undefined) throw controlError('object-not-found', { object: 'stack', id: name });
   return stack;
 }
 
-/** @throws {RucheError} `stack-revision-unknown`, which lists the revisions that are kept. */
+/**
+ * Returns the entry of a stack's history for a revision number.
+ *
+ * @throws {RucheError} `stack-revision-unknown`, which lists the revisions that are kept.
+ */
 export function requireRecord({ Spec, History }: StoredStack, number: string): RevisionRecord {
   const record = History.find((kept) => String(kept.Number) === number);
   if (record !== undefined) return record;

@@ -17,7 +17,7 @@ const MAX_NAME_LENGTH = 64;
 export interface PayloadVersion {
   readonly object: Payload;
   readonly transaction?: Transaction;
-  /** Set if the version has other content, because a rotation has replaced the requested one. */
+  /** Set if the version's content differs from the requested one, because a rotation has replaced that content. */
   readonly overridesFile?: true;
 }
 
@@ -35,10 +35,12 @@ export function versionsByName(view: View, kind: PayloadKind, stack: string): Re
 }
 
 /**
- * Finds the version with the content of `spec`, or decides its creation. The first version has the plain name, which
- * `docker stack deploy` uses too. Later ones end in a number, so a name reveals nothing about the content.
+ * Finds the version of a secret or config with the content of `spec`, or decides its creation. The first version has
+ * the plain name, which `docker stack deploy` uses too. Later ones end in a number, so a name reveals nothing about the
+ * content.
  *
- * A content that a rotation has replaced stands for the result of that rotation, so only an edited file overrides it.
+ * If a rotation has replaced the requested content, the rotated version is chosen. Deploying an unchanged file
+ * therefore does not undo a rotation, and only an edited file overrides it.
  *
  * @param versions The existing versions, from `versionsByName`.
  */

@@ -36,6 +36,8 @@ export function versionsByVolume(services: Iterable<SpecChange['live']>): Map<st
 }
 
 /**
+ * Returns the volumes that get another version of the project's files.
+ *
  * @throws {RucheError} `stack-conflict` if two services would have different versions, as after a partial deployment.
  */
 export function projectFileUpdates(view: View, changes: readonly SpecChange[]): ProjectFileUpdate[] {

@@ -27,12 +27,12 @@ import {
 import { describeMissingPrimary, isGlobal, isPaused, isRolling, newestOf } from '../../../replicas/tasks/index.ts';
 import { awaitsStableReplica, describeFailedUpdate, updateObstacle } from '../../../services/update/index.ts';
 
-/** An older crash says nothing about the present state of a replica. In milliseconds. */
+/** How long a crash counts against a replica, in milliseconds. An older one says nothing about its present state. */
 const CRASH_WINDOW_MS = 600_000;
 
 /**
- * The stages that the conditions of `depends_on` wait for, in order. A replica has `started` when its container runs.
- * It is `ready` as in `ReplicaState`, and `settled` when it is stable or has completed.
+ * The stages that the conditions of `depends_on` wait for, in order. A replica has `started` when its container runs,
+ * is `ready` when it passes its checks, and is `settled` when it is stable or has completed.
  */
 const stages = ['pending', 'started', 'ready', 'settled'] as const;
 type Stage = (typeof stages)[number];
@@ -50,7 +50,7 @@ export interface Readiness {
    * Set while the service waits on purpose for an unlimited time, such as for a person. The deadline does not run then.
    */
   readonly suspendsDeadline?: true;
-  /** The number of tasks and nodes that were read. */
+  /** The number of tasks and nodes that were read. The deployment loop slows down in proportion to this cost. */
   readonly scanned: number;
 }
 
@@ -59,7 +59,10 @@ export function assessService(view: View, service: Service, now: Instant): Readi
   return observeService(view, service, { since: now, now, version: 'current' });
 }
 
-/** Like `assessService`, but it also counts the failures during a deployment. */
+/**
+ * Determines how far a service is from running its current spec during a deployment. Tasks that have failed since the
+ * deployment wrote the service count against it.
+ */
 export function observeService(view: View, service: Service, observation: Observation): Readiness {
   const { replicas, desired, scanned } = replicasOf(view, service, observation);
   const { Canary } = service.Internal;
@@ -183,7 +186,10 @@ export function findFaults(view: View, service: Service, now: Instant): Faults {
   return { lost: lost.length, failing: failing.length, message: blocked ?? failing[0] ?? lost[0] };
 }
 
-/** A replica that has crashed repeatedly has recovered only when it has run for twice as long as those attempts. */
+/**
+ * Reports whether a replica works. One that has crashed repeatedly has recovered only when it has run for twice as long
+ * as those attempts did.
+ */
 function isWorking(replica: ReplicaState, crashes: readonly Task[], now: Instant): boolean {
   if (crashes.length === 0) return isUp(replica) || isSettled(replica);
   if (replica.state !== 'stable') return replica.state === 'completed';

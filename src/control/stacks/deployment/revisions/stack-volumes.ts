@@ -50,8 +50,8 @@ export function mayConvertData(
 }
 
 /**
- * Reports whether returning a service to `older` could give an old program data that a newer one has converted:
- * `mayConvertData` holds, and a container of the live image has started.
+ * Reports whether rolling a service back to `older` could give an old program data that a newer one has converted. That
+ * is so if the images differ, both write to the same volume, and a container of the live image has started.
  */
 export function mayHaveConvertedData(view: View, live: Service, older: RevisionService | undefined): boolean {
   if (!mayConvertData({ Spec: live.Spec, Pin: pinOf(live.Internal.Image) }, older)) return false;
@@ -73,7 +73,7 @@ export function mayHaveStarted(task: Task): boolean {
   if (State === 'rejected') return false;
   if (Probes !== undefined) return true;
   if (State === 'shutdown') return runningSince(task) !== undefined || Boolean(ContainerStatus?.ExitCode);
-  // The report of a start takes a moment to arrive.
+  // A prepared task that has been told to run may have started already, because its report takes a moment to arrive.
   if (State === 'ready') return task.DesiredState === 'running';
   return compareStates(State, 'starting') >= 0;
 }

@@ -9,15 +9,18 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 
-/** The seven days of a volume start at its node's next review, and its password must not expire first. */
+/**
+ * How much longer than seven days a removed stack stays in the trash. The seven days of its volumes start later, when
+ * their nodes are next contacted, and the passwords must not expire before the data.
+ */
 const EXPIRY_MARGIN_MS = 3_600_000;
 
 /** One removal of a stack. */
 export interface TrashedStack {
   readonly name: string;
-  /** It identifies the removal among those of its stack. */
+  /** When the stack was removed. This also identifies the removal among those of its stack. */
   readonly removedAt: Timestamp;
-  /** A store time. */
+  /** The store time at which the removal is deleted from the trash. */
   readonly expiresAt: Instant;
   readonly objects: readonly TrashedObject[];
 }

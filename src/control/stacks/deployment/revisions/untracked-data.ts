@@ -33,7 +33,7 @@ export function servicesWithUntrackedData(
 
 function mayHaveUntrackedData(spec: ServiceSpec): boolean {
   if (serviceModeKind(spec) !== 'replicated' || volumeAffinityOf(spec) === 'none') return false;
-  // The image of any single replica can have a `VOLUME`.
+  // A service with one replica may have data in any case, because its image can declare a `VOLUME`.
   return desiredReplicas(spec) === 1 || potentialDataMounts(spec).length > dataMounts(spec).length;
 }
 

@@ -38,7 +38,9 @@ export function removedFirst<T extends SpecChange>(changes: readonly T[]): T[] {
   return [...new Set(changes.flatMap((change) => predecessorsOf(change, removed)))];
 }
 
-/** Announces the outage of each handover. */
+/**
+ * Warns of the outage of each service that hands a volume to another, because it must stop before the other one starts.
+ */
 export function handoverWarnings(changes: readonly SpecChange[]): string[] {
   return changes.flatMap((successor) =>
     predecessorsOf(successor, changes).map((predecessor) => {
@@ -48,7 +50,7 @@ export function handoverWarnings(changes: readonly SpecChange[]): string[] {
   );
 }
 
-/** Returns the names that have files in common with one of `others`. */
+/** Returns those volume names and host paths that have files in common with one of `others`. */
 export function overlapping(names: ReadonlySet<string>, others: ReadonlySet<string>): string[] {
   return [...names].filter((name) => [...others].some((other) => isOverlappingData(name, other)));
 }

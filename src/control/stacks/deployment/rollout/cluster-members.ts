@@ -1,4 +1,7 @@
-/** The members of a cluster such as etcd become healthy only after they have reached each other. DNS lists only healthy tasks. */
+/**
+ * Explains a deadlock at startup. The members of a cluster such as etcd become healthy only after they have reached
+ * each other, but DNS lists only healthy tasks.
+ */
 import { formatList } from '../../../../base/index.ts';
 import {
   desiredReplicas,

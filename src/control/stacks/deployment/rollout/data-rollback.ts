@@ -1,6 +1,6 @@
 /**
- * Restores snapshots before a rollback writes its services. A hold keeps each service stopped from before the restore until it has only
- * tasks of the older revision, so neither version runs with the data of the other.
+ * Restores snapshots before a rollback writes its services. Each service is kept stopped from before the restore until
+ * it has only tasks of the older revision, so neither version runs with the data of the other.
  */
 import { type Instant, plainMessageOf, RucheError } from '../../../../base/index.ts';
 import {
@@ -55,7 +55,10 @@ function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now
   return withDeployment(observePreReleaseSnapshots(view, stack), { Data: { ...data, Phase: 'stopping' } });
 }
 
-/** A task can become ready until it has stopped, so the pre-release snapshots are decided only here. */
+/**
+ * Waits until the failed tasks have stopped, and only then decides whether their pre-release snapshots may be restored.
+ * Until it has stopped, a task could still become ready and accept writes.
+ */
 function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): StoredStack {
   const stack = observePreReleaseSnapshots(view, before);
   const objections = describeUnusable(stack, data.Services);
@@ -67,7 +70,8 @@ function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): Sto
 function startRestore(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
   const [snapshot] = data.Remaining;
   if (snapshot === undefined) return withDeployment(stack, { Data: { ...data, Phase: 'done' }, ProgressAt: step.now });
-  // After an election, the state of every node is unknown until it reconnects or counts as down.
+  // Wait while the state of the volume's node is unknown. After an election, that lasts until the node reconnects or
+  // counts as down.
   const record = step.view.get('volumeRecord', snapshot.Volumes[0]?.RecordID ?? '');
   const node = step.view.get('node', record?.NodeID ?? '');
   if (node?.Status.State === 'unknown') return withPause(stack, 'waiting for the node with the data');
@@ -109,7 +113,10 @@ function fail(stack: StoredStack, Message: string): StoredStack {
   return stopDeployment(stack, { Message }, 'The services were not rolled back, and they start again.');
 }
 
-/** Lets each service start once the rollback has reached it, and all of them when the deployment ends in any way. */
+/**
+ * Lets each stopped service start once the rollback has reached it, and all of them when the deployment finishes with
+ * any result.
+ */
 export function releaseServices(view: View, stack: StoredStack, batch: Batch): void {
   const { Phase, Data } = stack.Deployment;
   const isActive = Data !== undefined && (Phase === 'rollout' || Phase === 'removal');

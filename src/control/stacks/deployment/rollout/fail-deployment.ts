@@ -25,7 +25,10 @@ import { initialProgress, withDeployment } from './progress.ts';
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
 const MAX_NOTES = 10;
 
-/** Starts the rollback of a failed deployment, or ends the deployment where a rollback is impossible or unsafe. */
+/**
+ * Starts the rollback of a failed deployment. If a rollback is impossible or unsafe, it stops the deployment and leaves
+ * the services as they are.
+ */
 export function failDeployment(view: View, failed: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
   const advice = adviseMembers(view, failed);
   const isAboutMembers =
@@ -66,12 +69,13 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
   const Rollback = changes.map((change) => {
-    // Updating a job's service stops its tasks, which must not continue beside the services of the older revision.
+    // Rewrite a job that the failed deployment has started, even if its spec is unchanged. That stops its tasks, which
+    // must not continue beside the services of the older revision.
     const endsRun = change.action === 'none' && jobs.includes(change);
     return initialProgress(endsRun ? { ...change, action: 'update' } : change, started.get(change.name)?.FailingBefore);
   });
   const rollingBack = withLatestRecord(explained, { State: 'rolling-back', Failure: failure });
-  // A deployment starts no run of a scheduled job.
+  // Leave out scheduled jobs, because a deployment does not run them.
   const startedJobs = jobs.filter(({ live }) => !isScheduled(live?.Spec ?? {})).map(({ name }) => name);
   const oneShots = changes.filter(
     ({ name, live, desired }) => wasWritten(name) && live && desired && staysCompleted(view, live, desired),
@@ -83,7 +87,7 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   return withDeployment(withNote(noted, limit), { Rollback, Data, ProgressAt: now });
 }
 
-/** Announces the releases whose failure `failDeployment` does not roll back. */
+/** Warns, in the plan, of the services that would not be rolled back automatically if the release failed. */
 export function noRollbackWarnings(
   changes: readonly ServiceChange[],
   fallback: RevisionContent,
@@ -99,7 +103,10 @@ export function noRollbackWarnings(
   });
 }
 
-/** Returns the restore of the data that only tasks which were never ready have changed, if there is any. */
+/**
+ * Returns the restore that an automatic rollback may do, if any. It covers only the data of services whose new tasks
+ * never became ready, and therefore accepted no writes.
+ */
 function automaticDataRollback({ Deployment: { Checkpoints = [] } }: StoredStack): DataRollback | undefined {
   const usable = Checkpoints.flatMap(({ Service, Snapshot, IsModified }) =>
     IsModified && Snapshot.State === 'taken' ? { Service, Snapshot } : [],
@@ -113,7 +120,7 @@ function automaticDataRollback({ Deployment: { Checkpoints = [] } }: StoredStack
 }
 
 /**
- * Ends a deployment or its rollback, and leaves the services as they are.
+ * Stops a deployment or its rollback, and leaves the services as they are.
  *
  * @param note Tells the user why the stack is not rolled back.
  */
@@ -124,7 +131,8 @@ export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, n
 }
 
 /**
- * Decides a user's request to end a deployment. It rolls back as if it had failed. A rollback stops where it is.
+ * Decides a user's request to cancel a deployment, which is then rolled back as if it had failed. A canceled rollback
+ * stops where it is.
  *
  * @throws {RucheError} `stack-conflict` if the result of the deployment is already decided.
  */
@@ -152,7 +160,7 @@ export function describeJobs(names: readonly string[]): string {
 export function withNote(stack: StoredStack, note: string): StoredStack {
   const { Notes = [] } = latestRecord(stack);
   if (Notes.includes(note)) return stack;
-  // The last note explains the result, so it replaces another one if necessary.
+  // If the revision has too many notes, the new one replaces the last, because it explains the result.
   return withLatestRecord(stack, { Notes: [...Notes.slice(0, MAX_NOTES - 1), note] });
 }
 

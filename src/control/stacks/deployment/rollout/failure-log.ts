@@ -7,7 +7,10 @@ import { describeResolutionFailure } from '../../../services/images/index.ts';
 import { latestRecord } from '../revisions/lookup.ts';
 import { withDeployment } from './progress.ts';
 
-/** The log is stored in the stack object, which a rollback rewrites at every step, so these limits keep it small. */
+/**
+ * The limits of a failed task's stored log. It is part of the stack object, which a rollback rewrites at every step, so
+ * it must be small.
+ */
 export const FAILURE_LOG_LINES = 20;
 const MAX_LINE_CHARACTERS = 400;
 

@@ -1,7 +1,7 @@
 /**
- * A deployment writes a service when none of its gates is closed. The rollout stores the reason of the first closed
- * gate as the service's progress, and a plan lists the services that all of them name. A new reason to wait is a new
- * gate.
+ * A gate is a condition that must hold before a deployment writes a service. The rollout stores the reason of the first
+ * closed gate as the service's progress, and a plan lists the services that the gates wait for. To make a service wait
+ * for a new reason, add a gate.
  */
 import { formatList } from '../../../../base/index.ts';
 import {
@@ -32,7 +32,7 @@ export type Prerequisite = { readonly entry: ServiceProgress } & (
 
 /** Why a service must wait. */
 export interface Wait {
-  /** It is absent if the wait is too short to be worth a line of progress. */
+  /** The line of progress for the user. It is absent if the wait is too short to be worth one. */
   readonly message?: string;
   /** The other services that must act first. */
   readonly services?: readonly string[];
@@ -82,7 +82,7 @@ function waitFor(services: readonly string[]): Wait | undefined {
   return services.length === 0 ? undefined : { message: `waiting for ${formatList(services)}`, services };
 }
 
-/** The conditions of `depends_on` are met. */
+/** This gate opens when the conditions of the service's `depends_on` are met. */
 function dependenciesReady(state: RolloutState, { Name }: Pick<ServiceProgress, 'Name'>): Wait | undefined {
   const unmet = desiredOf(state, Name).DependsOn.filter((dependency) => isAwaited(state, dependency));
   return waitFor(unmet.map(({ Service }) => Service));
@@ -111,9 +111,13 @@ function readinessBeforeWrite(state: RolloutState, Name: string): Readiness | un
   return dependenciesReady(state, { Name }) === undefined ? assessService(state.view, live, state.now) : undefined;
 }
 
-/** Other services serve the routes that this one gives up, because its new version may no longer handle them. */
+/**
+ * This gate opens when other services have taken over the routes that this one gives up. Its new version may no longer
+ * handle them.
+ */
 function routesTakenOver(state: RolloutState, { Name }: ServiceProgress): Wait | undefined {
-  // A service that has stopped for a restore serves no routes, and its successor may depend on it.
+  // Do not wait if the service has been stopped for a restore. It serves no routes then, and its successor may depend
+  // on it.
   if (state.stack.Deployment.Data?.Services.includes(Name)) return undefined;
   const unready = state.routeOrder.successorsOf(Name).filter((successor) => {
     // A rollback has no entry for a service that the deployment did not touch.
@@ -123,15 +127,19 @@ function routesTakenOver(state: RolloutState, { Name }: ServiceProgress): Wait |
   return waitFor(unready);
 }
 
-/** New tasks can reach the unchanged services. A service whose old tasks are gone has nothing to gain by waiting. */
+/**
+ * This gate opens when the nodes' networks let new tasks reach the unchanged services. A service whose old tasks are
+ * gone does not wait, because it is down already.
+ */
 function peersReachable({ disconnections }: RolloutState, { RemovedID }: ServiceProgress): Wait | undefined {
   const [message] = disconnections.values();
   return message === undefined || RemovedID !== undefined ? undefined : { message };
 }
 
 /**
- * The log of the failed task has been saved for the error report, because rolling its service back can delete that
- * task. A service with local volumes does not wait, because its new image could reach the data in the meantime.
+ * This gate opens when the log of the failed task has been saved for the error report, because rolling its service back
+ * can delete that task. A service with local volumes does not wait, because its failed image could change the data in
+ * the meantime.
  */
 function failureLogRead({ stack, live, now }: RolloutState, { Name }: ServiceProgress): Wait | undefined {
   const isBeingRead = latestRecord(stack).Failure?.Service === Name && awaitsFailureLog(stack, now);
@@ -139,8 +147,8 @@ function failureLogRead({ stack, live, now }: RolloutState, { Name }: ServicePro
 }
 
 /**
- * The services whose volumes this one takes over are gone or have their new spec. The scheduler then keeps the new
- * tasks pending until the old writers have stopped.
+ * This gate opens when the services whose volumes this one takes over are gone or have their new spec. The scheduler
+ * then keeps the new tasks pending until the old writers have stopped.
  */
 function volumesReleased(state: RolloutState, successor: ServiceProgress): Wait | undefined {
   const changeOf = (entry: ServiceProgress) => {
@@ -163,7 +171,10 @@ function volumesReleased(state: RolloutState, successor: ServiceProgress): Wait 
   return { message: 'waiting for the previous user of its volumes to stop', services, prerequisites };
 }
 
-/** A service whose mode changes is removed and created again. Its old and its new tasks may use the same volume. */
+/**
+ * This gate opens when the old tasks of a service whose mode changes have stopped. Such a service is removed and
+ * created again, and its old and its new tasks may use the same volume.
+ */
 function oldModeStopped(state: RolloutState, entry: ServiceProgress): Wait | undefined {
   const message = 'the old tasks are stopping';
   const live = entry.Action === 'replace' ? state.live.get(entry.Name) : undefined;
@@ -175,7 +186,10 @@ function isStopping({ view }: RolloutState, { RemovedID }: ServiceProgress): boo
   return RemovedID !== undefined && !hasStopped(view, RemovedID);
 }
 
-/** The services that the deployment removes at its end have given up the published ports that this one needs. */
+/**
+ * This gate opens when the published ports that the service needs are free. Services that the deployment removes at its
+ * end must release them first.
+ */
 function portsReleased(state: RolloutState, { Name }: ServiceProgress): Wait | undefined {
   const { Spec } = desiredOf(state, Name);
   for (const owner of state.entries.values()) {

@@ -28,7 +28,7 @@ interface Release {
 }
 
 /**
- * Returns the present faults of each service that a release does not change, by name.
+ * Returns the faults that each unchanged service has before a release, by name. The release is not blamed for them.
  *
  * @param previous The revision that runs. What a failed deployment has left behind is not part of it, so repeating that
  *   deployment does not make it succeed.

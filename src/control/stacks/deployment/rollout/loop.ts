@@ -39,7 +39,8 @@ export function stackLoop(restoreCreation: RestoreCreation): Loop {
     const rejection = rejections.get(id);
     rejections.delete(id);
     if (stored === undefined) return settled;
-    // Only a rollout can fail. Any other rejection has been reported, and the step is tried again later.
+    // A rejected step fails the deployment only in the rollout phase. In any other phase, the rejection has been
+    // reported, and the step is tried again later.
     if (rejection !== undefined && stored.Deployment.Phase !== 'rollout')
       return { transactions: [], recheckAt: context.now + QUARANTINE_MS };
     const batch = new Batch(view);

@@ -11,7 +11,7 @@ import { withConversion } from './volume-conversions.ts';
 
 interface ObservedProgress {
   readonly entry: ServiceProgress;
-  /** It is absent if the service does not have the spec of the revision. */
+  /** How far the service's tasks have come. It is absent if the service does not have the spec of the revision. */
   readonly readiness?: Readiness;
   /** Set if the service counts as done, because it is no worse than before the release. */
   readonly isTolerated?: true;
@@ -41,7 +41,8 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
   const fault = isConverting ? undefined : toleratedFault(state, entry, live, readiness);
   if (fault !== undefined)
     return { entry: withState(counted, 'done', { message: fault }), readiness, isTolerated: true };
-  // The flag is stored, because the task that proves it may be deleted before the deployment fails.
+  // Store whether the new image may have changed the service's data, because the task that proves it may be deleted
+  // before the deployment fails.
   const hasTouchedData =
     entry.HasTouchedData ?? olderVersionsOf(state, Name).some((older) => mayHaveConvertedData(view, live, older));
   const judged = withState(counted, resultOf(state, readiness) ?? entry.State, readiness);
@@ -50,8 +51,8 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
 
 function resultOf({ stack, kind, now }: RolloutState, { state, ready, desired }: Readiness) {
   const { MonitorUntil = Number.POSITIVE_INFINITY } = stack.Deployment;
-  // The service was ready until the release removed another one. Waiting for the full deadline would only prolong its
-  // outage.
+  // Fail early if the service was ready until the release removed another one, and has no ready replica now. Waiting
+  // for the full deadline would only prolong its outage.
   const isBrokenByRemoval = kind === 'release' && ready === 0 && desired > 0 && now >= MonitorUntil + RECOVERY_WAIT_MS;
   if (state === 'failed' || isBrokenByRemoval) return 'failed';
   return state === 'settled' ? 'done' : undefined;

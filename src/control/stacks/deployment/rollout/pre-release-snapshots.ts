@@ -1,6 +1,7 @@
 /**
- * Decides whether the data of a failed release may return without confirmation. That is so only while no task can have served a write
- * since the pre-release snapshot. Every doubt makes a pre-release snapshot permanently unusable. See docs/design/snapshots.md.
+ * Decides whether the data of a failed release may be restored without confirmation. That is so only while no task can
+ * have served a write since the pre-release snapshot. Any doubt makes the snapshot permanently unusable for an
+ * automatic rollback. See docs/design/snapshots.md.
  */
 import {
   desiredReplicas,
@@ -81,7 +82,10 @@ export function planPreReleaseSnapshots(
   return { preReleaseSnapshots, notes };
 }
 
-/** An automatic rollback restores only the failed service's own volumes, because the rest of its group may have served writes. */
+/**
+ * Returns the snapshot that covers exactly a service's own volumes. An automatic rollback restores only those, because
+ * the rest of its group may have served writes.
+ */
 function findOwnSnapshot(
   view: View,
   { ID }: Service,
@@ -123,7 +127,10 @@ function isReachableBeforeReady(view: View, { EndpointSpec, TaskTemplate }: Serv
   return (TaskTemplate?.Networks ?? []).some(({ Target = '' }) => view.get('network', Target)?.Spec.Name === 'host');
 }
 
-/** It also reads the specs, because a job or a task of `ruche run` need not have a claim. */
+/**
+ * Reports whether another service can write to the volumes of a snapshot. It checks the specs as well as the claims,
+ * because a job or a task of `ruche run` need not have a claim.
+ */
 function isShared(view: View, service: Service, { Volumes }: ReleaseSnapshot): boolean {
   const claims = Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID)?.Claims ?? []);
   if (claims.some(({ ServiceID }) => ServiceID !== service.ID)) return true;
@@ -141,7 +148,10 @@ export function isPreReleaseSnapshotDue(view: View, preRelease: PreReleaseSnapsh
   return active.length > 0 && active.every((task) => isOfRelease(task, preRelease));
 }
 
-/** Stores what the tasks say about each pre-release snapshot, because they may be deleted before the release fails. */
+/**
+ * Updates each pre-release snapshot with what the service's tasks show, such as that a new one has become ready. This
+ * is stored, because the tasks may be deleted before the release fails.
+ */
 export function observePreReleaseSnapshots(view: View, stack: StoredStack): StoredStack {
   const { Checkpoints } = stack.Deployment;
   if (Checkpoints === undefined) return stack;
@@ -179,7 +189,7 @@ function findViolation(view: View, preRelease: PreReleaseSnapshot): string | und
   return isUnaccounted ? 'it is unknown whether one of its tasks has been ready' : findDisturbance(view, Snapshot);
 }
 
-/** Returns a sentence for each of some services whose pre-release snapshot has become unusable. */
+/** Explains, for each of the given services, why its pre-release snapshot can no longer be restored automatically. */
 export function describeUnusable(
   { Deployment: { Checkpoints = [] } }: StoredStack,
   names: readonly string[],

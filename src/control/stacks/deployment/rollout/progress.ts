@@ -54,7 +54,10 @@ export function withDeployment(stack: StoredStack, fields: Partial<Deployment>):
   return { ...stack, Deployment: { ...stack.Deployment, ...fields } };
 }
 
-/** Says why no service is written yet, and suspends the deadline. */
+/**
+ * Returns the stack with its deployment paused. The message says why no service is written yet, and the deadline does
+ * not run.
+ */
 export function withPause(stack: StoredStack, message: string): StoredStack {
   const entries = activeProgress(stack).map((entry) =>
     entry.Action === 'remove' ? entry : withState(entry, entry.State, { message }),
@@ -91,7 +94,11 @@ export function withProgressTime(
   return isSuspended ? rest : { ...rest, ProgressAt: hasProgressed ? now : ProgressAt };
 }
 
-/** @param extraMs Time that the services need by their own settings, such as the delay between two replicas. */
+/**
+ * Reports whether a deployment has made no progress for longer than its timeout.
+ *
+ * @param extraMs Time that the services need by their own settings, such as the delay between two replicas.
+ */
 export function isOverdue({ ProgressAt, TimeoutMs }: Deployment, now: Instant, extraMs = 0): boolean {
   return ProgressAt !== undefined && now >= ProgressAt + TimeoutMs + extraMs;
 }

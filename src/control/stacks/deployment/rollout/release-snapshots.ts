@@ -29,16 +29,17 @@ import { storedLogLine } from './failure-log.ts';
 import { findDisturbance, isPreReleaseSnapshotDue, snapshotRequest, unusable } from './pre-release-snapshots.ts';
 import { withDeployment } from './progress.ts';
 
-/** The attempts outlast the restart of a daemon. */
+/** How often a pre-release snapshot is tried. Together, the attempts outlast the restart of a daemon. */
 const ATTEMPTS = 5;
-/** A service can be stopped for this long in each attempt. */
+/** The time limit of one attempt. It is short, because a service can be stopped while it waits for its snapshot. */
 const TAKE_TIMEOUT_MS = 30_000;
 
 /**
- * Returns a request for the pooled volumes of each group.
+ * Returns a request for a pre-release snapshot of each group's volumes in the btrfs pool.
  *
- * A rollback may replace only the volumes that no other stack writes to, and that no service replicates by itself. If a replica writes
- * to any other pooled volume, all of its volumes are left out, because it could not work with data from two different times.
+ * A rollback may replace only the volumes that no other stack writes to, and that no service replicates by itself. If a
+ * replica writes to any other pooled volume, all of its volumes are left out, because it could not work with data from
+ * two different times.
  */
 export function planSnapshots(view: View, stack: string): ReleaseSnapshot[] {
   const isOwned = (record: VolumeRecord) =>
@@ -89,7 +90,10 @@ function dueSnapshot(view: View, stack: StoredStack | undefined): ReleaseSnapsho
 
 interface SnapshotInput {
   readonly snapshot: ReleaseSnapshot;
-  /** These two keep the result of one request from answering a later one for the same volumes. */
+  /**
+   * This field and the next one identify the request, so that its result is not taken for that of a later one for the
+   * same volumes.
+   */
   readonly revision: number;
   readonly isBetweenTasks: boolean;
 }
@@ -102,7 +106,7 @@ export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput
     backoff: { initialMs: 1_000, maxMs: 5_000 },
     concurrency: Number.POSITIVE_INFINITY,
     keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
-    // The end of an old task changes the stack too, because its pre-release snapshot watches it.
+    // Watching the stacks is enough. When an old task stops, the deployment records that in its stack.
     changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
     input(view, id) {
       const stack = view.get('stack', id);
@@ -145,8 +149,8 @@ function withSnapshot(stack: StoredStack, request: ReleaseSnapshot, result: Rele
 }
 
 /**
- * Returns the revision to which `rollback --data` returns, and the snapshots from the last time that a release replaced it. By default,
- * that undoes the newest release, even if its services have been rolled back already.
+ * Returns the revision that `rollback --data` deploys again, and the snapshots from the last time that a release
+ * replaced it. By default, that undoes the newest release, even if its services have been rolled back already.
  *
  * @throws {RucheError} `stack-conflict` unless that release has all its snapshots.
  */

@@ -1,4 +1,7 @@
-/** A release can break a service by removing another one, which shows only after that one has stopped. */
+/**
+ * Watches the remaining services after a release has removed one. The removal can break them, which shows only after
+ * the removed service has stopped.
+ */
 import type { Instant } from '../../../../base/index.ts';
 import {
   isJob,

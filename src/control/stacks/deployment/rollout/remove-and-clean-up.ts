@@ -56,7 +56,7 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
  */
 export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Instant): StoredStack | undefined {
   const { Result } = stack.Deployment;
-  // `previewRemovalJob` deletes the volumes of a preview, and only then forgets it.
+  // A preview stays in the store for now. A leader job deletes its volumes first, and then the preview itself.
   const isPreview = stack.Preview !== undefined;
   const forgetsVolumes = stack.Deployment.ForgetsVolumes === true && !isPreview;
   assert(Result !== undefined, 'the result is decided before the cleanup', { id: stack.ID });
@@ -102,8 +102,8 @@ function deletedVolumes(view: View, stack: StoredStack): VolumeRecord[] {
 }
 
 /**
- * The variables may have the only copy of a database's password, so they go to the trash with the volumes. In a cluster
- * with a node of version 0.5, which cannot store them there, they stay.
+ * Removes the stored variables of a removed stack, which have been copied to the trash with its volumes: they may have
+ * the only copy of a database's password. A cluster with a node of version 0.5 has no such trash, so there they stay.
  */
 function removeVariables(view: View, stack: StoredStack, batch: Batch): void {
   const id = stackVariablesId(stack.Spec.Name);

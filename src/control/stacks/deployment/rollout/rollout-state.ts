@@ -30,13 +30,15 @@ export interface RolloutState {
   readonly kind: 'release' | 'automatic-rollback' | 'manual-rollback';
   readonly live: ReadonlyMap<string, Service>;
   readonly desired: ReadonlyMap<string, RevisionService>;
-  /** The services of the revision that a failure would return to. */
+  /** The services of the revision that a failure would roll back to. */
   readonly fallback: ReadonlyMap<string, RevisionService>;
   readonly routeOrder: RouteOrder;
   /** Why new tasks cannot reach an unchanged service. The release neither writes a service nor succeeds meanwhile. */
   readonly disconnections: ReadonlyMap<string, string>;
   readonly entries: ReadonlyMap<string, ServiceProgress>;
-  /** It has no entry for a service that the deployment has not started yet. */
+  /**
+   * How far each service's tasks have come. There is no entry for a service that the deployment has not started yet.
+   */
   readonly readiness: ReadonlyMap<string, Readiness>;
   /** The services that are not ready through no fault of the release. */
   readonly tolerated: ReadonlySet<string>;
@@ -52,7 +54,11 @@ export interface MutableRolloutState extends RolloutState {
   readonly handingOver: Set<string>;
 }
 
-/** @param servicesOf Returns the services of a revision. A plan passes it, because its revision is not stored yet. */
+/**
+ * Reads the state of a stack's deployment from the store.
+ *
+ * @param servicesOf Returns the services of a revision. A plan passes it, because its revision is not stored yet.
+ */
 export function readRolloutState(
   view: View,
   stack: StoredStack,
@@ -63,7 +69,8 @@ export function readRolloutState(
   const isRollingBack = State === 'rolling-back';
   const byName = (revision: number | undefined) => {
     const services = revision === undefined ? [] : servicesOf(revision);
-    // A rollback restores all services together, because each moment counts and the old versions have run together.
+    // A rollback ignores dependencies and restores all services at once. The outage should be short, and the old
+    // versions have already run together.
     const ordered = isRollingBack ? services.map((service) => ({ ...service, DependsOn: [] })) : services;
     return new Map(ordered.map((service) => [nameOfSpec(service.Spec), service]));
   };
@@ -102,7 +109,10 @@ export function isOptional(state: RolloutState, name: string): boolean {
   return waits.length > 0 && waits.every(({ Optional }) => Optional);
 }
 
-/** A service that was done can have lost a task since. All must be ready at the same time. */
+/**
+ * Reports whether the deployment must still wait for a service. One that was done can have lost a task since, and all
+ * must be ready at the same time.
+ */
 export function isUnfinished(
   { tolerated, readiness }: RolloutState,
   { Name, Action, State }: ServiceProgress,

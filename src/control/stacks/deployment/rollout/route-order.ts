@@ -31,8 +31,9 @@ export function plannedRouteOwners(services: readonly RevisionService[]): RouteO
 }
 
 /**
- * A service that gives requests to another one is updated after that one has taken them, because its new version may no
- * longer handle them. Where that would close a cycle, it is updated first and retains its routes.
+ * Orders the services of a deployment in which routes move. A service that gives a route to another one is updated
+ * after that one has taken it, because its new version may no longer handle those requests. If that order would form a
+ * cycle, the service is updated first, and keeps its routes meanwhile.
  */
 export class RouteOrder {
   readonly owners: RouteOwners;
@@ -44,7 +45,11 @@ export class RouteOrder {
    */
   readonly #upToDate = new Set<string>();
 
-  /** @param unwritten The names of the services that the deployment has yet to change. */
+  /**
+   * Derives the order from the routes of the live and the desired services.
+   *
+   * @param unwritten The names of the services that the deployment has yet to change.
+   */
   constructor(
     view: View,
     live: ReadonlyMap<string, Service>,
@@ -64,7 +69,8 @@ export class RouteOrder {
       if (service === undefined || route === undefined || to === undefined) continue;
       const from = nameOfSpec(service.Spec);
       if (from === to || !unwritten.has(from) || moves.some((move) => move.route === route && move.to === to)) continue;
-      // A broken route has no requests to protect, and the update may be its repair.
+      // Order only the moves of routes that work now. A broken route has no requests to protect, and the update may be
+      // its repair.
       if (workingTasks(view, service, route).length > 0) moves.push({ from, to, route });
     }
     // If routes move in a cycle, the move that is added last cannot be ordered, and its old service must serve the
@@ -119,7 +125,10 @@ export class RouteOrder {
   }
 }
 
-/** The new tasks of a service can take the requests of an old route only if they still have its port. */
+/**
+ * Reports whether a service's new tasks could keep serving one of its old routes, for which they must still have its
+ * port.
+ */
 function canRetain(desired: RevisionService | undefined, route: HttpRoute): boolean {
   return httpRoutes(desired?.Spec.Labels).some(({ Port }) => Port === route.Port);
 }
@@ -131,8 +140,8 @@ function sharePublishedPort(a: ServiceSpec, b: ServiceSpec): boolean {
 }
 
 /**
- * The writes of a deployment may claim the routes of its other services, so the revision itself must be free of
- * conflicts.
+ * Checks that no two services of a revision have the same route. The checks of single writes cannot find that, because
+ * they let a service take routes from others of its deployment.
  *
  * @throws {RucheError} `route-in-use`
  */

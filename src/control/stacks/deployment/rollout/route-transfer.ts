@@ -61,7 +61,7 @@ export function routeTransferLoop(): Loop {
     },
     reconcile(view, context) {
       const out: Transaction[] = [];
-      // Two transfers can write the same service, so a pass advances only one.
+      // Advance only one transfer in each run of the loop, because two transfers can write the same service.
       services.decide(context, out, (id) =>
         out.length === 0 ? decide(view, id, context.now) : { transactions: [], more: true },
       );
@@ -102,7 +102,7 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
 
 /**
  * Returns a service that no longer serves an address. If its labels still have the address, it is listed in `Withheld`,
- * so that a rollback can return it.
+ * so that a rollback can give it back.
  *
  * @param kept The parts of the address that the service continues to serve.
  */
@@ -131,7 +131,7 @@ class TransferGoal {
   readonly #owners: ReturnType<typeof routeOwners>;
   /** The addresses that the other services of the stack should get, by host name. */
   readonly #addressesOfOthers: ReadonlyMap<string, readonly RouteAddress[]>;
-  /** The results that need a scan of tasks. Many addresses share each of them. */
+  /** A cache of the results that need a scan of tasks. Many addresses share each of them. */
   readonly #known = new Map<Service | HttpRoute, boolean>();
 
   constructor(view: View, service: Service, now: Instant) {
@@ -149,7 +149,10 @@ class TransferGoal {
     this.#addressesOfOthers = Map.groupBy(routeAddresses(otherRoutes), ({ Host }) => Host);
   }
 
-  /** Reports whether the service gets an address now, whose requests go to `route` of `holder`. */
+  /**
+   * Reports whether the service may take an address now. The requests for that address currently go to `route` of the
+   * service `holder`.
+   */
   mayTake(address: RouteAddress, holder: Service, route: HttpRoute): boolean {
     // After a deployment that was not rolled back, both services can want the address. It then stays where it is.
     if (!this.#wants(this.#service, address) || this.#wants(holder, address)) return false;
@@ -162,7 +165,8 @@ class TransferGoal {
     // The deployment may have yet to create the owner.
     if (owner === undefined) return this.#owners(address) !== undefined;
     if (hasRouteAddress(httpRoutes(this.#service.Spec.Labels), address)) return false;
-    // An owner with this very address takes it in its own step. Any other one has a shorter path or a wildcard.
+    // An owner that wants exactly this address takes it in its own transfer. Any other owner covers it with a shorter
+    // path or a wildcard.
     if (this.#wants(owner, address)) return true;
     const awaitsOwnRoute = (owner.Internal.RouteTransfer?.Withheld.length ?? 0) > 0;
     return awaitsOwnRoute || (this.#revision !== undefined && !this.#isReady(owner, address));

@@ -56,7 +56,7 @@ function releaseItems(view: View, stack: StoredStack): TrashedItem[] {
   const running = History.find((record) => record.Number === Current);
   const record = running ?? History.findLast(({ Origin }) => Origin !== 'removal');
   if (record === undefined) return [];
-  // These fields refer to revisions and snapshots that do not return with this one.
+  // Drop the fields that refer to other revisions and to snapshots, because those are not restored with this revision.
   const { RollbackTo: _fallback, Snapshots: _snapshots, ...Record } = record;
   const Content = contentOf(view, stack, record.Number);
   return [

@@ -21,11 +21,13 @@ export function retryDeadline(
   if (!hasComposeStartup(state.desired.get(Name)?.Spec ?? {})) return undefined;
   if (RetriesUntil !== undefined && now >= RetriesUntil) return RetriesUntil;
   const declared = dependenciesOf(state, Name);
-  // Many files omit `depends_on`, and rely on restarts until the database is up.
+  // Without declared dependencies, assume the services with data. Many files omit `depends_on`, and rely on restarts
+  // until the database is up.
   const dependencies = declared.length > 0 ? declared : servicesWithData(state).filter((other) => other !== Name);
   if (dependencies.every((other) => isKnownToBeUp(state, other))) return RetriesUntil === undefined ? undefined : now;
   if (RetriesUntil === undefined) return now + RETRY_PERIOD_MS;
-  // Each renewal is a write. Declared dependencies have no cycles, so two services cannot renew each other's period.
+  // Extend the period only when half of it has passed, because each extension is a write. Declared dependencies have no
+  // cycles, so two services cannot extend each other's period forever.
   const isRenewalDue = now > RetriesUntil - RETRY_PERIOD_MS / 2;
   const awaitsCheck = declared.some((other) => state.readiness.get(other)?.state === 'started');
   return isRenewalDue && awaitsCheck ? now + RETRY_PERIOD_MS : RetriesUntil;

@@ -85,8 +85,8 @@ export class RolloutStep {
     for (const name of state.handingOver) {
       const { size } = state.handingOver;
       this.#advance(name);
-      // This service gives up a volume and also takes one, as when two services exchange theirs. The first call has
-      // added the other service to `handingOver`, so this one no longer has to wait for it.
+      // Advance this service again if it both gives up a volume and takes one, as when two services exchange theirs.
+      // The first call has added the other service to `handingOver`, so this one no longer has to wait for it.
       if (state.handingOver.size > size) this.#advance(name);
     }
     if (this.#conflicts.size > 0) this.#resolveConflicts();
@@ -94,7 +94,8 @@ export class RolloutStep {
       const RetriesUntil = retryDeadline(state, entry);
       if (RetriesUntil !== undefined) this.#set({ ...entry, RetriesUntil });
     }
-    // The next step evaluates the writes of this one, and a failure must be decided on a view that includes them.
+    // Draw conclusions only in a step that writes nothing. A result must be decided on a view that includes all writes,
+    // so it is left to the next step.
     return this.#batch.isEmpty ? this.#conclude() : this.#updated();
   }
 
@@ -185,7 +186,7 @@ export class RolloutStep {
     for (const entry of this.#all()) if (this.#conflicts.has(entry.Name)) this.#set({ ...entry, State: 'failed' });
   }
 
-  /** Ends the phase if no service is left to wait for, or if the deadline has passed. */
+  /** Finishes the rollout phase if no service is left to wait for, or if the deadline has passed. */
   #conclude(): StoredStack {
     const state = this.#state;
     const stack = this.#updated();
@@ -209,7 +210,8 @@ export class RolloutStep {
     const ownWaits = unfinished.map(({ Name }) => {
       const { Spec } = desiredOf(this.#state, Name);
       const { delayMs, monitorMs } = updatePolicy(Spec);
-      // A default must not cut short a start period that the user has chosen.
+      // Extend the default timeout by the health check's start period, which the user has chosen and a default must not
+      // cut short.
       const startPeriodMs = TimeoutMs === DEFAULT_TIMEOUT_MS ? healthStartPeriodMs(Spec) : 0;
       const longerDeadlineMs = Math.max(0, (configuredDeadlineMs(Spec) ?? startPeriodMs) - TimeoutMs);
       return delayMs + monitorMs + longerDeadlineMs;

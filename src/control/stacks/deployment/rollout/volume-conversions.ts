@@ -1,4 +1,7 @@
-/** A deployment announces and awaits the conversions that follow a change of the label `ruche.volume.snapshots`. */
+/**
+ * Adding or removing the label `ruche.volume.snapshots` converts a volume: it is copied into the node's btrfs pool, or
+ * out of it. A deployment announces these conversions in its plan, and waits for them.
+ */
 import { formatBytes, formatList, type Instant, unreachable } from '../../../../base/index.ts';
 import {
   describeVolumes,
@@ -33,7 +36,7 @@ export interface PlannedConversion {
   readonly stopped: readonly string[];
 }
 
-/** Predicts for each existing volume what `conversionState` decides once the stack has its new services. */
+/** Predicts which existing volumes will be converted once the stack has its new services. */
 export function plannedConversions(view: View, stack: string, changes: readonly ServiceChange[]): PlannedConversion[] {
   const services = changes.flatMap(({ live, desired }) => (desired ? { ID: live?.ID, Spec: desired.Spec } : []));
   const hasPool = [...view.find('volumeRecord', 'stack', stack)].some(({ IsPooled }) => IsPooled);
@@ -93,7 +96,8 @@ export function withConversion(view: View, service: Service, readiness: Readines
       const progress =
         ProgressBytes === undefined ? Phase : `${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
       const message = `converting ${subjectOfOperation(conversion.operation)}: ${problem ?? progress}`;
-      // The time of these phases depends on the size of the data, and they have their own limits.
+      // The deployment's deadline does not run while data is copied. That time depends on the size of the data, and has
+      // its own limits.
       const suspendsDeadline = Phase === 'staging' || Phase === 'finishing';
       return { ...readiness, state: 'pending', message, ...(suspendsDeadline && { suspendsDeadline }) };
     }
@@ -104,7 +108,9 @@ export function withConversion(view: View, service: Service, readiness: Readines
   }
 }
 
-/** Says how to remove what the conversions of a service have left since a store time. */
+/**
+ * Says how to free the space of the old copies that a service's conversions have put in the trash since a store time.
+ */
 function describeOldCopies(view: View, service: Service, since: Instant): string | undefined {
   const recent = conversionsOf(view, service).filter(({ Status: { FinishedAt = 0 } }) => FinishedAt >= since);
   const commands = recent.flatMap((conversion) => removalsOf(oldCopiesOf(conversion)).map(({ command }) => command));

@@ -17,12 +17,12 @@ import { serviceCreation, serviceUpdate } from '../../../services/writes/index.t
 import { hasPin, specFor } from '../revisions/compare.ts';
 
 export interface ServiceWrite {
-  /** It is undefined if the service is to be created. */
+  /** The service as it runs now. It is undefined if the service is to be created. */
   readonly live: Service | undefined;
   readonly desired: RevisionService;
   /** Replaces the tasks even if the spec is unchanged. */
   readonly restarts: boolean;
-  /** A rollback runs no jobs, it has no canary, and it does not resolve tags again. */
+  /** Whether the write is part of a rollback, which runs no jobs, has no canary, and does not resolve tags again. */
   readonly isRollback: boolean;
   readonly routeOwners?: RouteOwners | undefined;
 }
@@ -61,9 +61,9 @@ export function writeService(
 }
 
 /**
- * A rollback that keeps a completion creates no task, so the last task of the slot is still that of the undone release.
- * If that release is deployed again without a forced update, its old result counts for the new attempt, and nothing
- * runs.
+ * Reports whether a one-shot service needs a forced update in order to run again. A rollback keeps the service as
+ * completed and creates no task, so the last task of its slot is still that of the undone release. If that release were
+ * deployed again as it is, its old result would count for the new attempt, and nothing would run.
  */
 function leavesKeptCompletion(live: Service, desired: RevisionService): boolean {
   if (live.Internal.KeepsCompletion !== true) return false;
