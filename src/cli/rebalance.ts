@@ -19,7 +19,7 @@ interface RebalanceOptions extends ConnectionOptions {
 export function registerRebalance(program: Command): void {
   withConnection(program.command('rebalance'))
     .summary('Move running tasks to restore their spread')
-    .description('Move running tasks to restore their spread, for example after a node has returned')
+    .description('Move running tasks to restore their spread, for example after a node is back online')
     .argument('[service...]', 'The services to move. The default is all that you operate')
     .option('--dry-run', 'Print the plan, and change nothing')
     .addOption(new Option('--json', 'Print the plan as JSON, and change nothing').conflicts(['yes', 'detach']))

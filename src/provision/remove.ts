@@ -163,7 +163,7 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
   if (required.length > 0)
     throw machineError(
       name,
-      `it has data in ${formatList(required)} that no move covers; give it up with "ruche volume rm", or use --force to leave it behind`,
+      `it has data in ${formatList(required)} that no move covers; discard it with "ruche volume rm", or use --force to leave it behind`,
     );
   // A move also takes along the tasks that only read, so the tasks are checked after it.
   if (moving.length > 0) return;

@@ -99,7 +99,7 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
     const undone = jobsToRepeat(view, users, toTimeOfDay(CopiedAt)).filter((name) => !repeated.includes(name));
     for (const name of undone) {
       const Command = `docker service update --force ${name}`;
-      const Message = `a failover has returned to data from before the job ${name} ended; if it migrates that data, repeat it: ${Command}`;
+      const Message = `a failover has gone back to data from before the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
       const Remedies: Remedy[] = [{ Kind: 'command', Command }];
       problems.set(name, { Key: `failover/job/${name}`, Message, Remedies, ...(Stack && { Stack }) });
     }

@@ -28,7 +28,7 @@ export function printRecoveryPlan(heading: readonly string[], { Items, Warnings 
   }
   printPlain('', ...Warnings.map((warning) => `Warning: ${warning}`));
   if (Items.some(({ Snapshot }) => Snapshot === undefined))
-    printPlain('The services whose data has no backup wait until you supply it or give it up.');
+    printPlain('The services whose data has no backup wait until you supply it or discard it.');
 }
 
 /** Distinguishes a slow recovery from one that is stuck. A service that keeps failing makes no progress, even if its errors differ. */

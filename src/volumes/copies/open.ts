@@ -82,6 +82,6 @@ async function requireAccess(name: string, directory: string): Promise<void> {
   const allVolumes = dirname(dirname(directory));
   if (process.getuid?.() === 0 && (await identityOf(allVolumes)) !== undefined) return;
   throw refused(
-    `volume ${name} cannot be moved to the trash, because the daemon has no access to ${directory}; to delete it for good, run "docker volume rm" on that Docker Engine itself`,
+    `volume ${name} cannot be moved to the trash, because the daemon has no access to ${directory}; to delete it permanently, run "docker volume rm" on that Docker Engine itself`,
   );
 }

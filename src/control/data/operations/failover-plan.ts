@@ -146,7 +146,7 @@ export function describeReturn(
   if (hasCopy || former === undefined || others.length > 0) return undefined;
   const host = nameOf('node', former);
   const command = records.map(({ Name }) => `ruche volume reset ${Name} --to ${host}`).join(' && ');
-  return { advice: `return to the older data on ${host}: ${command}`, command };
+  return { advice: `go back to the older data on ${host}: ${command}`, command };
 }
 
 /** Reports whether the primary cannot hand over its data, so that an ordinary move is impossible. */

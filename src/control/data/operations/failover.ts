@@ -48,7 +48,7 @@ export function findLoss(view: View, operation: VolumeOperation): string | undef
   // If the primary came back and went down again, it has run its tasks in between, and may have data that is newer than
   // the plan assumed.
   const isOtherOutage = DownSince !== undefined && primary !== undefined && primary.Internal.DownSince !== DownSince;
-  return isOtherOutage || !isPrimaryLost(view, group) ? `${Hostname} has returned` : undefined;
+  return isOtherOutage || !isPrimaryLost(view, group) ? `${Hostname} is back online` : undefined;
 }
 
 /**

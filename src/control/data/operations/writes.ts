@@ -82,7 +82,7 @@ export function phaseFailure(view: View, operation: VolumeOperation, cause: unkn
       return statusUpdate(view, operation, { Error: reason }, now);
     case 'report': {
       const command = undoCommandOf(operation);
-      const undoAdvice = command === undefined ? '' : `; to return, run: ${command}`;
+      const undoAdvice = command === undefined ? '' : `; to undo this, run: ${command}`;
       const message = `the data is now on ${Target.Hostname}, but ${reason}${keptDataNote(operation)}${undoAdvice}`;
       return statusUpdate(view, operation, { Phase: 'failed', Error: message }, now);
     }

@@ -31,7 +31,7 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
   // A host path can contain any character.
   const argument = formatShellArgument(Name);
   if (isLeftBehind(record))
-    return `a task has left the data in ${volume} behind on ${host}; return to it with "ruche volume reset ${argument} --to ${host}", or give it up with "ruche volume rm ${argument} --node ${host}"`;
+    return `a task has left the data in ${volume} behind on ${host}; go back to it with "ruche volume reset ${argument} --to ${host}", or discard it with "ruche volume rm ${argument} --node ${host}"`;
   const isOnRemovedNode = view.get('node', NodeID) === undefined;
   if (isOnRemovedNode && replicatingService(view, record) !== undefined)
     return canRebuild(view, record)

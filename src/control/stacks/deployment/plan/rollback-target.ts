@@ -24,7 +24,7 @@ export function rollbackTarget(view: View, stack: StoredStack, requested: Revisi
   const { Spec } = stack;
   const target = requested ?? defaultRollbackTarget(view, stack);
   if (target !== undefined && target.Origin !== 'removal') return target.Number;
-  const reason = `stack ${Spec.Name} has no earlier revision to return to; see "ruche stack history ${Spec.Name}"`;
+  const reason = `stack ${Spec.Name} has no earlier revision to roll back to; see "ruche stack history ${Spec.Name}"`;
   throw controlError('stack-conflict', { reason });
 }
 

@@ -105,7 +105,7 @@ function describeRestore(operation: VolumeOperation): string {
   const sentences = [`The data of ${describeVolumes(volumesOfOperation(operation))} is back as before the release.`];
   if (kept.length > 0) sentences.push(`The replaced data stays in ${describeVolumes(kept)} until you remove it.`);
   else if (copies.length > 0) sentences.push('The replaced data stays in the trash for seven days.');
-  if (undo !== undefined) sentences.push(`To return to it, run "${undo}", and deploy the version that wrote it again.`);
+  if (undo !== undefined) sentences.push(`To restore it, run "${undo}", and deploy the version that wrote it again.`);
   return sentences.join(' ');
 }
 

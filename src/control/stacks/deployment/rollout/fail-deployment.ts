@@ -39,7 +39,7 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   if (Origin === 'rollback')
     return stopDeployment(stack, failure, 'A manual rollback is not undone, so the services stay as they are.');
   if (State === 'rolling-back' || RollbackTo === undefined)
-    return stopDeployment(stack, failure, 'There is no revision to return to, so the services stay for inspection.');
+    return stopDeployment(stack, failure, 'There is no revision to roll back to, so the services stay for inspection.');
 
   const started = new Map(stack.Deployment.Services.map((entry) => [entry.Name, entry]));
   const wasWritten = (name: string) => {
@@ -61,7 +61,7 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
   if (unprotected.length > 0) {
     const names = formatList(unprotected.map(({ name }) => name));
-    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or return anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
+    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or roll back anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
     const hasSnapshots = latestRecord(stack).Snapshots?.every((snapshot) => snapshot.State === 'taken');
     const restore = hasSnapshots ? ' Add --data to discard the writes since the start of the release.' : '';
     return stopDeployment(explained, failure, note + restore);
@@ -98,7 +98,7 @@ export function noRollbackWarnings(
     if (desired === undefined || !startsTasks || !mayConvertData(desired, older.get(name))) return [];
     const hasNoTasks = desired.Spec.Mode?.Global === undefined && desiredReplicas(desired.Spec) === 0;
     if (hasNoTasks || preReleaseSnapshots.some(({ Service }) => Service === name)) return [];
-    const message = `${name}: once the new image has started, a failed release does not roll back by itself, because the old image may not be able to read the data`;
+    const message = `${name}: once the new image has started, a failed release is not rolled back automatically, because the old image may not be able to read the data`;
     return warning('no-rollback', name, message);
   });
 }
