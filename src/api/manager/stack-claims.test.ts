@@ -44,8 +44,12 @@ const port = (PublishedPort: number, PublishMode = 'ingress') => ({ PublishedPor
 const automaticPorts = (length: number) => Array.from({ length }, (_, index) => ({ TargetPort: index + 1 }));
 const publishing = (name: string, ...Ports: object[]) => ({ ...stackService(name), EndpointSpec: { Ports } });
 const create = (spec: object, client = shop) => api.send(client, 'POST', '/services/create', spec);
-const deploy = (client: RequestOptions, stack: string, ...specs: object[]) =>
-  api.send(client, 'POST', `/ruche/v1/stacks/${stack}/deploy`, { Services: specs.map((Spec) => ({ Spec })) });
+
+function deploy(client: RequestOptions, stack: string, ...specs: object[]) {
+  // The node of this cluster has no volume host, so it cannot confirm that a volume is new.
+  const request = { Services: specs.map((Spec) => ({ Spec })), AllowsEmptyVolumes: true };
+  return api.send(client, 'POST', `/ruche/v1/stacks/${stack}/deploy`, request);
+}
 
 function update(spec: { readonly Name: string }, query = '') {
   const version = view().byName('service', spec.Name)[0]?.Version.Index ?? 0;
