@@ -1,3 +1,7 @@
+/**
+ * Does the leader's I/O for moving or converting volumes. It copies them with rsync into staged volumes on the target,
+ * first while their tasks run, and once more after they have stopped.
+ */
 import { type Clock, withTimeout } from '../base/index.ts';
 import { operationProgress, type StepInput, templatesOfMove, type VolumeOperationIo } from '../control/index.ts';
 import { type VolumeReference, volumesOfOperation } from '../model/index.ts';

@@ -1,3 +1,7 @@
+/**
+ * Does the leader's I/O for volume operations. A restore first stages its data in temporary volumes on the target,
+ * which returns a receipt that identifies that data. The swap then puts it in the place of the old data.
+ */
 import { assert, RucheError, withTimeout } from '../base/index.ts';
 import { loadStart, operationProgress, repositoryAccess, type VolumeOperationIo } from '../control/index.ts';
 import { type NodeId, sourceAs } from '../model/index.ts';

@@ -1,3 +1,7 @@
+/**
+ * Guards backups and moves against reading the wrong data. A volume record is the entry in the cluster's store that
+ * says which node has the current data of a volume.
+ */
 import { type Clock, withTimeout } from '../base/index.ts';
 import { findVolumeRecord, hostnameOfData } from '../control/index.ts';
 import { checkedVolumeOf, describeVolumeProblem, type NodeId, type VolumeRecord } from '../model/index.ts';

@@ -1,3 +1,7 @@
+/**
+ * Takes snapshots of volumes in this node's btrfs pool, and serves them to the managers. The volumes of a group belong
+ * to services that run together, and their snapshots must show one instant.
+ */
 import { addAbortListener } from 'node:events';
 import { lstat, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

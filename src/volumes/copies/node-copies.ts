@@ -1,3 +1,10 @@
+/**
+ * Manages the snapshots and the trash of one node.
+ *
+ * A volume record is the entry in the cluster's store that says which node has the current data of a volume. In a
+ * review, the managers tell the node which records still exist, and whether their data is reachable. A hold on a
+ * snapshot keeps it from being deleted.
+ */
 import type { Log } from '../../base/index.ts';
 import { type CopyReview, isStandbyHolder, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
 import { refused } from '../errors.ts';

@@ -1,3 +1,10 @@
+/**
+ * Moves removed and replaced volumes to a node's trash, where they stay for seven days.
+ *
+ * A volume record is the entry in the cluster's store that says which node has the current data of a volume. A mark is
+ * a small file in which a node notes the record and the generation of one of its volumes. A swap is the step of a
+ * restore or a move that puts new data in the place of a volume's old data.
+ */
 import { Semaphore } from '../../base/index.ts';
 import { equalCanonical, TRASH_VOLUME_PREFIX } from '../../model/index.ts';
 import {
@@ -109,7 +116,8 @@ export class VolumeTrash {
       const found = await this.#storage.inspect(name, never);
       if (!found?.hasData) return await this.#marks.forget(name, never);
 
-      // After a crash, only the entry of the first attempt may still know whose data this is.
+      // Keep the entry of an interrupted attempt. That attempt may have removed the volume's mark already, so only its
+      // entry still says which record the data belongs to.
       const details = { IsReplaced: true, ...(heldBy !== undefined && { HeldBy: heldBy }) } as const;
       const mark = this.#findByName(keptName) ?? (await this.#createEntry(name, keptName, found, entry, details));
       try {

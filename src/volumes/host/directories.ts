@@ -1,3 +1,7 @@
+/**
+ * Finds the directories of the engine's volumes on this node, and the containers that use them. The pool is the btrfs
+ * file system that has a node's volumes with snapshots.
+ */
 import { constants } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';

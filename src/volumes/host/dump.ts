@@ -56,7 +56,8 @@ export async function* dump(
       if (next.done) {
         group = undefined;
         if (next.value === 0) break;
-        // Notifications recognize this wording, in order to leave out the output.
+        // The command's output can contain data or passwords. `commandFailure` formats the error in a way that lets
+        // alerts to other systems omit that output.
         throw failed(commandFailure('backup', [String(next.value)], stderr.trim()));
       }
       if (next.value.stream === 'stderr') {

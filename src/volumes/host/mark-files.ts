@@ -1,3 +1,4 @@
+/** Stores marks, which are small files in which a node notes which of the cluster's data each of its volumes has. */
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

@@ -1,3 +1,12 @@
+/**
+ * Checks that a volume on this node really has the data that the managers expect there.
+ *
+ * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Its
+ * generation is a number that rises whenever that data is moved or replaced. A mark is a small file in which a node
+ * notes the record and the generation of one of its volumes. Data is "required" if its services must never start
+ * without it, which is the default for a deployed stack. A volume is "superseded" once a later generation is on another
+ * node.
+ */
 import { type Instant, Semaphore } from '../../base/index.ts';
 import { type ExpectedVolume, equalCanonical, type VolumeCheck } from '../../model/index.ts';
 import { failed } from '../errors.ts';
@@ -244,7 +253,10 @@ export class VolumeMarks {
     return (await this.markOf(name, signal))?.IsRequired === true;
   }
 
-  /** Reports whether the cluster would count a volume as lost if it were deleted. */
+  /**
+   * Reports whether `docker volume rm` must refuse a volume, because services would wait for its data. Unlike
+   * `isProtected`, this is false for the trash, and for data that belongs to no record yet.
+   */
   async isRequired(name: string, signal: AbortSignal): Promise<boolean> {
     const mark = await this.markOf(name, signal);
     return mark?.IsRequired === true && mark.ID !== UNKNOWN_ID && !isTrashed(mark);

@@ -1,3 +1,7 @@
+/**
+ * Implements `docker volume prune` on a node that has data of the cluster. Data is required if its services must never
+ * start without it.
+ */
 import type { LocalVolume } from '../../engine/index.ts';
 import { hasLabel, parseFlagValues } from '../../model/filters/index.ts';
 import type { NodeCopies } from '../copies/node-copies.ts';

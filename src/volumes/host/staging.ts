@@ -1,8 +1,10 @@
 /**
  * Replaces the data of volumes in two steps, so that their tasks stop only for the second one.
  *
- * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into a volume
- * in the trash, and the staged one into its place. Both steps can be repeated after a crash.
+ * `stage` or `receiveStaged` fills a volume of its own, `NAME-staged-ID`. `swap` then renames the old directory into a
+ * volume in the trash, and the staged one into its place. Both steps can be repeated after a crash.
+ *
+ * The receipt identifies the staged directory, so that a swap uses exactly the data that was verified.
  */
 
 import { chmod, chown, mkdir, stat } from 'node:fs/promises';

@@ -1,3 +1,4 @@
+/** Adapts the embedded engine and a Docker Engine to one interface for working with their volumes. */
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { FrameParser, frameStreams } from '../../base/index.ts';

@@ -1,3 +1,7 @@
+/**
+ * Keeps the snapshots in a node's btrfs pool, each with a small JSON file that is called its record. A hold on a
+ * snapshot keeps it from being deleted. The holder is whatever needs it, such as a release or a standby.
+ */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

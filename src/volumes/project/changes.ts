@@ -1,3 +1,4 @@
+/** Compares two versions of a project directory, which is a directory of a Compose project that a service mounts. */
 import type { ProjectEntry } from '../../model/index.ts';
 
 /** A path at which two versions of a project directory differ. */

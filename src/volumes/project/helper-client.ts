@@ -1,3 +1,10 @@
+/**
+ * Starts the helper process that reads and writes the volume of a project directory, which is a directory of a Compose
+ * project that a service mounts.
+ *
+ * Containers can change that volume, so the helper runs in a jail that has nothing else. A conflict is a file that the
+ * application has written, and that a new version of the project would overwrite.
+ */
 import { Semaphore } from '../../base/index.ts';
 import { runTask, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { jailOf } from '../host/archive.ts';
@@ -25,7 +32,10 @@ export type HelperRequest = { readonly directory: string } & (
 
 const helpers = new Semaphore(MAX_CONCURRENT_HELPERS);
 
-/** Runs one request, and returns the conflicts that `compare` has found. Only `bind` runs outside of a jail. */
+/**
+ * Runs one request, and returns the conflicts that `compare` has found. Only `bind` runs outside of the jail, because
+ * its mount must appear on the host.
+ */
 export async function runHelper(
   request: HelperRequest,
   signal: AbortSignal,

@@ -1,3 +1,8 @@
+/**
+ * Updates the volumes of project directories, which are the directories of a Compose project that services mount. Such
+ * a volume can have both the project's files and files that the application has written. A conflict is a file of the
+ * application that an update would overwrite.
+ */
 import { hash } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,7 @@
+/**
+ * Turns the mounts of project directories, which are directories that a deployment has uploaded from a Compose project,
+ * into mounts of volumes on this node.
+ */
 import { hash } from 'node:crypto';
 import type { MountRequest, ProjectMounts } from '../../agent/index.ts';
 import { type Log, messageOf } from '../../base/index.ts';

@@ -1,3 +1,7 @@
+/**
+ * Sends and receives syncs. A sync copies new snapshots of some volumes from the node that uses them, their primary, to
+ * their standby. A hold on a snapshot keeps it from being deleted.
+ */
 import { addAbortListener } from 'node:events';
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';

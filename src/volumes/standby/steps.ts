@@ -1,3 +1,7 @@
+/**
+ * Does the leader's I/O for failovers, and for moves to a standby. Each stages a clone of the standby's copy, which a
+ * later step swaps into the place of the volume.
+ */
 import { assert, RucheError, withTimeout } from '../../base/index.ts';
 import {
   chooseCopy,

@@ -1,4 +1,10 @@
-/** The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but not the reverse. */
+/**
+ * The requests that a manager sends to a node's `VolumeHost`, and the schemas of the results. Nodes trust managers, but
+ * not the reverse.
+ *
+ * Staged data is what an operation has prepared in a temporary volume, and a swap puts it in the place of the old data.
+ * A sync copies snapshots from a volume's node, its primary, to its standby.
+ */
 import * as Type from 'typebox';
 import type { TaskImage } from '../../agent/index.ts';
 import {

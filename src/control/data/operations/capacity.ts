@@ -1,3 +1,4 @@
+/** Checks that a node has the resources for the replicas whose data would be restored there. */
 import { isJob, type Node, nameOf, type Service } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findRejection } from '../../placement/scheduler/index.ts';

@@ -1,4 +1,10 @@
-/** The decisions of an operation that copies volumes into their node's pool, or out of it. See docs/design/snapshots.md. */
+/**
+ * The decisions of an operation that copies volumes into their node's pool, or out of it. See docs/design/snapshots.md.
+ *
+ * The pool is the btrfs file system that has a node's volumes with snapshots. A volume record is the entry in the
+ * cluster's store that says which node has the current data of a volume. Its generation is a number that rises whenever
+ * that data is moved or replaced.
+ */
 import type { Instant } from '../../../base/index.ts';
 import {
   equalCanonical,
@@ -102,8 +108,8 @@ export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): str
 }
 
 /**
- * Returns the store time from which the copy may start, or `undefined` while a job uses the data. The services keep
- * running meanwhile.
+ * Returns 0 if the copy may start now, or `undefined` while it must wait for a task that the conversion cannot stop,
+ * such as that of a job. The services keep running during that wait.
  */
 export function copyDueAt(view: View, operation: VolumeOperation): Instant | undefined {
   return findUnheldTask(view, operation) === undefined ? 0 : undefined;

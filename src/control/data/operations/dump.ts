@@ -1,7 +1,12 @@
 /**
- * The decisions of an operation whose source is a dump. The swap puts empty volumes in place, and a replica then fills them.
+ * The decisions of an operation whose source is a dump. The swap puts empty volumes in place, and a replica then fills
+ * them.
  *
- * The other services stay held until the dump is loaded or the previous data is back, so none of them sees a part of it.
+ * The other services stay held until the dump is loaded or the previous data is back, so none of them sees a part of
+ * it.
+ *
+ * A dump is a backup that a command of the service has written, such as `pg_dump`. A held service is kept stopped. A
+ * volume record is the entry in the cluster's store that says which node has the current data of a volume.
  */
 
 import { formatMs, type Instant } from '../../../base/index.ts';

@@ -1,6 +1,9 @@
 /**
  * Starts a failover or a move to the standby when its primary is lost, drained or shutting down. See
  * docs/design/standby.md.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
+ * its node hears from the managers.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {

@@ -1,4 +1,10 @@
-/** Plans the promotion of a standby's copy. See docs/design/standby.md. */
+/**
+ * Plans the promotion of a standby's copy. See docs/design/standby.md.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
+ * its node hears from the managers. A volume record is the entry in the cluster's store that says which node has the
+ * current data of a volume.
+ */
 
 import { assert, formatList, type Instant } from '../../../base/index.ts';
 import {

@@ -1,3 +1,7 @@
+/**
+ * Stops and releases the tasks that use the volumes of an operation, such as a move or a restore. A hold is a stored
+ * object that keeps the tasks of some slots stopped for as long as it exists.
+ */
 import type { Instant } from '../../../base/index.ts';
 import {
   isChangingData,

@@ -1,3 +1,7 @@
+/**
+ * Plans `ruche volume import`. A volume record is the entry in the cluster's store that says which node has the current
+ * data of a volume.
+ */
 import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { warning } from '../../runtime/write-context.ts';

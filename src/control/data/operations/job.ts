@@ -1,3 +1,4 @@
+/** The leader's background job that runs the I/O of moves, failovers, restores and conversions, one phase at a time. */
 import { type Instant, isRetryable, unreachable } from '../../../base/index.ts';
 import { hasOperationEnded, isChangingData, type OperationPhase, type VolumeOperation } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';

@@ -1,3 +1,7 @@
+/**
+ * Keeps a move within the availability budgets of its services. A budget is the label `ruche.max-unavailable`, which
+ * limits how many replicas may be stopped on purpose at once.
+ */
 import { assert, type Instant } from '../../../base/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { AvailabilityBudget, stopByChoice } from '../../replicas/budget/index.ts';

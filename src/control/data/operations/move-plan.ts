@@ -1,3 +1,7 @@
+/**
+ * Plans the move of a replica and its volumes to another node. The whole group moves. A group is a set of services that
+ * must run on one node, with their volumes there.
+ */
 import { formatList, RucheError } from '../../../base/index.ts';
 import {
   dataMounts,

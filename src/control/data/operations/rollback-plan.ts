@@ -1,3 +1,4 @@
+/** Plans the restore with which a rollback also brings back the data from before a release. */
 import {
   describeVolumes,
   hasFeatureLevel,

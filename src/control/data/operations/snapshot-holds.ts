@@ -1,4 +1,9 @@
-/** Tells each node which of its snapshots the stored state still needs. See docs/design/snapshots.md. */
+/**
+ * Tells each node which of its snapshots the stored state still needs. See docs/design/snapshots.md.
+ *
+ * A hold on a snapshot keeps it from being deleted. Its holder is the stored object that needs the snapshot, such as a
+ * release.
+ */
 import { compareText } from '../../../base/index.ts';
 import {
   isChangingData,

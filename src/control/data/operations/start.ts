@@ -1,4 +1,8 @@
-/** The last phase of every operation, in which the replicas must become stable with the new data. */
+/**
+ * The last phase of every operation, in which the replicas must become stable with the new data.
+ *
+ * The operation has "held" their tasks, that is, kept them stopped, and has now released them.
+ */
 
 import type { Instant } from '../../../base/index.ts';
 import {

@@ -1,3 +1,7 @@
+/**
+ * The types that connect the plans of volume operations, their phases and their I/O. A receipt identifies the staged
+ * data that a node has prepared, so that the swap uses exactly that data.
+ */
 import type { Node, Service, VolumeOperation } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import type { Warning } from '../../runtime/write-context.ts';

@@ -1,4 +1,8 @@
-/** The transactions that take an operation from one phase to another. */
+/**
+ * The transactions that take an operation from one phase to another.
+ *
+ * A hold is a stored object that keeps the tasks of some slots stopped.
+ */
 
 import { type Instant, unreachable } from '../../../base/index.ts';
 import {

@@ -1,4 +1,8 @@
-/** Decides when each group gets its scheduled snapshots. See docs/design/snapshots.md. */
+/**
+ * Decides when each group gets its scheduled snapshots. See docs/design/snapshots.md.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
+ */
 import { hasSnapshots, type NodeId, type SnapshotGroup, type VolumeRecord } from '../../../model/index.ts';
 import { describeSnapshots, nodesAffectedBy, pooledRecordsOfGroup } from '../../placement/groups/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';

@@ -1,4 +1,9 @@
-/** The leader's jobs for standbys. The key of a group is the ID of its first record. */
+/**
+ * The leader's jobs for standbys. The key of a group is the ID of its first record.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. A sync copies these volumes to the
+ * group's standby, which is another node.
+ */
 import type { Instant } from '../../../base/index.ts';
 import type { NodeId, StandbyAssignment, TaskTemplate, VolumeRecord } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';

@@ -1,3 +1,9 @@
+/**
+ * Judges whether a standby's copy is recent enough for a failover. Times are store times: they come from the clock that
+ * the managers share through Raft, and not from any node's wall clock. A volume record is the entry in the cluster's
+ * store that says which node has the current data of a volume. Its generation is a number that rises whenever that data
+ * is moved or replaced.
+ */
 import type { Instant } from '../../../base/index.ts';
 import { findCompleteCopy, type NodeId, type StandbyCopy, type StandbyInventory } from '../../../model/index.ts';
 import { type StandbyGroup, standbyNodeOf } from './group.ts';

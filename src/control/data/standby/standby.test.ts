@@ -327,7 +327,9 @@ test.each(['staging', 'stopping', 'swapping'])('the data stays on a primary that
   while (operations()[0]?.Status.Phase !== phase) work(1);
   world.setState(primary, 'ready');
   work(20);
-  expect(operations()).toMatchObject([{ Status: { Phase: 'failed', Error: expect.stringContaining('is back online') } }]);
+  expect(operations()).toMatchObject([
+    { Status: { Phase: 'failed', Error: expect.stringContaining('is back online') } },
+  ]);
   expect(record()).toMatchObject({ NodeID: primary, Generation: 1, Standby: { HasCopy: true } });
 });
 

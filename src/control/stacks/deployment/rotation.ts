@@ -151,8 +151,9 @@ function updatableUsersOf(view: View, kind: PayloadKind, versions: readonly Payl
 }
 
 /**
- * Removes the replaced versions that a stack manages and no service uses, as far as the batch has capacity. No revision
- * needs them anymore. The version in use stays until later, because a failed update is rolled back to it.
+ * Removes the replaced versions that a stack manages and no service uses, as far as the batch has capacity. A stored
+ * revision may still name them, but a rollback uses their successor instead. A version that a service uses now stays,
+ * because a failed update is rolled back to it. A later rotation or deployment removes it.
  */
 function removeUnusedVersions(view: View, kind: PayloadKind, replaced: readonly Payload[], batch: Batch): void {
   for (const old of replaced) {

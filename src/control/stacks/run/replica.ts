@@ -1,3 +1,7 @@
+/**
+ * Chooses the node and the volumes of a run, which is the one-off task that `ruche run` starts with the settings of a
+ * service.
+ */
 import { isTerminal, type NodeId, type Service, serviceModeKind, writtenDataNames } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';

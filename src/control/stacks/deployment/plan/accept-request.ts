@@ -1,3 +1,4 @@
+/** Validates the request of `ruche deploy`, before any other object is consulted. */
 import { sanitizeLine } from '../../../../base/index.ts';
 import {
   acceptConfigSpec,

@@ -1,3 +1,7 @@
+/**
+ * Describes for a plan what a deployment does to tasks and to data, and what was changed outside deployments. A volume
+ * record is the entry in the cluster's store that says which node has the current data of a volume.
+ */
 import { formatList } from '../../../../base/index.ts';
 import {
   dataMounts,

@@ -1,3 +1,4 @@
+/** Keeps the container labels that Ruche derives from a Compose file from restarting services needlessly. */
 import {
   COMPOSE_SERVICE_LABEL,
   CONTAINER_NAME_LABEL,

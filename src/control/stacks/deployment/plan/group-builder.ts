@@ -1,3 +1,4 @@
+/** Collects the groups of services that a deployment places on one node, because they work only on one machine. */
 import {
   affinityRules,
   desiredReplicas,

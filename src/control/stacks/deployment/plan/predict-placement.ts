@@ -1,3 +1,4 @@
+/** Predicts for a plan where tasks would run. The forecast runs the real scheduler on a copy of the cluster's state. */
 import { formatList } from '../../../../base/index.ts';
 import {
   describeVolumes,

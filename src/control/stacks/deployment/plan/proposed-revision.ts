@@ -1,3 +1,7 @@
+/**
+ * Turns a request into a proposed revision. A revision is one complete version of a stack: the specs of its services,
+ * and the networks, secrets and configs that they use.
+ */
 import {
   type Author,
   acceptContainerLabels,

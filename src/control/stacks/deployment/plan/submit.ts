@@ -1,3 +1,4 @@
+/** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
 import {
   equalCanonical,
   type RevisionContent,

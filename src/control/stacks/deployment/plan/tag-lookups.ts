@@ -1,3 +1,4 @@
+/** Finds the image tags that a deployment must resolve to digests. */
 import {
   imageReferenceOf,
   isMutableReference,

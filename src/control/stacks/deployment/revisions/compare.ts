@@ -1,3 +1,7 @@
+/**
+ * Compares a revision, which is one complete version of a stack, with the services that run now. A group is a set of
+ * services that must run on one node.
+ */
 import type { Instant } from '../../../../base/index.ts';
 import {
   canarySize,
@@ -38,7 +42,7 @@ export interface ServiceChange {
    * volume that they share.
    */
   readonly hasOtherFiles?: true;
-  /** The tasks that leave their nodes to join their group. `planRegrouping` adds this. */
+  /** Set if the service's tasks must move to the node of its group. A later step of the plan adds this. */
   readonly move?: GroupMove;
   /** The service as it runs now. It is absent if the service is created. */
   readonly live: Service | undefined;

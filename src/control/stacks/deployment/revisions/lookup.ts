@@ -1,3 +1,4 @@
+/** Reads stacks and their revisions from the store. A revision is one complete version of a stack. */
 import { assert, compareText } from '../../../../base/index.ts';
 import {
   type RevisionContent,

@@ -1,3 +1,4 @@
+/** Determines how far the replicas of a service have come in starting, and whether any of them has failed. */
 import type { Instant } from '../../../../base/index.ts';
 import {
   hasCompleted,

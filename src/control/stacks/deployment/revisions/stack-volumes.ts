@@ -1,3 +1,4 @@
+/** Finds where a stack has data, and whether a new image may have converted that data. */
 import {
   compareStates,
   desiredReplicas,

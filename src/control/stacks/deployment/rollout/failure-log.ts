@@ -1,3 +1,4 @@
+/** Saves the last log lines of the task that has failed a deployment, before the rollback deletes that task. */
 import { type Instant, sanitizeLine } from '../../../../base/index.ts';
 import { compareStates, type FailureLog, type StoredStack, type Task, type TaskId } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';

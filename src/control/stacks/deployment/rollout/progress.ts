@@ -1,3 +1,4 @@
+/** Updates the progress of a deployment, which is stored in its stack, and decides when it has stalled. */
 import type { Instant } from '../../../../base/index.ts';
 import {
   type Deployment,

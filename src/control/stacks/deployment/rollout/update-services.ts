@@ -1,3 +1,7 @@
+/**
+ * The main phase of a deployment, which creates and updates its services in order. A gate is a condition that must hold
+ * before a service is written, such as that its dependencies are ready.
+ */
 import { formatMs, plainMessageOf, RucheError, unreachable } from '../../../../base/index.ts';
 import {
   configuredDeadlineMs,

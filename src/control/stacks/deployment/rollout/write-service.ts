@@ -1,3 +1,4 @@
+/** Creates or updates one service for a deployment or a rollback. */
 import { assert } from '../../../../base/index.ts';
 import {
   haveSameContainers,
