@@ -27,6 +27,9 @@ const PHASES = ['staging', 'stopping', 'finishing', 'swapping', 'starting'];
 const MAX_OPERATIONS = 8;
 const SLICE_MS = 5;
 const LONG = { timeout: 900_000 };
+const STATUS_POLL = { timeout: 120_000, interval: 3_000 };
+/** The status keeps this warning for an hour after the space is back. */
+const EARLY_DELETION = /^.* has deleted .* early, because .*$/gm;
 const SERVE = 'until test -e /tmp/crash; do sleep 1; done; exit 1';
 const FIRST_RELEASE = { image: 'busybox', script: SERVE, monitor: String(SHORT_WAITS.monitor) };
 
@@ -48,6 +51,7 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
   const operations = async () =>
     (await apiCallOk(swarm.socketOf('node1'), 'GET', '/ruche/v1/volume-operations')) as VolumeOperationInfo[];
   const status = async () => (await tryRuche('status')).stdout;
+  const currentProblems = async () => (await status()).replaceAll(EARLY_DELETION, '');
   const volumesWith = (role: string) =>
     readdirSync(join(state, 'engine/volumes')).filter((name) => name.includes(`-${role}-`));
 
@@ -104,7 +108,7 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     rmSync(join(state, 'pool.img'));
     await swarm.start(WORKER);
     await swarm.waitUntilRejoined(WORKER);
-    await expect.poll(status, { timeout: 120_000, interval: 3_000 }).toMatch(/shop_(data|log).*missing/);
+    await expect.poll(status, STATUS_POLL).toMatch(/shop_(data|log).*missing/);
     const { docker } = commandsOn(() => swarm.socketOf(WORKER));
     expect(await docker('ps -q --filter name=shop_app')).toBe('');
   }
@@ -184,11 +188,12 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     // The holds of the pre-release snapshots expire within about two minutes of the failure.
     const ids = async () => (await history()).map(({ ID }) => ID);
     await expect.poll(ids, { timeout: 300_000, interval: 5_000 }).toEqual(needed);
-    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).toContain('nearly full');
+    await expect.poll(currentProblems, STATUS_POLL).toContain('nearly full');
 
     for (const name of ['filler', 'rest']) rmSync(join(state, name), { force: true });
     expect(await inside('rm /data/filler*; cat /data/db')).toBe('migrated');
-    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).not.toMatch(/volume pool|disk/);
+    await expect.poll(currentProblems, STATUS_POLL).not.toMatch(/volume pool|disk/);
+    expect(await status()).toMatch(EARLY_DELETION);
     await ruche('stack rollback shop --data --yes');
     expect(await checksums()).toBe(original);
   });
@@ -210,6 +215,6 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     expect(await inside('find /data /log -mindepth 1')).toBe('');
     expect(await isPooled()).toBe(true);
     await ruche('volume snapshot create shop_app');
-    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS, interval: 3_000 }).not.toMatch(/pool|missing/);
+    await expect.poll(currentProblems, STATUS_POLL).not.toMatch(/pool|missing/);
   });
 });
