@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { gateOnly } from '../../../../test/support/skip.ts';
 import { LEVEL_0_5, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
 import { imageUses } from '../../cluster/image-catalog/uses.ts';
 import { type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
@@ -98,6 +99,16 @@ test('the seven days count from the removal of the volumes', () => {
   expect(world.removals[0]?.objects).toHaveLength(4);
   world.wait(3_600_000);
   expect(world.removals).toEqual([]);
+});
+
+test('the passwords of a removed stack stay in the trash, however often it is removed again', gateOnly, () => {
+  const world = removed();
+  for (let round = 0; round < 21; round++) {
+    world.deployWith('later');
+    world.removeWithVolumes();
+  }
+  world.restore(world.removals[0]);
+  expect(world.credentials).toEqual(['first', 'first key']);
 });
 
 test('nothing expires while the node with the data is away', () => {

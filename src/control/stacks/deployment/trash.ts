@@ -26,8 +26,6 @@ import { servicesOfStack } from './revisions/lookup.ts';
 import { itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
 import { DEFAULT_TIMEOUT_MS } from './rollout/progress.ts';
 
-/** A script that deploys and removes a stack over and over must not fill the memory of the managers. */
-const MAX_REMOVALS_PER_STACK = 20;
 /** How often an expired removal is examined again while it waits for a node that is down. */
 const RECHECK_MS = 3_600_000;
 
@@ -196,7 +194,7 @@ function decideExpiry(view: View, name: string, { now }: LoopContext): Decision 
   // Keep the removal while a node with its volumes is down, because that node's trash does not expire either.
   const isAway = ({ NodeID }: VolumeRecord) => (view.get('node', NodeID)?.Status.State ?? 'ready') !== 'ready';
   const isExpired = (removal: TrashedStack) => now >= removal.expiresAt && !trashedRecordsOf(removal).some(isAway);
-  const expired = removals.length > MAX_REMOVALS_PER_STACK ? removals[0] : removals.find(isExpired);
+  const expired = removals.find(isExpired);
   if (expired !== undefined) return { transactions: [removalOf(expired.objects)] };
   const nextTimes = removals.map(({ expiresAt }) => (now < expiresAt ? expiresAt : now + RECHECK_MS));
   return { transactions: [], recheckAt: Math.min(...nextTimes) };
