@@ -104,7 +104,8 @@ function OperationState({
       )}
       {OldCopies.map(({ Name, Hostname, IsTrashed }) => (
         <p key={`${Hostname} ${Name}`} className="muted">
-          {Hostname} keeps the old copy {IsTrashed ? `of ${Name} in its trash for seven days` : `as ${Name}`}.
+          {Hostname} keeps the old copy {IsTrashed ? `of ${Name} in its trash for seven days` : `as ${Name}`}
+          {IsTrashed && Hostname !== operation.Target ? ', unless it is empty.' : '.'}
         </p>
       ))}
     </>

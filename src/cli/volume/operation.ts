@@ -33,16 +33,26 @@ export async function awaitOperation(
     () => cancelOperation(daemon, id),
     () => follow(daemon, noun, id),
   );
-  const { Phase, Error: reason = '', OldCopies } = result;
+  const { Phase, Error: reason = '' } = result;
   if (Phase === 'failed') throw volumeCliError('volume-operation-unsuccessful', { noun, reason: printable(reason) });
   if (onSuccess === undefined) return;
   onSuccess(result);
-  for (const { hostname, isTrashed, command } of removalsOf(OldCopies))
-    printPlain(
-      isTrashed
-        ? `${hostname} keeps the old copy in its trash for seven days. To free the space now, run: ${command}`
-        : `${hostname} keeps the old copy. To remove it, run: ${command}`,
-    );
+  for (const line of describeOldCopies(result)) printPlain(line);
+}
+
+/**
+ * Says where the data is that an operation has replaced, and how to free its space.
+ *
+ * Only the target has reported what its trash has. Any other node retires its copy later, when the new data is safe and
+ * no task reads the old copy. It then deletes an empty volume instead of keeping it.
+ */
+function describeOldCopies({ OldCopies, Target }: Pick<VolumeOperationInfo, 'OldCopies' | 'Target'>): string[] {
+  return removalsOf(OldCopies).map(({ hostname, isTrashed, command }) => {
+    if (!isTrashed) return `${hostname} keeps the old copy. To remove it, run: ${command}`;
+    if (hostname === Target)
+      return `${hostname} keeps the old copy in its trash for seven days. To free the space now, run: ${command}`;
+    return `${hostname} will keep the old copy in its trash for seven days, unless it is empty. To free the space once "ruche volume ls --trash" lists it, run: ${command}`;
+  });
 }
 
 async function follow(daemon: DaemonAddress, noun: Noun, id: string): Promise<VolumeOperationInfo> {

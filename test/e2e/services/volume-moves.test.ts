@@ -151,7 +151,7 @@ describe('volume moves', () => {
     for (const node of ['node5', await swarm.leader(), 'node4']) {
       const output = await ruche(`volume move files.1 ${node} --yes`);
       expect(output).toContain(`Moved files.1, reader.1 to ${node}.`);
-      expect(output).toContain('keeps the old copy in its trash');
+      expect(output).toContain('will keep the old copy in its trash');
       expect([(await runningTask('files')).node, (await runningTask('reader')).node]).toEqual([node, node]);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(node, 'files'))).toBe(original);
     }
