@@ -57,6 +57,17 @@ export const repositoryRequestSchema = Type.Object(
     Sftp: Type.Optional(
       Type.Object({ PrivateKey: file, KnownHosts: file }, strict('SftpCredentials', 'PrivateKey and KnownHosts')),
     ),
+    Rest: Type.Optional(
+      Type.Object(
+        {
+          Login: Type.Optional(
+            Type.Object({ User: secret, Password: secret }, strict('RestLogin', 'User and Password')),
+          ),
+          CACert: Type.Optional(file),
+        },
+        strict('RestCredentials', 'Login and CACert'),
+      ),
+    ),
     Retention: Type.Optional(
       Type.Partial(
         Type.Object(retention),
@@ -65,7 +76,7 @@ export const repositoryRequestSchema = Type.Object(
     ),
     ClusterSchedule: Type.Optional(text('a cron expression, or an empty text for none')),
   },
-  strict('BackupRepositoryRequest', 'Location, Password, S3, Sftp, Retention and ClusterSchedule'),
+  strict('BackupRepositoryRequest', 'Location, Password, S3, Sftp, Rest, Retention and ClusterSchedule'),
 );
 export type RepositoryRequest = Type.Static<typeof repositoryRequestSchema>;
 
@@ -76,6 +87,7 @@ const repositorySchema = Type.Object(
     ClusterSchedule: Type.Optional(Type.String()),
     MaintainedAt: Type.Optional(time('When the leader last tried to expire snapshots and to check the repository.')),
     MaintenanceError: Type.Optional(Type.String()),
+    UnprunedSnapshots: Type.Optional(integer('The expired snapshots that an append-only repository has kept.')),
     PendingVerification: Type.Optional(text('The ID of a verification that has not ended.')),
     ServedVerification: Type.Optional(text('The ID of the verification, if the last check was one.')),
     Damage: Type.Optional(
@@ -346,6 +358,7 @@ const volumeRecordsSchema = Type.Array(
       CreatedAt: time('When the cluster first recorded the data.'),
       Generation: Type.Integer({ description: 'Each move or restore raises it.' }),
       Branches: Type.Optional(list(branchSchema, 'The last restores, imports and failovers, oldest first.')),
+      Replaces: Type.Optional(text('The ID of the record whose data a reset has given up for this one.')),
       IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
       Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
       IsReplicated: Type.Optional(flag('Whether its service keeps the same data in each replica.')),

@@ -6,6 +6,7 @@ import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
 import { usageError } from './errors.ts';
+import { hasOtherData, recordsLiveAt } from './live-records.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId } from './output.ts';
 
@@ -61,8 +62,9 @@ async function localSnapshotsOf(daemon: DaemonAddress, name: string | undefined)
     (record) => !isHostPath(record.Name) && (record.Name === name || usersOf(record).includes(name)),
   );
   // A copy in the trash can have outlived its record.
+  const ids = new Set(records.flatMap(({ ID, Replaces }) => (Replaces === undefined ? [ID] : [ID, Replaces])));
   const matching = Snapshots.filter(
-    ({ Volume, VolumeIDs = [] }) => Volume === name || records.some(({ ID }) => VolumeIDs.includes(ID)),
+    ({ Volume, VolumeIDs = [] }) => Volume === name || VolumeIDs.some((id) => ids.has(id)),
   );
   return { matching, records, Missing };
 }
@@ -106,12 +108,14 @@ async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Pr
     throw usageError(
       `${silent.Hostname} may have the best snapshot, so wait for it, or choose another by its ID: ${advice}`,
     );
-  const local = selectLocalAt(matching, records, at, name);
+  const live = recordsLiveAt(records, at);
+  const isOfLiveData = (snapshot: BackupSnapshot) => !hasOtherData(snapshot, live);
+  const local = selectLocalAt(matching.filter(isOfLiveData), live, at, name);
   const unchangedUntil = local[0]?.Local?.UnchangedUntil;
   if (unchangedUntil !== undefined && Date.parse(at) - Date.parse(unchangedUntil) <= CLOSE_ENOUGH_MS) return local;
 
   const saved = await trySavedSnapshotsOf(daemon, name);
-  const earlier = saved.matching.filter((snapshot) => isInHistory(snapshot, records, at));
+  const earlier = saved.matching.filter((snapshot) => isOfLiveData(snapshot) && isInHistory(snapshot, live, at));
   if (earlier.some(({ Time }) => unchangedUntil === undefined || Time > unchangedUntil))
     return selectSnapshots(earlier, 'latest', name, saved.isReplicated);
   if (local.length > 0) return local;

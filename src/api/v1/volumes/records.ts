@@ -76,6 +76,7 @@ function listRecords(view: View, permissions: Permissions | undefined): VolumeRe
       CreatedAt,
       Generation,
       ...(record.Branches && { Branches: [...record.Branches] }),
+      ...(record.Replaces !== undefined && { Replaces: record.Replaces }),
       IsRequired,
       Replicas,
       ...(replicatingService(view, record) && { IsReplicated: true }),

@@ -147,7 +147,7 @@ function recordCheck(
     if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
   } else if (isDispensable(record) && problem === 'replaced') {
     // The new ID keeps the backups of the new volume apart from those of the old one.
-    const { ID, Problem: _problem, LastBackup: _backup, Branches: _branches, ...kept } = record;
+    const { ID, CreatedAt: _created, Problem: _problem, LastBackup: _backup, Branches: _branches, ...kept } = record;
     writes.create({ ...kept, State: 'unmarked', Replaces: ID });
   } else if (record.State !== 'new') {
     const State = problem === undefined ? 'marked' : record.State;
