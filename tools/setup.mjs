@@ -62,7 +62,7 @@ const packages = {
     ['pebble', 'runs as an ACME server in tests', ['/usr/bin/pebble']],
     ['lego', 'passes the DNS challenges of ACME', ['/usr/bin/lego']],
     ['knot', 'runs as a DNS server in tests', ['/usr/sbin/knotd']],
-    ['rclone', 'runs as a volume plugin in tests', ['/usr/bin/rclone']],
+    ['rclone', 'runs as a volume plugin and a backup server in tests', ['/usr/bin/rclone']],
     ['restic', 'stores the backups of volumes', ['/usr/bin/restic']],
     ['attr', 'sets extended attributes in tests', ['/usr/bin/setfattr']],
     ['iputils-ping', 'runs without raw sockets in tests', ['/usr/bin/ping', '/bin/ping']],

@@ -5,7 +5,7 @@ import type { Operations } from './operation.ts';
 import { repositoryRequestSchema, strict } from './volumes.ts';
 import { warningProperties } from './warnings.ts';
 
-const { Location, Password, S3, Sftp } = repositoryRequestSchema.properties;
+const { Location, Password, S3, Sftp, Rest } = repositoryRequestSchema.properties;
 const DryRun = Type.Optional(flag('true to get only the plan'));
 
 const clusterRestoreRequestSchema = Type.Object(
@@ -14,6 +14,7 @@ const clusterRestoreRequestSchema = Type.Object(
     Password,
     S3,
     Sftp,
+    Rest,
     AdvertiseAddr: text('the address of this node, as for "docker swarm init"'),
     Cluster: Type.Optional(text('the ID of the cluster, or a prefix of it')),
     Before: Type.Optional(text('a time in RFC 3339 format, from which on snapshots are ignored')),
@@ -23,7 +24,7 @@ const clusterRestoreRequestSchema = Type.Object(
   },
   strict(
     'ClusterRestoreRequest',
-    'Location, Password, S3, Sftp, AdvertiseAddr, Cluster, Before, IsRehearsal, Force and DryRun',
+    'Location, Password, S3, Sftp, Rest, AdvertiseAddr, Cluster, Before, IsRehearsal, Force and DryRun',
   ),
 );
 export type ClusterRestoreRequest = Type.Static<typeof clusterRestoreRequestSchema>;

@@ -146,7 +146,7 @@ export async function openNodeVolumes(
     exportImage,
     exportCluster: backupPort({ manager }, wall, random),
   };
-  const backups = new BackupRunner(options);
+  const backups = new BackupRunner({ ...options, selfId });
   const runner = new StandbyRunner(options);
   const monitor = new StandbyMonitor(clock, transport);
 

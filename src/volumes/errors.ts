@@ -33,6 +33,17 @@ export const volumeDataError = defineErrors({
     message: ({ id, reason }: { id: string; reason: string }) =>
       `snapshot ${id.slice(0, 8)} is damaged (${reason}); choose another one, and find all damaged ones with "ruche backup verify"`,
   },
+  'restic-locked': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ hostname }: { hostname: string }) =>
+      `the backup repository is locked by restic on ${hostname}; wait until that has finished. The lock of a dead process expires after 30 minutes, or as soon as a former leader is back online or removed`,
+  },
+  'restic-append-only': {
+    kind: 'conflict',
+    message: () =>
+      'the backup repository is append-only, so the cluster cannot delete anything in it; run restic on a machine with full access instead',
+  },
   'restic-failed': {
     kind: 'unavailable',
     retryable: true,

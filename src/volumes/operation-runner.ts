@@ -21,7 +21,7 @@ const DISCARD_TIMEOUT_MS = 30 * 60_000;
 
 /** Returns the I/O of moves, restores and imports on the leader. */
 export function operationRunner(
-  options: Omit<RunnerOptions, 'exportImage' | 'exportCluster'>,
+  options: Pick<RunnerOptions, 'clock' | 'manager' | 'transport' | 'restic'>,
 ): Omit<VolumeOperationIo, keyof ReturnType<typeof standbySteps>> {
   const { clock, manager, transport, restic } = options;
 

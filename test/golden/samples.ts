@@ -453,6 +453,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       },
       Verification: { ID: 'verification', Repair: { Snapshots: ['abc'] } },
       Maintenance: { At: 2, Error: 'error' },
+      Maintainer: { NodeID: 'node1' as NodeId, Hostname: 'node1', SessionID: 'session' },
     },
   },
   backupRecord: {

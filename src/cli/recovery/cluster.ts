@@ -27,13 +27,13 @@ type Request = Omit<ClusterRestoreRequest, 'AdvertiseAddr'>;
 export async function readRestoreRequest(Location: string, flags: ClusterRestoreFlags): Promise<Request> {
   if (parseBackupLocation(Location) === undefined)
     throw usageError(
-      'the first argument must be the repository, such as s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH or /PATH',
+      'the first argument must be the repository, such as s3:https://HOST/BUCKET, rest:https://HOST/PATH, sftp:USER@HOST:/PATH or /PATH',
     );
   if (flags.passwordFile === undefined)
     throw usageError("name the file with the repository's password with --password-file");
   return {
     Location,
-    ...(await readCredentials(flags)),
+    ...(await readCredentials(Location, flags)),
     IsRehearsal: flags.rehearsal ?? flags.lab !== undefined,
     Force: flags.force === true,
     ...(flags.cluster !== undefined && { Cluster: flags.cluster }),

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { plural } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { type RepositoryInfo, type RepositoryRequest, v1 } from '../../contract/index.ts';
 import { DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
@@ -16,6 +17,8 @@ export interface CredentialFlags {
   readonly secretKeyFile?: string;
   readonly region?: string;
   readonly caFile?: string;
+  readonly restUser?: string;
+  readonly restPasswordFile?: string;
   readonly sshKey?: string;
   readonly knownHosts?: string;
 }
@@ -32,7 +35,9 @@ export function withCredentials(command: Command): Command {
     .option('--access-key-id <id>', 'S3: access key ID')
     .option('--secret-key-file <file>', 'S3: file with the secret access key, or - for stdin')
     .option('--region <name>', 'S3: region')
-    .option('--ca-file <file>', "S3: root certificates for the server (default: the system's)")
+    .option('--rest-user <name>', 'REST: user name')
+    .option('--rest-password-file <file>', "REST: file with that user's password, or - for stdin")
+    .option('--ca-file <file>', "S3 and REST: root certificates for the server (default: the system's)")
     .option('--ssh-key <file>', 'SFTP: private key without a passphrase')
     .option('--known-hosts <file>', "SFTP: the server's host keys, as ssh-keyscan prints them");
 }
@@ -42,7 +47,7 @@ export function registerRepository(backup: Command): void {
   const repository = backup.command('repository').description('Manage the restic repository for backups');
   const set = withCredentials(withConnection(repository.command('set <location>')))
     .description(
-      'Open or create a repository: s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH or /PATH. With the same location, omitted options keep their values',
+      'Open or create a repository: s3:https://HOST/BUCKET, rest:https://HOST/PATH, sftp:USER@HOST:/PATH or /PATH. With the same location, omitted options keep their values',
     )
     .option(
       '--cluster-schedule <cron>',
@@ -60,9 +65,14 @@ export function registerRepository(backup: Command): void {
     .action(async (flags: ConnectionOptions & { readonly json?: true }) => {
       const info = await fetchApi(await resolveDaemon(flags), v1('GET /backup-repository'));
       if (flags.json) return printJson(info);
-      const maintenance = `Last pruned and checked: ${formatUtcTime(info.MaintainedAt)}`;
+      const { UnprunedSnapshots } = info;
+      const maintenance = `Last ${UnprunedSnapshots ? 'checked' : 'pruned and checked'}: ${formatUtcTime(info.MaintainedAt)}`;
       const failure = info.MaintenanceError === undefined ? '' : `, which has failed: ${info.MaintenanceError}`;
       printPlain(`Location: ${info.Location}`, ...describeSettings(info), maintenance + failure);
+      if (UnprunedSnapshots)
+        printPlain(
+          `It is append-only, and has kept ${plural(UnprunedSnapshots, 'expired snapshot')}. Prune it from a machine with full access.`,
+        );
       if (info.Damage) printPlain(`It is damaged: ${info.Damage.Reason}`, 'Run: ruche backup verify --repair');
     });
   withConnection(repository.command('rm'))
@@ -74,15 +84,27 @@ export function registerRepository(backup: Command): void {
 }
 
 export async function readCredentials(
+  location: string,
   flags: CredentialFlags,
-): Promise<Pick<RepositoryRequest, 'Password' | 'S3' | 'Sftp'>> {
+): Promise<Pick<RepositoryRequest, 'Password' | 'S3' | 'Sftp' | 'Rest'>> {
   const { passwordFile } = flags;
-  const files = [passwordFile, flags.secretKeyFile, flags.sshKey, flags.knownHosts, flags.caFile];
+  // Two kinds of server share the option --ca-file.
+  const { caFile: _caFile, ...withoutCa } = flags;
+  const isRest = location.startsWith('rest:');
+  const files = [
+    passwordFile,
+    flags.secretKeyFile,
+    flags.restPasswordFile,
+    flags.sshKey,
+    flags.knownHosts,
+    flags.caFile,
+  ];
   if (files.filter((file) => file === '-').length > 1) throw usageError('only one option can read the standard input');
   return {
     // restic trims a password file too, so the same file opens the repository without Ruche.
     ...(passwordFile !== undefined && { Password: (await readSecret(passwordFile)).trim() }),
-    ...(await readS3(flags)),
+    ...(await readS3(isRest ? withoutCa : flags)),
+    ...(await readRest(isRest ? flags : withoutCa)),
     ...(await readSftp(flags)),
   };
 }
@@ -91,7 +113,7 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
   const { clusterSchedule } = flags;
   const body: RepositoryRequest = {
     Location,
-    ...(await readCredentials(flags)),
+    ...(await readCredentials(Location, flags)),
     Retention: Object.fromEntries(PERIODS.map((period) => [period, flags[`keep${period}`]])),
     ...(clusterSchedule !== undefined && { ClusterSchedule: clusterSchedule }),
   };
@@ -121,6 +143,18 @@ async function readS3({
     ...(caFile !== undefined && { CACert: await readSecret(caFile) }),
   };
   return { S3: { AccessKeyID: accessKeyId, SecretAccessKey: (await readSecret(secretKeyFile)).trim(), ...optional } };
+}
+
+async function readRest({
+  restUser,
+  restPasswordFile,
+  caFile,
+}: CredentialFlags): Promise<Pick<RepositoryRequest, 'Rest'>> {
+  const roots = caFile === undefined ? undefined : { CACert: await readSecret(caFile) };
+  if ((restUser ?? restPasswordFile) === undefined) return roots === undefined ? {} : { Rest: roots };
+  if (restUser === undefined || restPasswordFile === undefined)
+    throw usageError('a REST login needs both --rest-user and --rest-password-file');
+  return { Rest: { Login: { User: restUser, Password: (await readSecret(restPasswordFile)).trim() }, ...roots } };
 }
 
 async function readSftp({ sshKey, knownHosts }: CredentialFlags): Promise<Pick<RepositoryRequest, 'Sftp'>> {

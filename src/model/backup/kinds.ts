@@ -1,6 +1,6 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -26,6 +26,12 @@ export interface RepositoryCredentials {
     readonly CACert?: string;
   };
   readonly Sftp?: { readonly PrivateKey: string; readonly KnownHosts: string };
+  readonly Rest?: {
+    /** For HTTP basic authentication. */
+    readonly Login?: { readonly User: string; readonly Password: string };
+    /** The roots for the server's certificate, in PEM format. By default, those of the system are used. */
+    readonly CACert?: string;
+  };
 }
 
 export interface RepositoryDamage {
@@ -56,7 +62,21 @@ export interface BackupRepository extends Meta {
     readonly Credentials: RepositoryCredentials;
     readonly SetAt: Instant;
     /** The last attempt to expire snapshots and to check the repository. */
-    readonly Maintenance?: { readonly At: Instant; readonly Error?: string; readonly RequestID?: string };
+    readonly Maintenance?: {
+      readonly At: Instant;
+      readonly Error?: string;
+      readonly RequestID?: string;
+      /** The number of expired snapshots that remain because the repository is append-only. */
+      readonly UnprunedSnapshots?: number;
+    };
+    /** The manager that may hold restic's exclusive lock. It is set before each maintenance, and cleared after a success. */
+    readonly Maintainer?: {
+      readonly NodeID: NodeId;
+      /** The hostname that restic writes into its locks. */
+      readonly Hostname: string;
+      /** The session that the node's agent had at the start. */
+      readonly SessionID?: string;
+    };
     /** The number of regular checks so far. It selects the share of the data that the next one reads. */
     readonly Checks?: number;
     /** It stays until a check of all data finds none. */
@@ -67,6 +87,8 @@ export interface BackupRepository extends Meta {
 
 export const backupRepositoryKind: Kind<BackupRepository> = {
   level: LEVEL_0_5,
+  features: ({ Spec }) =>
+    Spec.Location.startsWith('rest:') ? [{ name: 'a backup repository on a REST server', level: LEVEL_0_6 }] : [],
   indexes: {},
 };
 

@@ -1,4 +1,5 @@
-import { type Clock, messageOf, Semaphore, sleep } from '../../base/index.ts';
+import { hostname } from 'node:os';
+import { assert, type Clock, messageOf, RucheError, Semaphore, sleep } from '../../base/index.ts';
 import {
   activeOperations,
   type BackupIo,
@@ -8,8 +9,10 @@ import {
   backupStateOf,
   currentImages,
   imagesToReplicate,
+  isLockAbandoned,
   type MaintenanceIo,
   type MaintenanceResult,
+  maintainerUpdate,
   planBackup,
   type RepositoryAccess,
   repositoryAccess,
@@ -41,19 +44,23 @@ import { withProgress } from './progress.ts';
 import type { Restic } from './restic.ts';
 import type { SnapshotOrigin } from './snapshot-tags.ts';
 
-/** Each restic process needs one or two hundred megabytes. */
+/** Limits the memory that backups use. Each restic process needs 100 to 200 MB. */
 const MAX_CONCURRENT_BACKUPS = 3;
-/** While a task is paused, a repository or a node that hangs must not keep it so for long. */
+/** A backup that has paused tasks is aborted after this time without progress, so that the tasks can resume. */
 const PAUSED_STALL_MS = 2 * 60_000;
-/** A dump can wait for a lock or sort a table before it writes anything. */
+/** Any other backup is aborted after this time without progress. A dump may wait for a table lock before it writes. */
 const STALL_MS = 30 * 60_000;
-/** It keeps the stored list small. A further repair deals with the rest. */
+/** Limits the list of damaged snapshots in the store. If there are more, the repair has to be repeated. */
 const MAX_DAMAGED_SNAPSHOTS = 500;
 const IDLE_POLL_MS = 1_000;
+/** How long scheduled work waits for a lock in the repository. The lock of a dead process expires after 30 minutes. */
+const LOCK_WAIT_MS = 35 * 60_000;
+const LOCK_POLL_MS = 30_000;
 
 export interface RunnerOptions {
   readonly clock: Clock;
   readonly manager: () => ManagerPort;
+  readonly selfId: () => NodeId | undefined;
   readonly transport: VolumeTransport;
   readonly restic: Restic;
   readonly exportCluster: (passphrase: string | undefined, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
@@ -76,21 +83,29 @@ type Origin = Omit<SnapshotOrigin, keyof Run['origin']>;
 /** Opens the content of a snapshot. */
 type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
 
-/** Does the I/O of backups on the leader. */
+/** Runs backups on the leader, and checks and prunes the repository. Maintenance never overlaps with a backup. */
 export class BackupRunner implements BackupIo, MaintenanceIo {
   readonly #options: RunnerOptions;
   readonly #permits = new Semaphore(MAX_CONCURRENT_BACKUPS);
-  /** A stack runs one backup at a time, so that its operators cannot take all permits. */
+  /** One semaphore for each stack. A stack runs one backup at a time, so that its operators cannot take all permits. */
   readonly #stacks = new Map<string, Semaphore>();
   #running = 0;
-  /** Maintenance needs restic's exclusive lock. This promise never rejects. */
+  /** Set while maintenance is running, and resolves when it has finished. It never rejects. */
   #maintenance: Promise<unknown> | undefined;
 
   constructor(options: RunnerOptions) {
     this.#options = options;
   }
 
-  async backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
+  backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
+    const attempt = () => this.#backUpInTurn(subject, copiesFiles, signal);
+    // A user who is waiting for the backup is told about a lock at once.
+    const isRequested = backupStateOf(this.#options.manager().view(), subject)?.pendingRequest !== undefined;
+    return isRequested ? attempt() : this.#retryWhileLocked(attempt, signal);
+  }
+
+  /** Runs a backup as soon as the concurrency limits allow it and no maintenance is running. */
+  async #backUpInTurn(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
     const work = async () => {
       while (this.#maintenance !== undefined) await this.#maintenance;
       this.#running++;
@@ -108,22 +123,25 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   }
 
   maintain(signal: AbortSignal): Promise<MaintenanceResult> {
+    const attempt = () => this.#exclusively(signal, (access) => this.#checkAndExpire(access, signal));
+    return this.#retryWhileLocked(attempt, signal);
+  }
+
+  async #checkAndExpire(access: RepositoryAccess, signal: AbortSignal): Promise<MaintenanceResult> {
     const { manager, restic } = this.#options;
-    return this.#exclusively(signal, async (access) => {
-      const view = manager().view();
-      const { Spec, Internal } = requireRepository(view);
-      const Reason = await restic.check(access, Internal.Damage ? 'all' : (Internal.Checks ?? 0), signal);
-      // The retention could expire the last snapshots that can be read.
-      if (Reason !== undefined) return { damage: { Reason, Snapshots: [] } };
-      await restic.expire(
-        access,
-        view.cluster()?.ID ?? '',
-        Spec.Retention,
-        imagesToReplicate(manager().view()),
-        signal,
-      );
-      return {};
-    });
+    const { Spec, Internal } = requireRepository(manager().view());
+    const Reason = await restic.check(access, Internal.Damage ? 'all' : (Internal.Checks ?? 0), signal);
+    // Nothing expires in a damaged repository, because the old snapshots may be the only ones that can be read.
+    if (Reason !== undefined) return { damage: { Reason, Snapshots: [] } };
+
+    const view = manager().view();
+    const options = {
+      clusterId: view.cluster()?.ID ?? '',
+      retention: Spec.Retention,
+      usedImages: imagesToReplicate(view),
+      now: manager().storeNow() + clockOffsetMs(view),
+    };
+    return { unprunedSnapshots: await restic.expire(access, options, signal) };
   }
 
   verify({ Repair }: VerificationRequest, signal: AbortSignal): Promise<MaintenanceResult> {
@@ -143,7 +161,41 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     });
   }
 
-  /** Waits until nothing uses the repository. It does not delay new backups meanwhile, because a long one would then block all others. */
+  /** Repeats an attempt while the repository is locked, so that a prune from another machine does not fail it. */
+  async #retryWhileLocked<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
+    const { clock } = this.#options;
+    const deadline = clock.now() + LOCK_WAIT_MS;
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const isLocked = error instanceof RucheError && error.code === 'restic-locked';
+        if (!isLocked || clock.now() >= deadline) throw error;
+      }
+      await sleep(clock, LOCK_POLL_MS, signal);
+      signal.throwIfAborted();
+    }
+  }
+
+  /** Removes an exclusive lock that a former leader has left. Throws `restic-locked` if there is any other. */
+  #requireUnlocked(access: RepositoryAccess, signal: AbortSignal): Promise<void> {
+    const { manager, restic } = this.#options;
+    return restic.requireUnlocked(access, (holder) => isLockAbandoned(manager().view(), holder), signal);
+  }
+
+  /** Records this manager as the holder of the exclusive lock, so that the next leader can remove it after a crash. */
+  async #becomeMaintainer(signal: AbortSignal): Promise<void> {
+    const { manager, selfId } = this.#options;
+    const nodeId = selfId();
+    assert(nodeId !== undefined, 'the leader is a node of the cluster');
+    const outcome = await manager().update((view) => maintainerUpdate(view, nodeId, hostname()), signal);
+    if (!outcome.applied) throw failed('the settings of the backup repository have changed; try again');
+  }
+
+  /**
+   * Waits until no backup or restore uses the repository, and keeps backups from starting while `run` is running. New
+   * backups can still start during the wait, because one long backup would otherwise block all the others.
+   */
   async #exclusively<T>(signal: AbortSignal, run: (access: RepositoryAccess) => Promise<T>): Promise<T> {
     const { clock, manager } = this.#options;
     const isBusy = () =>
@@ -152,7 +204,13 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       activeOperations(manager().view()).some(isReadingSnapshots);
     while (!signal.aborted && isBusy()) await sleep(clock, IDLE_POLL_MS, signal);
     signal.throwIfAborted();
-    const work = run(repositoryAccess(manager().view()));
+    const access = repositoryAccess(manager().view());
+    const lockAndRun = async () => {
+      await this.#requireUnlocked(access, signal);
+      await this.#becomeMaintainer(signal);
+      return await run(access);
+    };
+    const work = lockAndRun();
     this.#maintenance = Promise.allSettled([work]).then(() => {
       this.#maintenance = undefined;
     });
@@ -160,12 +218,12 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   }
 
   async #backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
-    const { clock, restic } = this.#options;
+    const { clock } = this.#options;
     const manager = this.#options.manager();
     const startedAt = manager.storeNow();
     const access = repositoryAccess(manager.view());
-    // No task is paused for a repository that is unavailable.
-    await restic.unlock(access, signal);
+    // Check the repository first, so that no task is paused for a backup that cannot succeed.
+    await this.#requireUnlocked(access, signal);
     const view = manager.view();
     const origin = { ClusterID: view.cluster()?.ID ?? '', Time: timestamp(manager.storeNow() + clockOffsetMs(view)) };
     const snapshots: SavedSnapshot[] = [];
@@ -180,7 +238,10 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     return { startedAt, snapshots, errors };
   }
 
-  /** The backup is encrypted with the repository's password, so that one secret is enough to restore everything. */
+  /**
+   * Saves the cluster state and its images, and returns the errors. The state is encrypted with the repository's
+   * password, so that one secret is enough to restore everything.
+   */
   async #backUpCluster(run: Run): Promise<string[]> {
     const { exportCluster, manager } = this.#options;
     const errors = await this.#backUpImages(run);
@@ -188,7 +249,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     async function* source(signal: AbortSignal) {
       yield* await exportCluster(run.access.Credentials.Password, signal);
     }
-    // The snapshots of all leaders form one series.
+    // The cluster's ID takes the place of a node's, so that retention counts the snapshots of all leaders together.
     run.snapshots.push(
       await this.#save(run, { Kind: 'cluster', NodeID: run.origin.ClusterID, Hostname: '', NeededImages }, [], source),
     );
@@ -219,7 +280,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     }
   }
 
-  /** Returns the errors. A replica that fails does not keep the others from being saved. */
+  /** Saves each replica of a service, and returns the errors. If one replica fails, the others are still saved. */
   async #backUpService(service: Service, copiesFiles: boolean, run: Run): Promise<string[]> {
     const plan = planBackup(this.#options.manager().view(), service, copiesFiles);
     const Stack = service.Spec.Labels?.[STACK_LABEL];
@@ -283,7 +344,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       held.use(await transport.holdSnapshots(node.ID, ids, run.signal));
       return taken;
     };
-    // Leaving this call ends the pause in any case.
+    // The tasks resume at the latest when this function returns or throws, because that aborts its signal.
     const takeAndSavePlain = () =>
       withStallTimeout(
         clock,
@@ -324,8 +385,9 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   }
 
   /**
-   * Returns the archives of some local snapshots, if the replica's newest backup in the repository has all of them. Reusing only some
-   * would not do, because a restore recognizes the archives of one backup by their common time.
+   * Returns the replica's newest backup if it was made from exactly these local snapshots, which means that the data is
+   * unchanged and need not be uploaded again. Either all volumes are reused or none, because a restore recognizes the
+   * archives of one backup by their common time.
    */
   async #findSaved(local: readonly ReportedSnapshot[], slot: number, run: Run): Promise<SavedSnapshot[] | undefined> {
     const { manager, restic } = this.#options;

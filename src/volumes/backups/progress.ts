@@ -23,7 +23,7 @@ export async function withProgress<T>(
       if (ended.signal.aborted) return;
       const transaction = total === stored ? undefined : progress(total);
       stored = total;
-      // A figure that cannot be stored is replaced by the next one.
+      // A failed write is harmless, because the next total replaces it.
       if (transaction !== undefined) await Promise.allSettled([manager.update(() => transaction, ended.signal)]);
     }
   };

@@ -4,14 +4,14 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { assert, type Clock, RucheError, sanitizeLine, withTimeoutSignal } from '../../base/index.ts';
+import { assert, type Clock, RucheError, Semaphore, sanitizeLine, withTimeoutSignal } from '../../base/index.ts';
 import type { RepositoryAccess } from '../../control/index.ts';
 import {
+  type BackupLocation,
   type BackupSnapshot,
   parseBackupLocation,
+  type RepositoryCredentials,
   type RepositoryDamage,
-  type Retention,
-  shortImageId,
 } from '../../model/index.ts';
 import {
   describeExit,
@@ -25,17 +25,10 @@ import {
 } from '../../os/index.ts';
 import { volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
-import {
-  backupOptions,
-  filtersOfSplitSeries,
-  parseSnapshot,
-  type ResticSnapshot,
-  RUCHE_TAG,
-  type SnapshotOrigin,
-  tagOf,
-} from './snapshot-tags.ts';
+import { findExpired, type RetentionOptions } from './retention.ts';
+import { backupOptions, parseSnapshot, type ResticSnapshot, RUCHE_TAG, type SnapshotOrigin } from './snapshot-tags.ts';
 
-/** restic retries a server that is down for many minutes. */
+/** The deadline of short commands. Without one, restic would retry an unreachable server for many minutes. */
 const OPEN_TIMEOUT_MS = 60_000;
 const LIST_TIMEOUT_MS = 5 * 60_000;
 /** After SIGINT, restic gets this long to remove its lock. */
@@ -47,9 +40,16 @@ const COMMAND_NOT_FOUND = 127;
 const PACKS_PER_CHECK = 256;
 const MAX_SHARES = 30;
 const FAILED_CHECK = /repository contains errors|LoadIndex returned errors|repository is damaged/;
-/** These errors are about the data itself. A network error must never match, because a repair deletes such snapshots. */
+/** Matches restic's errors about damaged data. A network error must never match, because a repair deletes such snapshots. */
 const UNREADABLE_DATA =
   /(?:cannot dump file|loading tree).*?(ciphertext verification failed|nonce is invalid|invalid hash|wrong data returned|not found in repository|no such file|does not exist)/;
+/** Matches restic's error about a conflicting lock, and captures the hostname of its holder. */
+const LOCKED = /already locked (?:exclusively )?by PID \d+ on (\S*) by /;
+/** Matches the warning that restic prints when append-only storage refuses to delete a file. */
+const REFUSED_DELETION =
+  /^Remove\(<(?:snapshot|index|data)\/.*(?:403 Forbidden|Access ?Denied|permission denied|operation not permitted)/im;
+/** Keeps the command line of `restic forget` far below the kernel's limit. */
+const MAX_IDS_PER_COMMAND = 5_000;
 const PROXY_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY', 'https_proxy', 'http_proxy', 'no_proxy'];
 
 export interface ResticOptions {
@@ -72,15 +72,20 @@ interface Invocation extends AsyncDisposable {
 /** Set once restic has met its requirement, so that each command needs only one process. */
 let _checkedProgram: string | undefined;
 
-/** All methods throw `program-unusable`, `restic-wrong-password` or `restic-failed`. */
+/**
+ * Runs restic commands against a repository. All methods can throw `program-unusable`, `restic-wrong-password` or
+ * `restic-failed`, and those that take a lock can throw `restic-locked`.
+ */
 export class Restic {
   readonly #options: ResticOptions;
+  /** Serializes `requireUnlocked`, so that one call cannot remove the lock of a backup that another has let start. */
+  readonly #unlocking = new Semaphore(1);
 
   constructor(options: ResticOptions) {
     this.#options = options;
   }
 
-  /** Deletes what a killed daemon has left. Call it before any other method. */
+  /** Deletes the keys and temporary files that a killed daemon has left. Call it before any other method. */
   async cleanUp(): Promise<void> {
     const { runDirectory, cacheDirectory } = this.#options;
     for (const path of [runDirectory, join(cacheDirectory, 'tmp')]) await rm(path, { recursive: true, force: true });
@@ -100,15 +105,50 @@ export class Restic {
     return true;
   }
 
-  /** Removes the locks of processes that have died. It also proves that the repository can be opened. */
-  async unlock(access: RepositoryAccess, signal: AbortSignal): Promise<void> {
+  /**
+   * Verifies that the repository can be opened and has no exclusive lock. If it has one whose process is known to have
+   * exited, that lock is removed.
+   *
+   * @param isAbandoned Reports whether the process that has taken an exclusive lock on this host has exited.
+   * @throws {RucheError} `restic-locked` if the lock stays.
+   */
+  requireUnlocked(
+    access: RepositoryAccess,
+    isAbandoned: (hostname: string) => boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
+    return this.#unlocking.run(async () => {
+      if ((await this.#findExclusiveLock(access, signal)) === undefined) return;
+      await this.#removeStaleLocks(access, signal);
+      const hostname = await this.#findExclusiveLock(access, signal);
+      if (hostname === undefined) return;
+      if (!isAbandoned(hostname)) throw volumeDataError('restic-locked', { hostname });
+      // restic cannot remove a single lock. But no other process can hold one while an exclusive lock exists.
+      await this.#run(access, ['unlock', '--remove-all'], signal, OPEN_TIMEOUT_MS);
+    }, signal);
+  }
+
+  /** Returns the hostname in the repository's exclusive lock, if it has one. */
+  async #findExclusiveLock(access: RepositoryAccess, signal: AbortSignal): Promise<string | undefined> {
+    try {
+      // This command takes a shared lock, which conflicts only with an exclusive one.
+      await this.#run(access, ['cat', 'config'], signal, OPEN_TIMEOUT_MS);
+      return undefined;
+    } catch (error) {
+      if (error instanceof RucheError && error.code === 'restic-locked') return String(error.params.hostname);
+      throw error;
+    }
+  }
+
+  /** Removes the locks that are older than 30 minutes, and those of processes on this host that have exited. */
+  async #removeStaleLocks(access: RepositoryAccess, signal: AbortSignal): Promise<void> {
     await this.#run(access, ['unlock'], signal, OPEN_TIMEOUT_MS);
   }
 
   /**
    * Returns Ruche's snapshots of all clusters, oldest first.
    *
-   * @param onUnreadable Receives those that are left out, because their size cannot be read.
+   * @param onUnreadable Called for each snapshot that is omitted because its size cannot be read.
    */
   async list(
     access: RepositoryAccess,
@@ -192,7 +232,7 @@ export class Restic {
    * @returns restic's description of the damage, or `undefined` if there is none.
    */
   async check(access: RepositoryAccess, round: number | 'all', signal: AbortSignal): Promise<string | undefined> {
-    await this.unlock(access, signal);
+    await this.#removeStaleLocks(access, signal);
     let selection = '--read-data';
     if (round !== 'all') {
       const packs = await this.#run(access, ['list', 'packs', '--no-lock', '--quiet'], signal, LIST_TIMEOUT_MS);
@@ -227,43 +267,44 @@ export class Restic {
   }
 
   /**
-   * Deletes those of some snapshots that cannot be read, and then all unused data. Until the damaged data is gone, deduplication makes new
-   * snapshots refer to it. No backup may be running.
+   * Rebuilds the index, deletes the snapshots among `ids` that still cannot be read, and prunes all unused data. Until
+   * the damaged data is gone, deduplication makes new snapshots refer to it. No backup may be running.
+   *
+   * @throws {RucheError} `restic-append-only`
    */
   async repair(access: RepositoryAccess, ids: readonly string[], signal: AbortSignal): Promise<void> {
-    await this.unlock(access, signal);
+    await this.#removeStaleLocks(access, signal);
     await this.#run(access, ['rebuild-index', '--quiet', '--no-cache', '--read-all-packs'], signal, 0);
     const damaged = await Array.fromAsync(this.findDamaged(access, ids, signal), ({ ID }) => ID);
-    if (damaged.length > 0) await this.#run(access, ['forget', '--quiet', '--', ...damaged], signal, 0);
+    await this.#forget(access, damaged, signal);
     await this.#run(access, ['prune', '--quiet', '--max-unused=0'], signal, 0);
   }
 
   /**
-   * Expires the snapshots of one cluster, and deletes unused data. No backup may be running.
+   * Deletes the expired snapshots of one cluster, and prunes the data that only they used. No backup may be running.
    *
-   * @param images The IDs of the images to keep, besides those that the remaining snapshots of the state need.
+   * @returns The number of expired snapshots that remain because the repository is append-only.
    */
-  async expire(
-    access: RepositoryAccess,
-    clusterId: string,
-    retention: Retention,
-    images: ReadonlySet<string>,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const forget = (...args: string[]) => this.#run(access, ['forget', '--quiet', '--prune', ...args], signal, 0);
-    const policy = Object.entries(retention).map(([period, count]) => `--keep-${period.toLowerCase()}=${count}`);
-    const ofCluster = `--tag=${RUCHE_TAG},${tagOf('cluster', clusterId)}`;
-    await forget(ofCluster, '--group-by=host,paths,tags', ...policy);
-    // The snapshots of the state form one series, although their tags name different images.
-    await forget(`${ofCluster},${tagOf('kind', 'cluster')}`, '--group-by=host', ...policy);
-    const snapshots = await this.#query<ResticSnapshot>(access, ['snapshots'], signal);
-    const own = snapshots.filter(({ tags }) => tags?.includes(tagOf('cluster', clusterId)));
-    for (const filter of filtersOfSplitSeries(own)) await forget(...filter, '--group-by=host,paths', ...policy);
-    // Only backups of volumes have expired since the query, and no image depends on those.
-    const remaining = own.flatMap((snapshot) => parseSnapshot(snapshot, 0) ?? []);
-    const needed = new Set(remaining.flatMap(({ NeededImages = [] }) => NeededImages));
-    const unused = remaining.filter(({ Image }) => Image && !images.has(Image) && !needed.has(shortImageId(Image)));
-    if (unused.length > 0) await forget('--', ...unused.map(({ ID }) => ID));
+  async expire(access: RepositoryAccess, options: RetentionOptions, signal: AbortSignal): Promise<number> {
+    const expired = findExpired(await this.#query<ResticSnapshot>(access, ['snapshots'], signal), options);
+    if (expired.length === 0) return 0;
+    try {
+      await this.#forget(access, expired, signal);
+    } catch (error) {
+      if (error instanceof RucheError && error.code === 'restic-append-only') return expired.length;
+      throw error;
+    }
+    await this.#run(access, ['prune', '--quiet'], signal, 0);
+    return 0;
+  }
+
+  /**
+   * Deletes snapshots, but not their data. It avoids `--prune`, with which some versions of restic also prune the data
+   * of a snapshot that they have failed to delete.
+   */
+  async #forget(access: RepositoryAccess, ids: readonly string[], signal: AbortSignal): Promise<void> {
+    for (let start = 0; start < ids.length; start += MAX_IDS_PER_COMMAND)
+      await this.#run(access, ['forget', '--quiet', '--', ...ids.slice(start, start + MAX_IDS_PER_COMMAND)], signal, 0);
   }
 
   /** Returns the snapshots of one cluster without their sizes, which is faster than `list` and includes damaged ones. */
@@ -284,7 +325,11 @@ export class Restic {
     return (JSON.parse(output.trim() || '[]') ?? []) as T[]; // restic documents these formats.
   }
 
-  /** @param timeoutMs 0 leaves the deadline to the caller. */
+  /**
+   * Runs one command, and returns its standard output.
+   *
+   * @param timeoutMs 0 leaves the deadline to the caller.
+   */
   #run(
     access: RepositoryAccess,
     args: readonly string[],
@@ -324,8 +369,15 @@ export class Restic {
       if (outputBytes <= MAX_OUTPUT_BYTES) output.push(chunk);
     });
 
-    const contentFailed = new AbortController();
-    const ended = AbortSignal.any([signal, contentFailed.signal]);
+    const failure = new AbortController();
+    const ended = AbortSignal.any([signal, failure.signal]);
+    // After a refused deletion, some versions of restic keep retrying while they hold the exclusive lock, and others
+    // exit with status 0. Stopping at the first refusal gives the same result with all of them.
+    let recentErrors = '';
+    child.stderr?.on('data', (chunk: string) => {
+      recentErrors = recentErrors.slice(-MAX_REASON_CHARACTERS) + chunk;
+      if (REFUSED_DELETION.test(recentErrors)) failure.abort(volumeDataError('restic-append-only'));
+    });
     const abandoned = Promise.withResolvers<undefined>();
     let cancelKill: () => void = () => undefined;
     const interrupt = () => {
@@ -342,7 +394,7 @@ export class Restic {
       try {
         yield* content ?? [];
       } catch (error) {
-        contentFailed.abort(error);
+        failure.abort(error);
         throw error;
       }
     }
@@ -362,21 +414,25 @@ export class Restic {
     }
   }
 
-  /** Secrets go into the environment and into files, because every user of the host can read the arguments of a process. */
+  /**
+   * Builds the command line, the environment and the key files for one run of restic. Secrets never go into the
+   * arguments, because every user of the host can read those.
+   */
   async #prepare({ Location, Credentials }: RepositoryAccess, args: readonly string[]): Promise<Invocation> {
     const { cacheDirectory, runDirectory } = this.#options;
     const location = parseBackupLocation(Location);
     assert(location !== undefined, 'the location of a repository was validated');
     _checkedProgram ??= await requireProgram('restic');
-    const { Password, S3, Sftp } = Credentials;
+    const { Password, S3, Sftp, Rest } = Credentials;
     const temporary = join(cacheDirectory, 'tmp');
     for (const path of [runDirectory, temporary]) await mkdir(path, { recursive: true, mode: 0o700 });
     const cwd = await mkdtemp(`${runDirectory}/`);
     const dispose = () => rm(cwd, { recursive: true, force: true });
-    const options = [`--repo=${location.text}`, `--cache-dir=${cacheDirectory}`];
+    const options = [`--cache-dir=${cacheDirectory}`];
     const files: Record<string, string> = {};
-    if (S3?.CACert !== undefined) {
-      files['ca.pem'] = S3.CACert;
+    const caCert = S3?.CACert ?? Rest?.CACert;
+    if (caCert !== undefined) {
+      files['ca.pem'] = caCert;
       options.push('--cacert=ca.pem');
     }
     if (location.kind === 'sftp' && Sftp !== undefined) {
@@ -394,6 +450,7 @@ export class Restic {
       ...Object.fromEntries(PROXY_VARIABLES.map((name) => [name, process.env[name]])),
       ...TOOL_ENVIRONMENT,
       TMPDIR: temporary,
+      RESTIC_REPOSITORY: withLogin(location, Rest),
       RESTIC_PASSWORD: Password,
       RESTIC_PROGRESS_FPS: '0.01',
       AWS_ACCESS_KEY_ID: S3?.AccessKeyID,
@@ -408,7 +465,9 @@ export class Restic {
     if (status.code === COMMAND_NOT_FOUND) throw missingProgramError('restic');
     if (status.code === 0) return;
     // The last lines have the cause, and the earlier ones report retries.
-    const reason = describeExit(status).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);
+    const reason = withoutLogins(describeExit(status)).replaceAll(/\s+/g, ' ').slice(-MAX_REASON_CHARACTERS);
+    const [, holder] = LOCKED.exec(status.stderr) ?? [];
+    if (holder !== undefined) throw volumeDataError('restic-locked', { hostname: sanitizeLine(holder) });
     if (reason.includes('wrong password')) throw volumeDataError('restic-wrong-password');
     if (status.stderr.includes('no space left on device'))
       throw this.#error(
@@ -432,11 +491,28 @@ export function shareOf(round: number, packs: number): string {
 function hintFor(reason: string): string {
   // restic often exits before it has passed on the message of ssh.
   if (reason.includes('sftp session')) return "; check the address, the SSH key and the server's host key";
-  if (reason.includes('is already locked')) return '; Ruche removes the lock of a dead process after 30 minutes';
+  if (reason.includes('401 Unauthorized')) return '; check --rest-user and --rest-password-file';
   return '';
 }
 
-/** restic splits this text at spaces, without a shell. The parts of the location contain none. */
+/** Returns a location with the login for a REST server in its URL. restic 0.14 has no other way to receive it. */
+function withLogin({ kind, text }: BackupLocation, rest: RepositoryCredentials['Rest']): string {
+  if (kind !== 'rest' || rest?.Login === undefined) return text;
+  const [user, password] = [rest.Login.User, rest.Login.Password].map((part) =>
+    encodeURIComponent(part.toWellFormed()),
+  );
+  return text.replace('://', `://${user}:${password}@`);
+}
+
+/** Removes the logins from the URLs in a message. restic fails to hide a password that has certain special characters. */
+function withoutLogins(message: string): string {
+  return message.replaceAll(/(https?:\/\/)[^\s/]*@/g, '$1');
+}
+
+/**
+ * Returns the command with which restic connects to an SFTP server. restic splits it at spaces, without a shell, and a
+ * valid location contains no spaces.
+ */
 function sshCommand({
   user,
   host,

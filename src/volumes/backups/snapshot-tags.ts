@@ -1,20 +1,26 @@
-/** How a snapshot is described in the repository. A new cluster has nothing else to go by. */
+/**
+ * Encodes the origin of a snapshot as restic tags, and decodes it. The tags are the only catalog of the backups, so a new
+ * cluster can restore them with nothing but the repository.
+ */
 import { type BackupSnapshot, formatReplicaHostnames, parseReplicaHostnames } from '../../model/index.ts';
 
 export type SnapshotOrigin = Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
 
-/** Every snapshot of Ruche has this tag, so the repository can hold others too. */
+/** The tag that marks a snapshot as Ruche's. Other snapshots in the same repository are ignored. */
 export const RUCHE_TAG = 'ruche';
 
 const KINDS: ReadonlyArray<BackupSnapshot['Kind']> = ['files', 'dump', 'cluster', 'image'];
 
-/** restic splits tags at commas, and users and workers choose these values. */
+/** Formats a tag. The value is escaped, because it can come from a user or a worker, and restic splits tags at commas. */
 export const tagOf = (name: string, value: string | number) =>
   `${name}=${encodeURIComponent(String(value).toWellFormed())}`;
 
 /**
- * Returns the options of `restic backup`. Retention applies to each combination of host, path and tags, so they must be the same for
- * all snapshots of one volume on one node. The host is the node's ID, because a replacement machine often has the same hostname.
+ * Returns the options of `restic backup` that describe a snapshot.
+ *
+ * Retention applies to each combination of host, path and tags, and keeps the last snapshot of each forever. A new tag
+ * whose value changes between the backups of one volume must therefore be added to `VARYING_TAGS` in retention.ts. The
+ * host is the node's ID, because a replacement machine often has the same hostname.
  */
 export function backupOptions(origin: SnapshotOrigin): string[] {
   const { Kind, ClusterID, NodeID, Hostname, Stack, Service, ServiceID, Slot, Volume, Time } = origin;
@@ -58,32 +64,7 @@ export interface ResticSnapshot {
   readonly tags?: readonly string[];
 }
 
-/**
- * Returns restic's filters for each series that the tag `replicas` has split. That tag appears with the upgrade from version 0.5, and
- * changes with the replicas that write to a volume. Retention must ignore it, or the backups from before each change would stay forever.
- *
- * A filter also matches snapshots that have further tags, such as those after a reset. Those must not displace the older backups, so a
- * series is left alone while its filter would match any.
- */
-export function filtersOfSplitSeries(snapshots: readonly ResticSnapshot[]): string[][] {
-  const isReplicasTag = (tag: string) => tag.startsWith('replicas=');
-  const seriesTags = ({ tags = [] }: ResticSnapshot) => tags.filter((tag) => !isReplicasTag(tag)).sort();
-  const filters: string[][] = [];
-  for (const ofFile of Map.groupBy(snapshots, ({ hostname, paths }) => JSON.stringify([hostname, paths])).values()) {
-    for (const series of Map.groupBy(ofFile, (snapshot) => seriesTags(snapshot).join()).values()) {
-      const [first] = series;
-      const isSplit = new Set(series.map(({ tags }) => tags?.find(isReplicasTag))).size > 1;
-      if (first === undefined || !isSplit) continue;
-      const tags = seriesTags(first);
-      const matched = ofFile.filter((snapshot) => tags.every((tag) => snapshot.tags?.includes(tag)));
-      if (matched.length > series.length) continue;
-      filters.push([`--host=${first.hostname}`, `--path=${first.paths[0]}`, `--tag=${tags.join(',')}`]);
-    }
-  }
-  return filters;
-}
-
-/** Returns `undefined` for a snapshot of a kind that this version does not know. */
+/** Decodes the tags of a snapshot. Returns `undefined` if this version does not know its kind. */
 export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): BackupSnapshot | undefined {
   const tags = new URLSearchParams((snapshot.tags ?? []).join('&'));
   const Kind = KINDS.find((kind) => kind === tags.get('kind'));

@@ -66,7 +66,7 @@ describe('the loss of a server with a member of PostgreSQL and an uploads folder
   afterAll(() => machines?.stop());
 
   test('the status names the command', async () => {
-    // A leader that dies during the first check of the repository leaves a lock, which blocks backups for 30 minutes.
+    // If the leader died during the first check of the repository, backups would wait until it is removed.
     const repository = async () => JSON.parse(await shell('ruche backup repository status --json'));
     await expect.poll(repository, { timeout: 180_000, interval: 3_000 }).toHaveProperty('MaintainedAt');
     // The workstation has logged in to this manager.

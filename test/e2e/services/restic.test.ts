@@ -46,28 +46,10 @@ describe('restic', { ...requiresRestic }, () => {
       await restic.store(access, { ...common, Time, Kind: 'cluster', NeededImages: [day] }, content(), never);
     }
     const retention = { Last: 1, Hourly: 0, Daily: 0, Weekly: 0, Monthly: 0, Yearly: 0 };
-    await restic.expire(access, 'cluster', retention, new Set(['sha256:1']), never);
+    const options = { clusterId: 'cluster', retention, usedImages: new Set(['sha256:1']), now: Date.now() };
+    expect(await restic.expire(access, options, never)).toBe(0);
     const kept = (await restic.list(access, never)).map(({ Image, NeededImages }) => Image ?? `state ${NeededImages}`);
     expect(kept.sort()).toEqual(['sha256:1', 'sha256:3', 'state 3']);
-  });
-
-  test('thins the backups from before a volume had hostnames, but never in favor of those after a reset', async () => {
-    const access = { Location: join(directory, 'series'), Credentials: { Password: 'password' } };
-    await restic.openOrCreate(access, never);
-    const Hostnames = [{ Replica: 'queue.1', Hostname: '0123456789ab', Repository: 'rabbitmq' }];
-    const common = { ClusterID: 'cluster', NodeID: 'node', Hostname: 'node1', Kind: 'files' } as const;
-    const backups = [
-      { Volume: 'upgraded' },
-      { Volume: 'upgraded', Hostnames },
-      { Volume: 'reset' },
-      { Volume: 'reset', Hostnames },
-      { Volume: 'reset', Hostnames, IsAfterReset: true },
-    ] as const;
-    for (const [day, backup] of backups.entries())
-      await restic.store(access, { ...common, ...backup, Time: `2020-01-0${day + 1}T00:00:00Z` }, content(), never);
-    const retention = { Last: 1, Hourly: 0, Daily: 0, Weekly: 0, Monthly: 0, Yearly: 0 };
-    await restic.expire(access, 'cluster', retention, new Set(), never);
-    expect((await restic.list(access, never)).map(({ Time }) => new Date(Time).getUTCDate())).toEqual([2, 3, 4, 5]);
   });
 
   test('stores only complete streams, and notices and repairs a damaged repository', async () => {

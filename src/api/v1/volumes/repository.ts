@@ -74,7 +74,7 @@ export function requireLocation(text: string): BackupLocation {
   const location = parseBackupLocation(text);
   if (location !== undefined) return location;
   throw invalid(
-    'the location must look like s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH or /PATH',
+    'the location must look like s3:https://HOST/BUCKET, rest:https://HOST/PATH, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH or /PATH',
   );
 }
 
@@ -84,12 +84,14 @@ export function credentialsOf(
   current: RepositoryCredentials | undefined,
 ): RepositoryCredentials {
   const { Password = current?.Password, S3 = current?.S3, Sftp = current?.Sftp } = request;
+  const Rest = (request.Rest ?? current?.Rest) && { ...current?.Rest, ...request.Rest };
   if (Password === undefined) throw invalid('the repository needs a password (--password-file)');
   if (S3 !== undefined && kind !== 's3') throw invalid('S3 credentials need a location that starts with s3:');
   if (Sftp !== undefined && kind !== 'sftp') throw invalid('an SSH key needs a location that starts with sftp:');
+  if (Rest !== undefined && kind !== 'rest') throw invalid('a REST login needs a location that starts with rest:');
   if (S3 === undefined && kind === 's3') throw invalid('an S3 repository needs --access-key-id and --secret-key-file');
   if (Sftp === undefined && kind === 'sftp') throw invalid('an SFTP repository needs --ssh-key and --known-hosts');
-  return { Password, ...(S3 && { S3 }), ...(Sftp && { Sftp }) };
+  return { Password, ...(S3 && { S3 }), ...(Sftp && { Sftp }), ...(Rest && { Rest }) };
 }
 
 function describeRepository(view: View): RepositoryInfo {
@@ -103,6 +105,7 @@ function describeRepository(view: View): RepositoryInfo {
     ...(Maintenance && { MaintainedAt: timestamp(Maintenance.At + clockOffsetMs(view)) }),
     ...(Maintenance?.Error !== undefined && { MaintenanceError: Maintenance.Error }),
     ...(Maintenance?.RequestID !== undefined && { ServedVerification: Maintenance.RequestID }),
+    ...(Maintenance?.UnprunedSnapshots !== undefined && { UnprunedSnapshots: Maintenance.UnprunedSnapshots }),
     ...(Verification && { PendingVerification: Verification.ID }),
     ...(Damage && { Damage: { ...Damage, Snapshots: [...Damage.Snapshots] } }),
   };

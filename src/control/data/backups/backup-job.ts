@@ -18,19 +18,19 @@ import { backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
-/** It includes the wait for other backups. */
+/** The deadline of one backup, including the time that it waits for other backups. */
 const BACKUP_TIMEOUT_MS = 12 * HOUR_MS;
-/** These limits keep a record small. They do not limit what is saved. */
+/** Limits on the snapshots and volume names that a backup record lists. They do not limit what is saved. */
 const MAX_RECORDED_SNAPSHOTS = 200;
 const MAX_RECORDED_VOLUMES = 16;
-/** The size of a smaller snapshot can halve by chance. */
+/** Smaller snapshots get no warning when they shrink, because their size can halve by chance. */
 const MIN_COMPARED_BYTES = 1_024;
-/** Each is one change in a transaction. */
+/** Limits the volume records that are updated after a backup, so that the changes fit into one transaction. */
 const MAX_UPDATED_VOLUMES = 100;
 
 /** What one attempt has saved, and what it could not save. */
 export interface BackupResult {
-  /** A store time. */
+  /** When the attempt started, in store time. */
   readonly startedAt: Instant;
   readonly snapshots: readonly SavedSnapshot[];
   readonly errors: readonly string[];
@@ -46,18 +46,18 @@ type BackupInput =
   | {
       readonly kind: 'back-up';
       readonly subject: string;
-      /** A request, or its cancellation, ends the attempt that is running. So do new settings. */
+      /** A change of the input aborts the running attempt. These two fields make a request, a cancellation or new settings do so. */
       readonly requestId: string;
       readonly repositoryVersion: number;
       readonly copiesFiles: boolean;
     };
 
-/** Runs the scheduled and the requested backups, and deletes the records of removed services. Its keys are subjects. */
+/** Runs the scheduled and the requested backups, and deletes the records of removed services. A key is a service ID or `CLUSTER_BACKUP`. */
 export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | undefined> {
   return {
     name: 'backups',
     timeoutMs: BACKUP_TIMEOUT_MS,
-    // The record has the time of a retry, so that it survives a change of leader.
+    // `dueAt` computes the retries of a failed backup from its record, so that their delays survive a change of leader.
     backoff: { initialMs: 1_000, maxMs: 60_000 },
     concurrency: Number.POSITIVE_INFINITY,
     keys: backupSubjects,
@@ -71,9 +71,9 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
       if (state.service !== undefined && awaitsRestore(view, state.service)) return undefined;
       // A restored state is incomplete until the new nodes have the labels of the lost ones.
       if (view.get('clusterRestore', CLUSTER_RESTORE_ID)?.IsStarted === false) return undefined;
-      // A requested backup fails instead, and says why.
+      // A scheduled backup waits until a recovery has restored the data. A requested one runs, and fails with the reason.
       if (state.service && !state.pendingRequest && awaitsRecovery(view, state.service)) return undefined;
-      // `copiesFiles` is the exception to the rule that `record` does not change the input. It does so after the attempt.
+      // Recording the result resets `copiesFiles`, and so changes the input. That is harmless, because the attempt is over.
       const copiesFiles = state.pendingRequest?.CopiesFiles ?? false;
       const repositoryVersion = repository.Version.Index;
       return { kind: 'back-up', subject, requestId: request?.ID ?? '', repositoryVersion, copiesFiles };
@@ -145,14 +145,17 @@ function recordAttempt(
   return allOf([update, ...lastBackupUpdates(view, Location, covering)]);
 }
 
-/** The dump of a primary protects the data of all members. */
+/** Attributes the dump of a service that replicates itself to the volumes of all its members, which have the same data. */
 function withVolumesOfMembers(view: View, service: Service | undefined, snapshot: SavedSnapshot): SavedSnapshot {
   if (service === undefined || snapshot.Kind !== 'dump' || !needsPrimary(service)) return snapshot;
   const volumes = [...view.find('volumeRecord', 'service', service.ID)].filter(({ Name }) => !isHostPath(Name));
   return { ...snapshot, VolumeIDs: volumes.map(({ ID }) => ID) };
 }
 
-/** The volumes note their backups too, because the record of a service ends when the service is renamed or removed. */
+/**
+ * Returns the transactions that store the last backup in each volume record. The backup record of a service is not
+ * enough, because it is deleted when the service is renamed or removed.
+ */
 function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSnapshot[]): Transaction[] {
   const byVolume = new Map(
     saved.flatMap((snapshot) => (snapshot.VolumeIDs ?? []).map((id) => [id, snapshot] as const)),
@@ -166,8 +169,9 @@ function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSn
 }
 
 /**
- * Notes that a snapshot is much smaller than the last one of the same data, as after a database has started empty. Scheduled backups carry
- * the note on until the size recovers. A requested one accepts the size of its predecessor.
+ * Sets `FormerSizeBytes` if a snapshot has less than half the size of the previous one, as after a database has started
+ * empty. Scheduled backups keep comparing with that size until they reach half of it again. A requested backup compares
+ * only with its predecessor, which is how a user accepts the new size.
  */
 function withFormerSize(
   snapshot: SavedSnapshot,
@@ -182,7 +186,7 @@ function withFormerSize(
   return hasShrunk ? { ...snapshot, FormerSizeBytes } : snapshot;
 }
 
-/** A backup waits for the restore of a dump, during which the data is incomplete and the stack's other tasks are stopped. */
+/** Reports whether a dump is being restored into a service or its stack. The data is incomplete then, so backups wait. */
 function awaitsRestore(view: View, { ID, Spec: { Labels } }: Service): boolean {
   return activeDumpRestores(view).some(({ Spec: { Stack, MovedSlots }, Status }) => {
     const isInStack = Stack !== undefined && Stack === Labels?.[STACK_LABEL];

@@ -20,12 +20,12 @@ import {
 /** What to save of one replica. */
 export interface BackupTarget {
   readonly node: Node;
-  /** It is 0 for a global service. */
+  /** The replica's slot, or 0 for a global service. */
   readonly slot: number;
   readonly volumes: readonly VolumeReference[];
-  /** The names of the project directories that got files which Git does not track. */
+  /** The names of the volumes into which a deployment has uploaded files that Git does not track. */
   readonly untracked?: readonly string[] | undefined;
-  /** If it is set, the command's output is saved instead of the volumes. */
+  /** The backup command and the container that runs it. If set, its output is saved instead of the volumes. */
   readonly dump?: { readonly containerId: string; readonly command: string };
   /** The volumes to which the dump belongs, if they are not those of the dumped task. */
   readonly owners?: readonly VolumeRecord[];
@@ -46,7 +46,7 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean): 
   const command = copiesFiles ? undefined : labelValue(service.Spec, 'ruche.backup.command');
   const targets: BackupTarget[] = [];
   const errors: string[] = [];
-  /** Replicas on one node can share a volume, which is then saved once. */
+  /** The volumes that already have a target. Replicas on one node can share a volume, which is then saved once. */
   const planned = new Set<string>();
   const replicas = replicasOf(view, service).sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
   if (command !== undefined && needsPrimary(service)) return planPrimaryDump(view, service, replicas, command);
@@ -69,7 +69,8 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean): 
 }
 
 /**
- * Dumps only the primary, because a standby may lag. The dump belongs to the lowest slot, whichever member it came from.
+ * Plans the dump of a service that replicates itself. Only its primary is dumped, because the other members may lag.
+ * The dump belongs to the lowest slot, whichever member it came from.
  * Otherwise, each failover would leave an outdated dump as the latest one of a volume.
  */
 function planPrimaryDump(view: View, service: Service, replicas: readonly Replica[], command: string): BackupPlan {
@@ -104,7 +105,8 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
 
   const containerId = runningTask?.Status.ContainerStatus?.ContainerID;
   if (runningTask === undefined || !containerId) return 'is not running, so the backup command cannot run';
-  // A command is authorized together with its spec. An earlier spec may have had more privileges, so it must have had this command too.
+  // The author of the command was authorized only for the current spec. A task of an earlier spec may have more
+  // privileges, so the command runs there only if that spec had the same command.
   const Labels = view.template(service.ID, runningTask.Internal.SpecVersion)?.ServiceLabels ?? {};
   if (isOutdated(view, service, runningTask) && labelValue({ Labels }, 'ruche.backup.command') !== command)
     return 'runs an earlier spec; the new backup command runs once it is updated';

@@ -27,6 +27,8 @@ import {
   backupJob,
   backupRequest,
   backupStateOf,
+  isLockAbandoned,
+  maintainerUpdate,
   maintenanceJob,
   planBackup,
   repositoryUpdate,
@@ -209,6 +211,48 @@ describe('the status', () => {
     expect(problems()).toEqual([expect.stringContaining('a repair has deleted it')]);
     expect(lastBackupOf(world.view, home.ID, 'data')).toBeUndefined();
     expect(save(1)).toBe(0);
+  });
+});
+
+describe('the exclusive lock of a former leader', () => {
+  const job = maintenanceJob({ maintain: noIo, verify: noIo });
+
+  function startMaintenance() {
+    const context = start(database());
+    const { world, apply, other } = context;
+    const setSession = (SessionID: string | undefined) => {
+      const node = world.node(other.ID);
+      const { SessionID: _previous, ...Internal } = node.Internal;
+      const object = { ...node, Internal: { ...Internal, ...(SessionID && { SessionID }) } };
+      apply({ preconditions: [], changes: [{ kind: 'put', table: 'node', object }] });
+    };
+    setSession('first');
+    apply(maintainerUpdate(world.view, other.ID, 'leader'));
+    return { ...context, setSession, isAbandoned: (hostname = 'leader') => isLockAbandoned(world.view, hostname) };
+  }
+
+  test('stays while its node is down, and is abandoned once the node has a new session', () => {
+    const { setSession, isAbandoned } = startMaintenance();
+    expect(isAbandoned()).toBe(false);
+    setSession(undefined);
+    expect(isAbandoned()).toBe(false);
+    setSession('second');
+    expect([isAbandoned(), isAbandoned('backup-server')]).toEqual([true, false]);
+  });
+
+  test('is abandoned once its node is removed, even after new settings and a failed check', () => {
+    const { apply, other, record, setRepository, isAbandoned } = startMaintenance();
+    setRepository('/backups');
+    record(job, '', { kind: 'failed', error: new Error('locked'), failures: 1 });
+    apply({ preconditions: [], changes: [{ kind: 'remove', table: 'node', id: other.ID }] });
+    expect(isAbandoned()).toBe(true);
+  });
+
+  test('is not confused with a later lock of an administrator on the same host', () => {
+    const { record, setSession, isAbandoned } = startMaintenance();
+    record(job, '', { kind: 'succeeded', result: {} });
+    setSession('second');
+    expect(isAbandoned()).toBe(false);
   });
 });
 

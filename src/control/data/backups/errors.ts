@@ -31,7 +31,7 @@ export const backupError = defineErrors({
 
 const MAX_ERROR_CHARACTERS = 800;
 
-/** Returns the text of a failure as it is stored. It can quote a node, a container or restic. */
+/** Sanitizes and truncates an error's message for the store. The message can quote untrusted output of a node or a container. */
 export function storedError(error: unknown): string {
   return sanitizeLine(messageOf(error)).slice(0, MAX_ERROR_CHARACTERS);
 }

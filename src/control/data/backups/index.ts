@@ -2,6 +2,7 @@
 export { type BackupIo, type BackupResult, backupJob } from './backup-job.ts';
 export { type BackupTarget, planBackup } from './backup-plan.ts';
 export { storedError } from './errors.ts';
+export { isLockAbandoned, maintainerUpdate } from './maintainer.ts';
 export { type MaintenanceIo, type MaintenanceResult, maintenanceJob, verificationUpdate } from './maintenance-job.ts';
 export {
   type BackupState,

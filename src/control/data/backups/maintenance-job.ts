@@ -14,14 +14,19 @@ import { findRepository, requireNoRehearsal, requireRepository } from './state.t
 
 const HOUR_MS = 3_600_000;
 const INTERVAL_MS = 24 * HOUR_MS;
-/** Each is one change in a transaction. */
+/** Limits the backup records that are updated after a repair, so that the changes fit into one transaction. */
 const MAX_CORRECTED_RECORDS = 190;
 
 export interface MaintenanceResult {
   readonly damage?: RepositoryDamage | undefined;
+  /** The number of expired snapshots that an append-only repository has refused to delete. That is not a failure. */
+  readonly unprunedSnapshots?: number;
 }
 
-/** Both methods wait until no backup or restore uses the repository. They reject if they cannot tell whether it is damaged. */
+/**
+ * The I/O that checks and prunes the repository. Both methods wait until no backup or restore uses it. They report
+ * damage in their result, and reject only if they could not finish.
+ */
 export interface MaintenanceIo {
   /** Reads a share of the data, or all of it if damage is known. If it is intact, expires this cluster's snapshots. */
   maintain(signal: AbortSignal): Promise<MaintenanceResult>;
@@ -47,14 +52,16 @@ export function maintenanceJob(io: MaintenanceIo): LeaderJob<MaintenanceInput, M
     input(view) {
       const repository = findRepository(view);
       const request = repository?.Internal.Verification;
-      // Even a check writes a lock, and the retention could expire a snapshot that a recovery has chosen.
+      // A rehearsal must not write to the original cluster's repository, and even a check writes a lock. During a
+      // recovery, the retention could delete a snapshot that is about to be restored.
       if (isRehearsal(view) || (request === undefined && view.count('recovery') > 0)) return undefined;
       return repository && { version: repository.Version.Index, ...(request && { request }) };
     },
     dueAt(view) {
       const { Maintenance: last, Verification, Damage } = findRepository(view)?.Internal ?? {};
       if (last === undefined || Verification !== undefined) return 0;
-      // A verification expires nothing, so frequent ones must not keep postponing that. The client reads its result meanwhile.
+      // A verification does not apply the retention, so the regular maintenance follows an hour later. The delay lets
+      // the client read the verification's result before it is overwritten.
       if (last.RequestID !== undefined && Damage === undefined) return last.At + HOUR_MS;
       return last.Error === undefined || last.RequestID !== undefined ? last.At + INTERVAL_MS : 0;
     },
@@ -65,15 +72,19 @@ export function maintenanceJob(io: MaintenanceIo): LeaderJob<MaintenanceInput, M
 
 function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, now: Instant): Transaction {
   const repository = requireRepository(view);
-  const { Verification, Damage: known, Checks = 0, ...kept } = repository.Internal;
+  const { Verification, Damage: known, Checks = 0, Maintainer, ...kept } = repository.Internal;
   const hasFailed = outcome.kind === 'failed';
   const Damage = hasFailed ? known : outcome.result.damage;
+  const UnprunedSnapshots = hasFailed ? 0 : (outcome.result.unprunedSnapshots ?? 0);
   const Internal = {
     ...kept,
+    // After a failure, the repository may still have the lock of this manager or of a former leader.
+    ...(hasFailed && Maintainer && { Maintainer }),
     Maintenance: {
       At: now,
       ...(hasFailed && { Error: storedError(outcome.error) }),
       ...(Verification && { RequestID: Verification.ID }),
+      ...(UnprunedSnapshots > 0 && { UnprunedSnapshots }),
     },
     Checks: hasFailed || Verification !== undefined ? Checks : Checks + 1,
     ...(Damage && { Damage }),
@@ -82,7 +93,7 @@ function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, n
   return allOf([putIfUnchanged('backupRepository', { ...repository, Internal }), ...corrections]);
 }
 
-/** Makes the last backups count as failed if a repair has deleted their snapshots, so that the scheduled ones are repeated. */
+/** Returns the transactions that mark backups as failed if a repair has deleted their snapshots, so that they are retried. */
 function withoutSnapshots(view: View, ids: readonly string[]): Transaction[] {
   const isDeleted = ({ ID }: SavedSnapshot) => ids.some((id) => id.startsWith(ID));
   const affected = [...view.list('backupRecord')].filter(({ Spec }) => Spec.Snapshots.some(isDeleted));

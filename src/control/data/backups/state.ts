@@ -20,27 +20,36 @@ import {
 import type { View } from '../../../store/index.ts';
 import { backupError } from './errors.ts';
 
-/** A failed backup is repeated after this time. The delay grows quickly, because each attempt may pause tasks. */
+/** The delay before the first retry of a failed backup. It grows quickly, because each attempt may pause tasks. */
 const FIRST_RETRY_MS = 60_000;
 const RETRY_FACTOR = 4;
-/** A backup is overdue if it has not ended this long after its time, plus twice the duration of the last one. */
+/** A backup is overdue if it has not finished this long after it was due, plus twice the duration of the last one. */
 export const OVERDUE_GRACE_MS = 30 * 60_000;
 
-/** Changes cause at most one backup of the cluster state in this time. */
+/** The minimum interval between the backups of the cluster state that changes trigger. */
 const MIN_STATE_INTERVAL_MS = 60_000;
 
 export function findRepository(view: View): BackupRepository | undefined {
   return view.get('backupRepository', BACKUP_REPOSITORY_ID);
 }
 
-/** @throws {RucheError} `backup-repository-missing` */
+/**
+ * Returns the cluster's backup repository.
+ *
+ * @throws {RucheError} `backup-repository-missing`
+ */
 export function requireRepository(view: View): BackupRepository {
   const repository = findRepository(view);
   if (repository === undefined) throw backupError('backup-repository-missing');
   return repository;
 }
 
-/** @throws {RucheError} `backup-in-rehearsal`, because the repository belongs to the original cluster. */
+/**
+ * Refuses a write to the repository in a cluster that only rehearses a recovery, because the repository still belongs
+ * to the original cluster.
+ *
+ * @throws {RucheError} `backup-in-rehearsal`
+ */
 export function requireNoRehearsal(view: View): void {
   if (isRehearsal(view)) throw backupError('backup-in-rehearsal');
 }
@@ -53,7 +62,10 @@ export function clusterScheduleOf(view: View): string | undefined {
   return ClusterSchedule || undefined;
 }
 
-/** Returns the subjects that have a schedule or a record. The service of a record may have been removed. */
+/**
+ * Returns the subjects that have a backup schedule or a backup record. A subject is the ID of a service, which may have
+ * been removed, or `CLUSTER_BACKUP` for the cluster state.
+ */
 export function backupSubjects(view: View): Set<string> {
   const subjects = new Set<string>(Array.from(view.find('service', 'has', 'backup'), ({ ID }) => ID));
   for (const { Spec } of view.list('backupRecord')) subjects.add(Spec.Subject);
@@ -75,7 +87,7 @@ export interface BackupState {
   readonly overdueAt: Instant | undefined;
 }
 
-/** Returns `undefined` if the subject is a service that does not exist. */
+/** Returns the schedule and the last result of a subject's backups, or `undefined` for a service that does not exist. */
 export function backupStateOf(view: View, subject: string): BackupState | undefined {
   const service = view.get('service', subject);
   if (service === undefined && subject !== CLUSTER_BACKUP) return undefined;
@@ -115,7 +127,7 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
 
 /**
  * Returns the store time of the last change that a recovery must not miss: a deployment, or a new service spec, volume, certificate,
- * variable or cluster setting. The changes of a deployment count when it ends. It scans those objects.
+ * variable or cluster setting. The changes of a deployment count when it finishes. The function scans all those objects.
  */
 function lastChangeAt(view: View): Instant {
   const stacks = [...view.list('stack')];
@@ -140,7 +152,11 @@ export interface RepositoryAccess {
   readonly Credentials: RepositoryCredentials;
 }
 
-/** @throws {RucheError} `backup-repository-missing` */
+/**
+ * Returns the location and the credentials that restic needs.
+ *
+ * @throws {RucheError} `backup-repository-missing`
+ */
 export function repositoryAccess(view: View): RepositoryAccess {
   const { Spec, Internal } = requireRepository(view);
   return { Location: Spec.Location, Credentials: Internal.Credentials };

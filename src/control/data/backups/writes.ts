@@ -35,15 +35,19 @@ export function repositoryUpdate(
   const preconditions = stored === undefined ? [] : [unchanged('backupRepository', stored)];
   if (settings === undefined)
     return { preconditions, changes: [{ kind: 'remove', table: 'backupRepository', id: ID }] };
-  // New settings do not repair anything.
-  const { Damage, Checks } = stored?.Spec.Location === settings.Spec.Location ? stored.Internal : {};
-  const findings = { ...(Damage && { Damage }), ...(Checks !== undefined && { Checks }) };
+  // With the same location, it is still the same repository, with the same damage and the same locks.
+  const { Damage, Checks, Maintainer } = stored?.Spec.Location === settings.Spec.Location ? stored.Internal : {};
+  const findings = {
+    ...(Damage && { Damage }),
+    ...(Checks !== undefined && { Checks }),
+    ...(Maintainer && { Maintainer }),
+  };
   const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now, ...findings };
   const object = { ...(stored ?? { ID, ...initialMeta(view, now) }), Spec: settings.Spec, Internal };
   return { preconditions, changes: [{ kind: 'put', table: 'backupRepository', object, newVersion: true }] };
 }
 
-/** Returns the transaction that creates or replaces the record of a subject. */
+/** Returns the transaction that creates or replaces the backup record of a service or of the cluster state. */
 export function recordUpdate(view: View, Spec: BackupRecord['Spec'], now: Instant): Transaction {
   const ID = backupRecordId(Spec.Subject);
   const stored = view.get('backupRecord', ID);
@@ -74,7 +78,10 @@ export function backupRequest(
   return recordUpdate(view, { Subject: service.ID, Location, Snapshots: [], ...state?.record, Request }, now);
 }
 
-/** Like `backupRequest`, for the cluster state. It replaces a pending request, whose snapshot could lack the latest changes. */
+/**
+ * Returns the transaction that asks the leader to back up the cluster state now. It replaces a pending request, whose
+ * snapshot could lack the latest changes.
+ */
 export function stateBackupRequest(view: View, ID: string, now: Instant): Transaction {
   requireNoRehearsal(view);
   const { Location } = requireRepository(view).Spec;
@@ -83,7 +90,11 @@ export function stateBackupRequest(view: View, ID: string, now: Instant): Transa
   return recordUpdate(view, { Subject: CLUSTER_BACKUP, Location, Snapshots: [], ...record, Request }, now);
 }
 
-/** @throws {RucheError} `backup-not-requested` */
+/**
+ * Returns the transaction that cancels the requested backup of a service.
+ *
+ * @throws {RucheError} `backup-not-requested`
+ */
 export function backupCancellation(view: View, service: Service, now: Instant): Transaction {
   const { record, pendingRequest } = backupStateOf(view, service.ID) ?? {};
   if (record === undefined || pendingRequest === undefined)
