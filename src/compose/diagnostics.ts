@@ -20,6 +20,8 @@ export interface Location {
   readonly key: string;
   /** The untrusted values without which the text at this place would be another one. */
   readonly changedBy?: readonly UntrustedValue[];
+  /** The names of the variables whose values are a part of the text at this place, except for those that Ruche sets itself. */
+  readonly variables?: readonly string[];
 }
 
 /** A variable from the cluster whose authors the caller does not trust. */

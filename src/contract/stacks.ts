@@ -256,7 +256,7 @@ export const MAX_DEPLOYMENT_WAIT_MS = 10_000;
 const planQuery = {
   'dry-run': flag('With `true`, nothing is written, and the plan also predicts whether the tasks fit.'),
   plan: text('The `Fingerprint` of a dry run. The request fails with status 409 if its plan is no longer the same.'),
-  'show-values': flag('With `true`, the plan has the values of environment variables and of driver options.'),
+  'show-values': flag('With `true`, the plan has the values of variables and of driver options.'),
 };
 
 const authorsSchema = Type.Record(Type.String(), list(text()));

@@ -762,6 +762,7 @@ export {
   type ServiceDependency,
   type StackRevision,
   stackRevisionId,
+  type VariableFields,
 } from './stack/revision.ts';
 export { COMMIT_ID, type RevisionSource, revisionSourceSchema } from './stack/source.ts';
 export {

@@ -1,5 +1,5 @@
 import { useState } from 'react';
-import { maskSpec } from '../data/masking.ts';
+import { MASK, maskSpec } from '../data/masking.ts';
 import { Checkbox } from './fields.tsx';
 
 /** Returns one line for each value in a document, such as `Mode.Replicated.Replicas: 3`. */
@@ -12,9 +12,12 @@ function flatten(value: unknown, path = ''): string[] {
   );
 }
 
+/** A spec does not say which of its commands and labels contain the value of a variable, so all of them are masked. */
+const COMMAND_OR_LABEL = /^((?:\w+\.)*(?:Command|Args|Test|Labels)\.(?!com\.docker\.).*?): .*/;
+
 /** Maps each line of a spec to its masked form. */
 function linesOf(spec: unknown): ReadonlyMap<string, string | undefined> {
-  const masked = flatten(maskSpec(spec));
+  const masked = flatten(maskSpec(spec)).map((line) => line.replace(COMMAND_OR_LABEL, `$1: "${MASK}"`));
   return new Map(flatten(spec).map((line, at) => [line, masked[at]]));
 }
 

@@ -599,13 +599,78 @@ test('viewers, plans and the audit log get the names of stored variables, but no
     expect((await api.send(user, 'POST', `${STACK}/variables`, { Variables: [] })).status).toBe(403);
 });
 
-test('a plan hides a password in a label and warns of it, but shows a host name or a tag', async () => {
+test('a plan hides the labels with variables, warns of a password there, and shows a route and a tag', async () => {
   await env('set', 'API_TOKEN=swordfish', 'AUTH_DOMAIN=example.com', 'TAG=latest');
-  const labels = 'labels: {token: $API_TOKEN, host: $AUTH_DOMAIN}';
-  write('ci', { 'compose.yaml': `services: {web: {image: "busybox:$TAG", ${labels}, deploy: {${labels}}}}` });
+  const labels = 'labels: {token: $URL, host: $AUTH_DOMAIN, plain: written}';
+  const route = 'deploy: {labels: {ruche.http.host: $AUTH_DOMAIN, ruche.http.port: 80}}';
+  write('ci', {
+    'compose.yaml': `services: {web: {image: "busybox:$TAG", ${labels}, ${route}}}`,
+    '.env': 'URL=https://$API_TOKEN@host',
+  });
   const planned = await plan('ci', '--verbose');
   expect(JSON.stringify(planned)).not.toContain('swordfish');
-  expect(planned.output).toMatch(/viewers can read API_TOKEN in .*busybox:latest.*example\.com/s);
+  expect(planned.output).toMatch(/viewers can read API_TOKEN in .*busybox:latest.*written.*example\.com/s);
+  expect(planned.output).toMatch(/labels\.host +\(hidden\)/);
+});
+
+/** Every way to write a command or a label. Each has the variable `KEY`. */
+const COMMANDS_AND_LABELS = `
+x-base: &base {image: busybox, labels: [listed=$KEY]}
+services:
+  web:
+    <<: *base
+    entrypoint: [serve, "--key=\${KEY}"]
+    command: --again $KEY
+    healthcheck: {test: check $KEY}
+    deploy: {labels: {mapped: "\${UNSET:-$KEY}"}}
+    volumes: ["files:/files", {type: volume, source: other, target: /other, volume: {labels: {mount: $KEY}}}]
+  db: {extends: web, entrypoint: [], volumes: !reset []}
+volumes: {files: {labels: {volume: $KEY}}, other: {}}
+`;
+
+test.each(['ruche env', '.env', 'the shell'])(
+  'no comparison prints a value from %s in a command or a label, even after its rotation and removal',
+  async (source) => {
+    const supply = async (value: string) => {
+      if (source === 'ruche env') await env('set', `KEY=${value}`);
+      if (source === '.env') write('ci', { '.env': `KEY=${value}` });
+      if (source === 'the shell') vi.stubEnv('KEY', value);
+    };
+    const printed: unknown[] = [];
+    write('ci', { 'compose.yaml': COMMANDS_AND_LABELS });
+    for (const value of ['marker-1', 'marker-2']) {
+      await supply(value);
+      printed.push(await deploy('ci', '--verbose', '--yes'));
+    }
+    if (source === 'ruche env') await env('rm', 'KEY');
+    write('ci', { 'compose.yaml': COMMANDS_AND_LABELS.replaceAll(/\$KEY|\$\{KEY\}/g, 'public') });
+    // The second deployment depends on what the partial one has recorded about the service that it left out.
+    printed.push(await deploy('ci', 'db', '--verbose', '--yes'));
+    expect((await plan('ci', '--show-values')).output).toContain('marker-2');
+    printed.push(await deploy('ci', '--verbose', '--yes'));
+
+    const { History } = await api.root('GET', STACK);
+    for (const { Number: Revision } of History) {
+      printed.push(await api.root('GET', `${STACK}/revisions/${Revision}/changes`));
+      if (Revision < History.length) printed.push(await api.root('POST', `${STACK}/rollback?dry-run=true`, { Revision }));
+    }
+    // This brings back a spec from a revision that the next plan does not compare.
+    write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: plain}, db: {image: busybox}}' });
+    const { Version, Spec } = await api.root('GET', '/services/site_web');
+    await api.root('POST', `/services/site_web/update?version=${Version.Index}&rollback=previous`, Spec);
+    printed.push(await plan('ci', '--verbose'));
+    expect(JSON.stringify(printed)).not.toContain('marker');
+  },
+);
+
+test('a plan shows a command that has only a default, and hides all commands of a 0.5 revision with variables', async () => {
+  const Services = [{ Spec: stackService('site_web', { Args: ['serve', 'marker'] }) }];
+  await api.root('POST', `${STACK}/deploy`, { Services, Checkout: { SuppliedVariables: ['KEY'] } });
+  await finish();
+  writeProject(`command: "serve \${PORT:-80}"`, {});
+  expect(JSON.stringify(await deploy('ci', '--yes'))).not.toContain('marker');
+  writeProject(`command: "serve \${PORT:-81}"`, {});
+  expect((await plan('ci')).output).toContain('serve 80 -> serve 81');
 });
 
 test("an operator's variable gains no privileges through an administrator's deployment", async () => {

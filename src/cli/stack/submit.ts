@@ -55,7 +55,7 @@ export function withSubmitOptions(command: Command): Command {
   return command
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('--verbose', 'Show every note, every field of new services, and all output of builds')
-    .option('--show-values', 'Show the values of environment variables and driver options in the plan')
+    .option('--show-values', 'Show the values of variables and driver options in the plan')
     .option('-y, --yes', 'Apply the plan without a prompt')
     .option('-d, --detach', 'Return as soon as the deployment has started')
     .option('--timeout <duration>', 'Fail after this long without progress (default: 10m)')

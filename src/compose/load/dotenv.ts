@@ -1,9 +1,16 @@
 import { fail, type Location } from '../diagnostics.ts';
 import { cut } from '../records.ts';
 import { interpolate } from './interpolate.ts';
-import { PREVIEW_VARIABLE, templateOf } from './templates.ts';
+import { templateOf } from './templates.ts';
 import type { Scope } from './tree.ts';
-import { type Lookup, trustedVariable, type Variable, type VariableMap, withFallback } from './variables.ts';
+import {
+  type Lookup,
+  PREVIEW_VARIABLE,
+  trustedVariable,
+  type Variable,
+  type VariableMap,
+  withFallback,
+} from './variables.ts';
 
 export interface TextFile {
   /** The name of the file in locations. */

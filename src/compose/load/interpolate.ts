@@ -2,7 +2,7 @@ import { MAX_DEPTH } from '../budget.ts';
 import { fail, type Location } from '../diagnostics.ts';
 import { changedAt, charge, type Scope, type Tree } from './tree.ts';
 import { requireTrusted } from './trust.ts';
-import type { ComparedValue, Lookup, Variable } from './variables.ts';
+import { type Lookup, PREVIEW_VARIABLE, type Variable } from './variables.ts';
 
 /** Stands for a required variable that only an untrusted value sets. No path and no stored value has a null byte. */
 const REQUIRED_PLACEHOLDER = '\0';
@@ -16,6 +16,8 @@ interface Resolver {
   required(name: string, advice: string): string;
   /** Is called for each reference that produces text. */
   produced?(name: string): void;
+  /** Is called for each reference whose text is the value of its variable, and neither a default nor an alternative. */
+  inserted?(name: string): void;
 }
 
 /** Substitutes the variables in all strings of a tree. Keys are left as they are. */
@@ -27,8 +29,15 @@ export function interpolateTree(tree: Tree, scope: Scope): Tree {
     return { ...tree, entries: new Map(entries) };
   }
   if (typeof tree.value !== 'string' || !tree.value.includes('$')) return tree;
-  const { value, changedBy } = interpolate(tree.value, (name) => scope.variables.get(name), tree.at, scope);
-  return { ...tree, value, at: changedAt(tree.at, changedBy) };
+  const {
+    value,
+    changedBy,
+    inserted = [],
+  } = interpolate(tree.value, (name) => scope.variables.get(name), tree.at, scope);
+  // Ruche sets these two itself, so they are no secrets.
+  const variables = inserted.filter((name) => name !== PREVIEW_VARIABLE && name !== 'COMPOSE_PROJECT_NAME');
+  const at = changedAt(tree.at, changedBy);
+  return { ...tree, value, at: variables.length === 0 ? at : { ...at, variables } };
 }
 
 /**
@@ -38,8 +47,9 @@ export function interpolateTree(tree: Tree, scope: Scope): Tree {
  * @throws `compose-rejected` for an invalid reference, for a required variable without a value, or if an untrusted value makes the
  *   text read a variable of the caller's environment, as `${A:+$B}` can.
  */
-export function interpolate(text: string, lookup: Lookup, at: Location, scope: Scope): ComparedValue {
+export function interpolate(text: string, lookup: Lookup, at: Location, scope: Scope): Omit<Variable, 'source'> {
   const used = new Map<string, Variable>();
+  const insertedDirectly = new Set<string>();
   const value = substitute(text, at, scope, {
     value(name) {
       const variable = lookup(name);
@@ -49,9 +59,13 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
     unset: (name, isNested) => unsetVariable(name, isNested, at, scope),
     required: (name, advice) => fail(at, `the required variable ${name} has no value: ${advice}`, 'missing-variable'),
     produced: (name) => scope.substituted.add(name),
+    inserted: (name) => insertedDirectly.add(name),
   });
+  const insertedIndirectly = [...insertedDirectly].flatMap((name) => used.get(name)?.inserted ?? []);
+  scope.budget.spend('values', insertedIndirectly.length, at);
+  const inserted = [...new Set([...insertedDirectly, ...insertedIndirectly])];
   const changedBy = [...new Set([...used.values()].flatMap((variable) => variable.changedBy))];
-  if (changedBy.length === 0) return { value, trustedValue: value, changedBy };
+  if (changedBy.length === 0) return { value, trustedValue: value, changedBy, inserted };
 
   scope.budget.spend('values', changedBy.length, at);
   const usedAnyway = new Set<string>();
@@ -65,7 +79,7 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
   });
   const readsShell = [...used].some(([name, { source }]) => source.kind === 'shell' && !usedAnyway.has(name));
   if (readsShell) requireTrusted(changedBy, at, 'a variable of your environment');
-  return { value, trustedValue, changedBy: trustedValue === value ? [] : changedBy };
+  return { value, trustedValue, changedBy: trustedValue === value ? [] : changedBy, inserted };
 }
 
 function substitute(text: string, at: Location, scope: Scope, resolver: Resolver, depth = 0): string {
@@ -88,6 +102,7 @@ function substitute(text: string, at: Location, scope: Scope, resolver: Resolver
       reference.lastIndex = end + 1;
     }
     if (name !== undefined && value !== '') resolver.produced?.(name);
+    if (name !== undefined && !operator.endsWith('+') && resolver.value(name)) resolver.inserted?.(name);
     scope.budget.spend('values', 1, at);
     scope.budget.spend('bytes', value.length, at);
     result += text.slice(position, match.index) + value;

@@ -11,13 +11,13 @@ import { interpolateTree } from './interpolate.ts';
 import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
-import { PREVIEW_VARIABLE } from './templates.ts';
 import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
 import { requireTrusted } from './trust.ts';
 import {
   type ClusterValue,
   type KeptVariableFiles,
   ObservedVariables,
+  PREVIEW_VARIABLE,
   shellVariables,
   trustedVariable,
   type VariableMap,

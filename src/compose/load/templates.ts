@@ -7,14 +7,12 @@ import type { Scope } from './tree.ts';
 import {
   type ClusterValue,
   type Lookup,
+  PREVIEW_VARIABLE,
   trustedVariable,
   type Variable,
   type VariableSource,
   withFallback,
 } from './variables.ts';
-
-/** The only variable of the caller that a kept reference sees. */
-export const PREVIEW_VARIABLE = 'RUCHE_PREVIEW';
 
 /** A fallback with more entries is replaced by its value, because a template could otherwise double with each line of a file. */
 const MAX_FALLBACK_ENTRIES = 64;

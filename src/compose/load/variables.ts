@@ -1,6 +1,9 @@
 import type { VariableTemplate } from '../../model/index.ts';
 import type { UntrustedValue } from '../diagnostics.ts';
 
+/** The only variable of the caller that a kept reference sees. */
+export const PREVIEW_VARIABLE = 'RUCHE_PREVIEW';
+
 /** Where a value comes from. A `path` is absolute. */
 export type VariableSource =
   /** The environment of the caller. */
@@ -25,7 +28,7 @@ export interface ClusterValue {
 export type KeptVariableFiles = ReadonlyMap<string, ReadonlyMap<string, ClusterValue>>;
 
 /** A value, and what it would be if the cluster had supplied no untrusted values. */
-export interface ComparedValue {
+interface ComparedValue {
   readonly value: string;
   /** It is `undefined` for a variable that would not be set. */
   readonly trustedValue: string | undefined;
@@ -35,6 +38,8 @@ export interface ComparedValue {
 
 export interface Variable extends ComparedValue {
   readonly source: VariableSource;
+  /** The names of the other variables whose values are a part of this one, directly or through further references. */
+  readonly inserted?: readonly string[];
   /** Only a line of a file has it, and only if that line has references. */
   readonly template?: VariableTemplate | undefined;
 }

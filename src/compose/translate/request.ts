@@ -15,10 +15,11 @@ export function stackRequestOf(
 ): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
-    Services: services.map(({ spec, dependsOn, pullPolicy, build }) => ({
+    Services: services.map(({ spec, dependsOn, pullPolicy, build, variableFields = {} }) => ({
       Spec: spec,
       PullPolicy: pull ?? policyOf(pullPolicy),
       ...(build !== undefined && { IsBuilt: true }),
+      VariableFields: variableFields,
       DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
         Service: names.get(service) ?? service,
         Condition: condition,

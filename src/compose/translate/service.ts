@@ -37,6 +37,7 @@ import { translatePorts } from './ports.ts';
 import type { RelativeMounts, SingleFile } from './relative-mounts.ts';
 import type { StackBuild, StackDependency, StackService } from './stack.ts';
 import { validateSpec } from './validate.ts';
+import { variableFields } from './variable-fields.ts';
 
 /** The label in which `docker stack deploy` records the image as the file names it. */
 const IMAGE_LABEL = 'com.docker.stack.image';
@@ -158,6 +159,7 @@ export function translateService(
       absolutePaths: unlessEmpty(absolutePaths),
       hasImageKey: build && service.image !== undefined,
       pullPolicy: service.pull_policy,
+      variableFields: unlessEmpty(variableFields(service, spec, place)),
     }),
   };
 }

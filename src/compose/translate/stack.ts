@@ -1,4 +1,4 @@
-import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/index.ts';
+import type { NetworkSpec, SecretSpec, ServiceSpec, VariableFields } from '../../model/index.ts';
 import type { Location, Note } from '../diagnostics.ts';
 import type { ComposeBuild } from '../load/schema.ts';
 
@@ -40,6 +40,8 @@ export interface StackService {
   readonly hasImageKey?: boolean;
   /** The key `pull_policy`, such as `always`, `missing` or `build`. */
   readonly pullPolicy?: string;
+  /** It is absent if no command or label has the value of a variable. */
+  readonly variableFields?: VariableFields;
 }
 
 /** The source of a bind mount that becomes a volume only because the project is in this directory. */

@@ -1,6 +1,6 @@
 import type { Static } from 'typebox';
 import { configSpecSchema } from '../config/config.ts';
-import { bool, list, pointer, string, stringEnum, struct, uint32 } from '../json/schema.ts';
+import { bool, list, map, pointer, string, stringEnum, struct, uint32 } from '../json/schema.ts';
 import { networkCreateSchema } from '../network/network.ts';
 import { conflictResolutions } from '../project/directories.ts';
 import { serviceSpecSchema } from '../service/service-spec.ts';
@@ -37,6 +37,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       PullPolicy: stringEnum('string', ...pullPolicies),
       /** The project builds the image. A volume at a path where that image has files is then scratch space. */
       IsBuilt: bool(),
+      /** The names of the variables in each command and label, which plans then hide. Without it, that is unknown. */
+      VariableFields: pointer(map(list(string()))),
     }),
   ),
   Networks: list(networkCreateSchema),

@@ -47,6 +47,9 @@ export interface RevisionPayload {
   readonly External?: true;
 }
 
+/** The names of the variables whose values are in each command and label of a service. A key is a field of a plan, such as `labels.token`. */
+export type VariableFields = Readonly<Record<string, readonly string[]>>;
+
 /** What the manager has recorded about the files and variables of a revision. See docs/design/checkouts.md. */
 export interface RevisionInputs {
   /** The keys of the inputs, grouped by their authors. Administrators are not listed. */
@@ -55,6 +58,8 @@ export interface RevisionInputs {
   readonly VariablesGeneration: number;
   /** The names of the variables that had a value, from any source. It is absent if a client or manager before version 0.6 was involved. */
   readonly VariablesWithValues?: readonly string[];
+  /** By the name of the service. A service has no entry if a client or manager before version 0.6 has deployed it. */
+  readonly VariableFields?: Readonly<Record<string, VariableFields>>;
 }
 
 /** Everything that a revision runs. It contains registry credentials and variables, so clients must not receive it as it is. */

@@ -36,6 +36,7 @@ import { urlStatuses, userNamespaceCaveats } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { ingressEnvironment } from '../ingress/operations.ts';
 import { compareFields } from './fields.ts';
+import { hidingFor } from './hidden-fields.ts';
 
 /** Lists the stored stacks and those that exist only as labels, by name. Reads all services. */
 export function listStacks(view: View): StackSummary[] {
@@ -87,7 +88,7 @@ export function describeRevision(view: View, stack: StoredStack, record: Revisio
 /**
  * Compares a revision with the one that ran when it was submitted, or else with the one before it.
  *
- * @param showsValues See `compareFields`.
+ * @param showsValues Includes the values that may contain a password.
  */
 export function describeRevisionChanges(
   view: View,
@@ -105,9 +106,11 @@ export function describeRevisionChanges(
     return new Map(services.map((service) => [service.Spec.Name ?? '', service]));
   };
   const [before, after] = [servicesOf(base), servicesOf(record)];
+  const compared = [base ?? record, record].map((revision) => contentOf(view, stack, revision.Number));
+  const hidingOf = showsValues ? undefined : hidingFor(view, stack.Spec.Name, compared);
   const Services: RevisionChanges['Services'] = [];
   for (const [Name, service] of after) {
-    const Fields = compareFields(view, before.get(Name), service, showsValues);
+    const Fields = compareFields(view, before.get(Name), service, hidingOf?.(Name));
     if (Fields.length > 0) Services.push({ Name, Action: before.has(Name) ? 'update' : 'create', Fields });
   }
   for (const Name of before.keys()) if (!after.has(Name)) Services.push({ Name, Action: 'remove', Fields: [] });

@@ -93,16 +93,20 @@ const impliedFields = new Map([
 ]);
 const DEFAULT_FILE_MODE = 0o444;
 
+/** Reports whether a field contains the value of a variable. `texts` are its values before and after a change. */
+export type Hiding = (field: string, texts: readonly string[]) => boolean;
+
 /**
  * Lists the fields that differ. Without `before`, these are the fields that differ from the defaults.
  *
- * @param showsValues Includes the values that `docker service inspect` hides from viewers, such as those of variables.
+ * @param hiding Selects the fields to hide, in addition to those that `docker service inspect` hides from viewers. Without it, all
+ *   values are included.
  */
 export function compareFields(
   view: View,
   before: RevisionService | undefined,
   after: RevisionService,
-  showsValues: boolean,
+  hiding: Hiding | undefined,
 ): FieldChange[] {
   // A version without a pin accepts whichever image its tag was resolved to.
   const comparable = before && after.Pin === undefined ? withoutPin(before) : before;
@@ -119,9 +123,15 @@ export function compareFields(
     if (before === undefined && impliedFields.get(Field) === After) return [];
     const Action = Before === undefined ? 'add' : After === undefined ? 'remove' : 'change';
     const isSensitive = [old, current].some(({ plain, redacted }) => plain.get(Field) !== redacted.get(Field));
-    if (isSensitive && !showsValues) return { Field, Action, Redacted: true };
+    const texts = [Before, After].filter((text) => text !== undefined);
+    if (hiding !== undefined && (isSensitive || hiding(Field, texts))) return { Field, Action, Redacted: true };
     return { Field, Action, ...(Before !== undefined && { Before }), ...(After !== undefined && { After }) };
   });
+}
+
+/** Returns the text of each field of a service, including the hidden ones. */
+export function plainFields(view: View, service: RevisionService): ReadonlyMap<string, string> {
+  return fieldsOf(view, service).plain;
 }
 
 function withoutPin({ Spec, DependsOn }: RevisionService): RevisionService {

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import type { FieldChange, Plan } from '../../../contract/index.ts';
 import {
   asRevisionService,
+  baseRevision,
   contentOf,
   type DeploymentPlan,
   type Finding,
@@ -21,7 +22,8 @@ import {
   updatePolicy,
 } from '../../../model/index.ts';
 import { warningDetails } from '../warnings.ts';
-import { compareFields } from './fields.ts';
+import { compareFields, type Hiding } from './fields.ts';
+import { exposedVariableWarnings, hidingFor } from './hidden-fields.ts';
 
 /**
  * Identifies what a decision takes from the cluster and from registries. With the same request, an equal fingerprint means
@@ -51,18 +53,21 @@ export function fingerprintOf({ proposed, submission }: DeploymentPlan): string 
 /**
  * Describes a decision, except for what needs a forecast. It must run before the store changes.
  *
- * @param showsValues See `compareFields`. The content of a secret or config is never part of a plan.
+ * @param showsValues Includes the values that may contain a password. The content of a secret or config is never part of a plan.
  */
 export function describePlan(decision: DeploymentPlan, showsValues: boolean): Plan {
   const { view, proposed, submission } = decision;
   const { changes } = submission;
   const stored = view.get('stack', stackId(proposed.stack));
+  const compared = [baseRevision(view, proposed.stack)?.content ?? [], proposed.content].flat();
+  const hidingOf = showsValues ? undefined : hidingFor(view, proposed.stack, compared);
   const ManualChanges = (stored === undefined ? [] : manualChanges(view, stored)).map(({ name, recorded, live }) => {
     if (live === undefined) return { Name: name, Action: 'remove', Fields: [] } as const;
     if (recorded === undefined) return { Name: name, Action: 'create', Fields: [] } as const;
     const actual = asRevisionService(live);
     // A revision without a pin accepts any image.
-    const Fields = compareFields(view, recorded, recorded.Pin ? actual : { ...recorded, Spec: live.Spec }, showsValues);
+    const comparable = recorded.Pin ? actual : { ...recorded, Spec: live.Spec };
+    const Fields = compareFields(view, recorded, comparable, hidingOf?.(name));
     return { Name: name, Action: 'update', Fields } as const;
   });
   const manualFields = new Map(ManualChanges.map(({ Name, Fields }) => [Name, Fields]));
@@ -74,14 +79,16 @@ export function describePlan(decision: DeploymentPlan, showsValues: boolean): Pl
     ...(submission.adopted !== undefined && { Adopts: submission.adopted }),
     Unchanged: submission.transaction === undefined,
     Fingerprint: fingerprintOf(decision),
-    Changes: changes.map((change) => describeChange(decision, change, manualFields.get(change.name), showsValues)),
+    Changes: changes.map((change) =>
+      describeChange(decision, change, manualFields.get(change.name), hidingOf?.(change.name)),
+    ),
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     Data: [],
     DataWarnings: [],
     Warnings: [],
   };
-  return withFindings(plan, decision.findings);
+  return withFindings(plan, [...decision.findings, ...exposedVariableWarnings(decision, plan)]);
 }
 
 /** Adds findings to the lists of a plan. A client has the user confirm `DataWarnings`, which are the questions. */
@@ -103,12 +110,12 @@ function describeChange(
   { proposed: { view }, submission }: DeploymentPlan,
   change: ServiceChange,
   manual: readonly FieldChange[] = [],
-  showsValues: boolean,
+  hiding: Hiding | undefined,
 ): Plan['Changes'][number] {
   const { name, action, startsTasks, reason, live, desired } = change;
   const spec = desired?.Spec ?? live?.Spec ?? {};
   const hasFields = desired !== undefined && action !== 'none';
-  const fields = hasFields ? compareFields(view, live && asRevisionService(live), desired, showsValues) : [];
+  const fields = hasFields ? compareFields(view, live && asRevisionService(live), desired, hiding) : [];
   const changedManually = new Set(manual.map(({ Field }) => Field));
   const { started, replaced, stopped } = taskEffects(view, change);
   const dataStop = action === 'update' && replaced === 0 && !isJob(spec) ? submission.dataStops?.get(name) : undefined;

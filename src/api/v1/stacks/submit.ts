@@ -23,7 +23,6 @@ import { checkDataRollback } from './data-rollback.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
-import { withoutStoredValues } from './variables.ts';
 
 export interface SubmitRequest {
   readonly request: PlanRequest;
@@ -108,7 +107,7 @@ async function submit(
   };
 
   const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
-  const described = withoutStoredValues(planned.view, describePlan(planned, showsValues), showsValues);
+  const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
   // These checks read files and snapshots on the nodes, which only an authorized request may do.

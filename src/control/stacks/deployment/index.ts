@@ -14,7 +14,7 @@ export { manualChanges, onlyMoves, taskEffects } from './plan/change-effects.ts'
 export { checksBeforeColocation } from './plan/colocation.ts';
 export type { FoundVolume, VolumeInventory } from './plan/existing-volumes.ts';
 export type { AnonymousData, ImagePaths } from './plan/implicit-volumes.ts';
-export { inputAuthors } from './plan/input-authors.ts';
+export { inputAuthors, usedStoredVariables } from './plan/input-authors.ts';
 export {
   type Caller,
   type PlanInputs,
@@ -64,4 +64,4 @@ export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { nextRestoreWrite, trashExpiryLoop, trashPurge } from './trash.ts';
-export { containsValue, decideVariableChange, variableStatuses, withoutVariables } from './variables.ts';
+export { decideVariableChange, variableStatuses, withoutVariables } from './variables.ts';

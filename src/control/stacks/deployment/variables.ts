@@ -192,7 +192,7 @@ function staleCopyWarning(
 }
 
 /** Reports whether the value of a variable has probably been substituted into a text. */
-export function containsValue(text: string | undefined, value: string): boolean {
+function containsValue(text: string | undefined, value: string): boolean {
   return value.length >= MIN_RECOGNIZED_CHARACTERS && text !== undefined && text.includes(value);
 }
 

@@ -25,7 +25,7 @@ import {
 import type { View } from '../../../../store/index.ts';
 import { payloadsOf } from '../../../services/rotated/index.ts';
 import { invalidStack } from '../revisions/errors.ts';
-import { nameOfSpec } from '../revisions/lookup.ts';
+import { baseRevision, nameOfSpec } from '../revisions/lookup.ts';
 import { seriesName } from '../revisions/payload-versions.ts';
 import { buildKey, findKeptPayload, inputRevision, inputStackOf } from './previews.ts';
 import type { InheritedInput, ProposedRevision } from './proposed-revision.ts';
@@ -40,6 +40,11 @@ const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Pa
 /** Returns the authors of a revision's inputs by their keys. */
 export function recordedAuthors(content: RevisionContent | undefined): ReadonlyMap<string, readonly Author[]> {
   return new Map(content?.Inputs?.Groups.flatMap(({ Authors, Keys }) => Keys.map((key) => [key, Authors] as const)));
+}
+
+/** Reports whether any variable of `ruche env` has reached a revision. */
+export function usedStoredVariables(content: RevisionContent): boolean {
+  return [...recordedAuthors(content).keys()].some((key) => key.startsWith('variable '));
 }
 
 /** Returns the authors of what a client reads before it deploys a stack: stored variables by name, and kept files and directories by path. */
@@ -81,7 +86,13 @@ export function withAuthors(
   // The services that a partial deployment leaves out still have the earlier values.
   const generation = kept?.size ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
   const VariablesWithValues = variablesWithValues(proposed, request, base);
-  const Inputs = { Groups, VariablesGeneration: generation ?? 0, ...(VariablesWithValues && { VariablesWithValues }) };
+  const VariableFields = variableFields(proposed, request);
+  const Inputs = {
+    Groups,
+    VariablesGeneration: generation ?? 0,
+    ...(VariablesWithValues && { VariablesWithValues }),
+    ...(VariableFields && { VariableFields }),
+  };
   return { ...proposed, inherited, content: { ...content, Inputs } };
 }
 
@@ -95,6 +106,16 @@ function variablesWithValues(
   const ofKeptServices = kept?.size ? base?.Inputs?.VariablesWithValues : [];
   if (ofRequest === undefined || ofKeptServices === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return undefined;
   return [...new Set([...ofRequest, ...ofKeptServices])].sort();
+}
+
+/** Returns the commands and labels with variables, by service. The services that a partial deployment leaves out keep their entries. */
+function variableFields({ view, stack, kept }: ProposedRevision, { Services = [] }: StackRequest) {
+  if (!hasFeatureLevel(view, LEVEL_0_6)) return undefined;
+  const earlier = Object.entries(baseRevision(view, stack)?.content.Inputs?.VariableFields ?? {});
+  const entries = earlier.filter(([name]) => kept?.has(name));
+  for (const { Spec = {}, VariableFields } of Services)
+    if (VariableFields !== undefined) entries.push([nameOfSpec(Spec), VariableFields]);
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
 class Attribution {

@@ -200,7 +200,11 @@ function checkRevision(proposed: ProposedRevision, changes: readonly ServiceChan
 function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
   // Ignore notes and absolute paths, which can differ between two checkouts of the same release.
   const { Notes: _notes, AbsolutePaths: _paths, ...record } = Checkout;
-  return { record, generation: Inputs?.VariablesGeneration ?? 0 };
+  // Later plans must hide a command that now comes from a variable, even if its text has not changed.
+  const hiddenFields = Object.entries(Inputs?.VariableFields ?? {}).flatMap(([service, fields]) =>
+    Object.keys(fields).map((field) => `${service} ${field}`),
+  );
+  return { record, generation: Inputs?.VariablesGeneration ?? 0, hiddenFields: hiddenFields.sort() };
 }
 
 /**
