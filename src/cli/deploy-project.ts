@@ -8,6 +8,7 @@ import {
   loadProject,
   locateProject,
   type Note,
+  type ProjectRequest,
   type Stack,
   type StackPayload,
   type StackService,
@@ -30,11 +31,11 @@ import { localFiles, projectPath, withFile } from './project-files.ts';
 const MAX_LISTED_PORTS = 4;
 
 export interface ProjectFlags extends CheckoutFlags {
-  readonly file?: readonly string[];
+  readonly file?: readonly string[] | undefined;
   readonly projectName?: string;
   readonly name?: string;
   readonly preview?: string;
-  readonly envFile?: readonly string[];
+  readonly envFile?: readonly string[] | undefined;
   readonly profile?: readonly string[];
   readonly build?: boolean;
   readonly withRegistryAuth?: true;
@@ -70,36 +71,8 @@ export async function readStack(
   keys: readonly string[] = [],
   cluster = emptyCluster,
 ): Promise<LoadedStack> {
-  const workingDirectory = projectPath(process.cwd());
-  const source = flags.file?.includes('-')
-    ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
-    : localFiles;
-  const filesRead = new Set<string>();
-  const read = (path: string) => {
-    filesRead.add(path);
-    return source.read(path);
-  };
-  const request = {
-    files: { ...source, read },
-    variables: shellVariables(flags),
-    workingDirectory,
-    composeFiles: flags.file?.map(projectPath),
-    envFiles: flags.envFile?.map(projectPath),
-    profiles: flags.profile,
-    name: flags.projectName ?? flags.name,
-  };
-  const location = locateProject(request);
-  const name = flags.preview === undefined ? location.name : stackOfPreview(location.name, flags.preview);
-  const checkout = await Checkout.open({ ...location, name }, await cluster.readDeployed(name), flags);
-  // Deployed variables must not redirect the deployment to another stack.
-  const loaded = loadProject({
-    ...request,
-    name: location.name,
-    keptVariableFiles: keptVariableFiles(checkout),
-    storedVariables: storedVariables(checkout),
-    skipsBuilds: flags.build === false,
-    sendsRegistryLogins: flags.withRegistryAuth === true,
-  });
+  const { request, checkout, filesRead } = await openCheckout(flags, cluster.readDeployed);
+  const loaded = loadProject(request);
   const project = flags.preview === undefined ? loaded : asPreview(loaded, flags.preview);
   compareVariables(checkout, project.variableUsage, request.variables);
   const files = checkoutFiles(checkout, request.files);
@@ -120,10 +93,49 @@ export async function readStack(
   checkCacheDestinations(selected, project.directory);
   // The user has chosen these files, and not the project.
   for (const path of [...(flags.file ?? []), ...(flags.envFile ?? [])])
-    filesRead.delete(posix.resolve(workingDirectory, projectPath(path)));
+    filesRead.delete(posix.resolve(request.workingDirectory, projectPath(path)));
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
   return { ...packed, existingVolumes, outsideFiles, checkout };
+}
+
+/**
+ * Finds the project, and adds the variables from the cluster to the request that loads it.
+ *
+ * @returns `filesRead` collects the paths that are read through the request.
+ */
+export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterReader['readDeployed']) {
+  const workingDirectory = projectPath(process.cwd());
+  const source = flags.file?.includes('-')
+    ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
+    : localFiles;
+  const filesRead = new Set<string>();
+  const read = (path: string) => {
+    filesRead.add(path);
+    return source.read(path);
+  };
+  const local = {
+    files: { ...source, read },
+    variables: shellVariables(flags),
+    workingDirectory,
+    composeFiles: flags.file?.map(projectPath),
+    envFiles: flags.envFile?.map(projectPath),
+    profiles: flags.profile,
+    name: flags.projectName ?? flags.name,
+  };
+  const location = locateProject(local);
+  const name = flags.preview === undefined ? location.name : stackOfPreview(location.name, flags.preview);
+  const checkout = await Checkout.open({ ...location, name }, await readDeployed(name), flags);
+  const request: ProjectRequest = {
+    ...local,
+    // Deployed variables must not redirect the deployment to another stack.
+    name: location.name,
+    keptVariableFiles: keptVariableFiles(checkout),
+    storedVariables: storedVariables(checkout),
+    skipsBuilds: flags.build === false,
+    sendsRegistryLogins: flags.withRegistryAuth === true,
+  };
+  return { request, checkout, filesRead };
 }
 
 /** `RUCHE_PREVIEW` lets a project tell an application the URL of its preview. */

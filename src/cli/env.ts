@@ -2,21 +2,14 @@ import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { Command } from 'commander';
-import { formatTimestamp } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
-import {
-  describeVariableUpdate,
-  GENERATED_PASSWORD_BYTES,
-  type RequestOf,
-  VARIABLE_STATES,
-  v1,
-  writtenValues,
-} from '../contract/index.ts';
+import { describeVariableUpdate, GENERATED_PASSWORD_BYTES, type RequestOf, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import type { ListVariablesFlags } from './env-list.ts';
 import { cliError } from './errors.ts';
 import { readFileOrStdin } from './input-files.ts';
-import { type ListFlags, quietOption } from './options.ts';
-import { alignColumns, printNote, printPlain, printResult } from './output.ts';
+import { collect, quietOption } from './options.ts';
+import { printNote, printPlain } from './output.ts';
 import { requireStack, type StackFlag } from './project.ts';
 import { prompt } from './prompt.ts';
 
@@ -32,11 +25,17 @@ export function registerEnv(program: Command): void {
     );
 
   subcommand('ls')
-    .description('List the variables, and whether they are deployed')
+    .description('List the variables, where the next deployment gets each of them, and whether they are deployed')
+    .option('-f, --file <file>', 'Compose file (repeatable; default: compose.yaml and its override)', collect)
+    .option('--env-file <file>', 'File with variables (repeatable; default: .env)', collect)
     .option('--show-values', 'Also print the values. This is only for operators of the stack')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption().conflicts('showValues'))
-    .action(list);
+    .action(async (flags: ListVariablesFlags) => {
+      // The Compose loader would slow down the start of every other command.
+      const { listVariables } = await import('./env-list.ts');
+      await listVariables(flags);
+    });
 
   subcommand('set')
     .description('Set variables for the next deployment')
@@ -69,27 +68,6 @@ export function registerEnv(program: Command): void {
 
 const stackOf = ({ stack }: EnvFlags) => requireStack(stack, 'a stack with --stack');
 const hasValue = (assignment: string) => assignment.includes('=');
-
-async function list(flags: EnvFlags & ListFlags & { readonly showValues?: true }): Promise<void> {
-  const name = await stackOf(flags);
-  const daemon = await resolveDaemon(flags);
-  const listed = await fetchApi(daemon, v1('GET /stacks/{name}/variables', { name }));
-  if (flags.quiet) return printPlain(...listed.filter(({ State }) => State !== 'removed').map(({ Name }) => Name));
-  const checkout = flags.showValues && (await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name })));
-  const values = checkout && writtenValues(checkout.Variables);
-  const variables = listed.map((variable) => ({ ...variable, Value: values?.get(variable.Name) }));
-  const rows = variables.map(({ Name, State, UpdatedAt, Value = '' }) => [
-    Name,
-    VARIABLE_STATES[State],
-    formatTimestamp(UpdatedAt),
-    Value,
-  ]);
-  printResult(
-    flags,
-    variables,
-    ...alignColumns([['NAME', 'STATE', 'CHANGED', flags.showValues ? 'VALUE' : ''], ...rows]),
-  );
-}
 
 /** A script can repeat this without locking an application out of its database. */
 function generate(names: readonly string[]): Update {

@@ -14,8 +14,9 @@ export {
   locateProject,
   type ProjectLocation,
   type ProjectRequest,
+  traceVariables,
 } from './load/project.ts';
-export type { ClusterValue, KeptVariableFiles, VariableUsage } from './load/variables.ts';
+export type { ClusterValue, KeptVariableFiles, VariableSource, VariableUsage } from './load/variables.ts';
 export { serviceNameOf } from './translate/names.ts';
 export { maxPayloadBytes } from './translate/payloads.ts';
 export { asPreview } from './translate/preview.ts';

@@ -119,6 +119,7 @@ export {
   type DeployedCheckout,
   type DeploymentStatus,
   type FieldChange,
+  type ListedVariable,
   MAX_DEPLOYMENT_WAIT_MS,
   type Plan,
   type Revision,
@@ -170,8 +171,11 @@ export {
   shortenDigests,
 } from './wording/stacks.ts';
 export {
+  describeCopies,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
+  sourcesOf,
+  VARIABLE_SOURCES,
   VARIABLE_STATES,
   writtenValues,
 } from './wording/variables.ts';

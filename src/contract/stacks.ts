@@ -310,9 +310,20 @@ export type DeployedCheckout = Type.Static<typeof deployedCheckoutSchema>;
 
 const variableSchema = named(
   'StackVariable',
-  { Name: text(), State: oneOf('changed', 'removed', 'deployed', 'unused'), UpdatedAt: time() },
-  'The states `changed` and `removed` await a deployment.',
+  {
+    Name: text(),
+    Sources: Type.Optional(
+      list(
+        oneOf('stored', 'copy', 'kept'),
+        'The sources that have a value. The first one wins. A `copy` is a stored variable that version 0.5 took from `.env`, and `kept` is the deployed `.env`.',
+      ),
+    ),
+    State: Type.Optional(oneOf('changed', 'removed', 'deployed', 'unused')),
+    UpdatedAt: Type.Optional(time()),
+  },
+  'The states `changed` and `removed` await a deployment. A variable that only the deployed `.env` has lacks a state and a time.',
 );
+export type ListedVariable = Type.Static<typeof variableSchema>;
 
 const variableUpdateSchema = Type.Object(
   {
@@ -415,6 +426,7 @@ export const stackOperations = {
     id: 'listVariables',
     summary: 'List the stored variables of a stack, without their values',
     permission: ['stack', 'read'],
+    query: { kept: flag('With `true`, the list also has the variables of the deployed `.env`.') },
     response: list(variableSchema),
   },
   'POST /stacks/{name}/variables': {

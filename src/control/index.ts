@@ -346,6 +346,7 @@ export {
   usedStoredVariables,
   type VolumeInputs,
   type VolumeInventory,
+  variableSources,
   variableStatuses,
   volumeQueries,
   withoutVariables,

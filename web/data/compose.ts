@@ -1,6 +1,8 @@
 // The browser translates Compose files with the code of `ruche deploy`, so a manager never parses YAML.
 import {
+  type ClusterValue,
   formatDiagnostic,
+  type KeptVariableFiles,
   loadProject,
   locateProject,
   type MemoryFile,
@@ -8,6 +10,7 @@ import {
   stackRequestOf,
   translateProject,
 } from '../../src/compose/index.ts';
+import type { DeployedCheckout } from '../../src/contract/index.ts';
 import { send, v1 } from './api.ts';
 import type { StackChange } from './stacks.ts';
 
@@ -56,15 +59,27 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
     name: name.trim() || undefined,
   };
   const located = locateProject(request).name;
-  const { Generation, Values, Templates } = (await send(v1('GET /stacks/{name}/checkout', { name: located })))
-    .Variables;
-  // The project can read nothing but the files of the draft, which the user has supplied for this stack.
-  const stored = Object.entries(Values).map(
-    ([key, value]) => [key, { value, template: Templates?.[key], untrustedAuthors: [] }] as const,
+  const deployed = await send(v1('GET /stacks/{name}/checkout', { name: located }));
+  const { Generation, Values, Templates } = deployed.Variables;
+  const kept = keptVariableFiles(deployed, entries);
+  const project = loadProject({
+    ...request,
+    name: located,
+    storedVariables: clusterValues(Values, Templates),
+    keptVariableFiles: kept,
+  });
+  const { stored: Names, withValues: WithValues, files: variableFiles } = project.variableUsage;
+  const KeptPaths = [...kept.keys()]
+    .filter((path) => variableFiles.has(path))
+    .map((path) => path.slice(DIRECTORY.length));
+  const variableNotes = [
+    ...(Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`]),
+    ...KeptPaths.map((path) => `The variables of the deployed ${path} apply, because you have added no such file.`),
+  ];
+  const incompleteFiles = KeptPaths.filter(
+    (path) =>
+      variableFiles.get(DIRECTORY + path)?.kind === 'service' && !deployed.Record?.CompleteFiles?.includes(path),
   );
-  const project = loadProject({ ...request, name: located, storedVariables: new Map(stored) });
-  const { stored: Names, withValues: WithValues } = project.variableUsage;
-  const variableNotes = Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`];
   const stack = translateProject(project, files);
   const built = stack.services.find(({ build }) => build !== undefined);
   if (built !== undefined)
@@ -77,9 +92,46 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
     change: {
       name: stack.name,
       action: 'deploy',
-      body: { ...stackRequestOf(stack), Variables: { Generation, Names, WithValues } },
+      body: {
+        ...stackRequestOf(stack),
+        Variables: { Generation, Names, WithValues },
+        ...(KeptPaths.length > 0 && { KeptPaths, BaseRevision: deployed.Revision }),
+      },
     },
     notes: [...linesOf('info'), ...variableNotes],
-    warnings: linesOf('warning'),
+    warnings: [
+      ...linesOf('warning'),
+      ...incompleteFiles.map((path) => `The cluster has only those variables of ${path} that the project used before.`),
+    ],
   };
+}
+
+/** Returns the deployed `.env` and `env_file` files that a draft does not have, by absolute path. */
+function keptVariableFiles(
+  { Record: record }: DeployedCheckout,
+  draft: ReadonlyMap<string, MemoryFile>,
+): KeptVariableFiles {
+  const files = new Map<string, ReadonlyMap<string, ClusterValue>>();
+  for (const [path, values] of Object.entries(record?.VariableFiles ?? {})) {
+    if (draft.has(path) || path.startsWith('../')) continue;
+    const variables = clusterValues(values, record?.VariableTemplates?.[path]);
+    // The user has pasted the Compose file, so the paths of a checkout do not apply.
+    if (path === '.env') variables.delete('COMPOSE_FILE');
+    files.set(DIRECTORY + path, variables);
+  }
+  return files;
+}
+
+/** No author is untrusted, because the project can read nothing but the files of the draft, which the user has supplied for this stack. */
+function clusterValues(
+  values: Readonly<Record<string, string>>,
+  templates: Readonly<Record<string, ClusterValue['template']>> = {},
+): Map<string, ClusterValue> {
+  const templatesByName = new Map(Object.entries(templates));
+  return new Map(
+    Object.entries(values).map(([name, value]) => [
+      name,
+      { value, template: templatesByName.get(name), untrustedAuthors: [] },
+    ]),
+  );
 }

@@ -2,8 +2,11 @@ import { useMutation } from '@tanstack/react-query';
 import { type ComponentProps, useId, useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
 import {
+  describeCopies,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
+  sourcesOf,
+  VARIABLE_SOURCES,
   VARIABLE_STATES,
   writtenValues,
 } from '../../src/contract/wording/variables.ts';
@@ -22,15 +25,16 @@ const tones = { changed: 'warn', removed: 'warn', deployed: 'good', unused: 'idl
 
 type VariableProps = { stack: string; name: string };
 
-const listRequest = (name: string) => v1('GET /stacks/{name}/variables', { name });
+const listRequest = (name: string) => v1('GET /stacks/{name}/variables', { name, query: { kept: true } });
 
-/** The variables that `ruche env` keeps for the Compose files of a stack. */
+/** The variables that the cluster keeps for the Compose files of a stack: those of `ruche env`, and those of the deployed `.env`. */
 export function Variables({ stack }: { stack: string }) {
   const { data, error } = useApi(listRequest(stack), { everyMs: REFRESH_MS });
   if (data === undefined) return <Loading error={error} />;
   const shared = { denied: denial.operate(stack), outlivesButton: true };
-  const pending = data.filter(({ State }) => tones[State] === 'warn').map(({ Name }) => Name);
-  const storedNames = data.filter(({ State }) => State !== 'removed').map(({ Name }) => Name);
+  const pending = data.filter(({ State }) => State !== undefined && tones[State] === 'warn').map(({ Name }) => Name);
+  const storedNames = data.filter(({ State }) => State !== undefined && State !== 'removed').map(({ Name }) => Name);
+  const copies = describeCopies(data);
   return (
     <Card
       title="Variables"
@@ -48,16 +52,18 @@ export function Variables({ stack }: { stack: string }) {
       {pending.length > 0 && (
         <Notice tone="warn">Deploy the stack to apply the changes to {formatList(pending)}.</Notice>
       )}
+      {copies !== undefined && <Notice tone="warn">{copies}</Notice>}
       <Table
         rows={data.map((variable) => ({ ...variable, ID: variable.Name }))}
-        empty="The stack has no stored variables. The first one also imports those of the deployed .env."
+        empty="The stack has no stored variables and no deployed .env."
         columns={{
           Name: ({ Name }) => <span className="name">{Name}</span>,
           // The key hides a value again when it changes.
           Value: ({ Name, State, UpdatedAt }) =>
             State === 'removed' ? '–' : <Value key={UpdatedAt} stack={stack} name={Name} />,
-          Status: ({ State }) => <Badge tone={tones[State]} label={sentence(VARIABLE_STATES[State])} />,
-          Changed: ({ UpdatedAt }) => <Ago time={UpdatedAt} />,
+          Source: (variable) => describeSources(sourcesOf(variable)),
+          Status: ({ State }) => (State ? <Badge tone={tones[State]} label={sentence(VARIABLE_STATES[State])} /> : '–'),
+          Changed: ({ UpdatedAt }) => (UpdatedAt ? <Ago time={UpdatedAt} /> : '–'),
           Actions: ({ Name, State }) =>
             State !== 'removed' && (
               <span className="links">
@@ -75,12 +81,17 @@ export function Variables({ stack }: { stack: string }) {
   );
 }
 
+function describeSources(sources: ReturnType<typeof sourcesOf>): string {
+  const [source = '–', ...overridden] = sources.map((each) => VARIABLE_SOURCES[each]);
+  return overridden.length === 0 ? source : `${source}, overrides ${formatList(overridden)}`;
+}
+
 /** Reads a value on request. No cache keeps it. */
 function useValueRequest({ stack, name }: VariableProps) {
   return useMutation({
     mutationFn: async () => {
-      const { Variables } = await send(v1('GET /stacks/{name}/checkout', { name: stack }));
-      const value = writtenValues(Variables).get(name);
+      const deployed = await send(v1('GET /stacks/{name}/checkout', { name: stack }));
+      const value = writtenValues(deployed).get(name);
       if (value === undefined) throw new Error(`the variable ${name} has been removed`);
       return value;
     },
@@ -215,7 +226,7 @@ function Remove({ stack, name }: VariableProps) {
       body={{ Variables: [{ Name: name, Value: null }] }}
       command={`ruche env rm ${quote(name)}`}
     >
-      This deletes the stored value. The services keep theirs until the next deployment.
+      This deletes the value from the cluster. The services keep theirs until the next deployment.
     </ConfirmUpdate>
   );
 }

@@ -10,23 +10,21 @@ import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Command } from 'commander';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { succeed } from '../../../test/support/command.ts';
+import { runCommand } from '../../../test/support/run-command.ts';
 import { randomCases } from '../../../test/support/tier.ts';
 import type { ImagesPort } from '../../api/ports.ts';
 import type { VolumesPort } from '../../api/volumes-port.ts';
 import { directoryVolumeName, mountedFileName } from '../../compose/index.ts';
 import type { DeployedCheckout, Plan } from '../../contract/index.ts';
 import { computeDigest, type Digest } from '../../images/index.ts';
-import { isInProgress } from '../../model/index.ts';
+import { isInProgress, stackVariablesId } from '../../model/index.ts';
 import { type OpenImage, openFileSet } from '../../volumes/project/file-set.ts';
-import { registerDeploy } from '../deploy.ts';
 import { readStack } from '../deploy-project.ts';
 import { directoryError } from '../directories/errors.ts';
-import { registerEnv } from '../env.ts';
 
 const STACK = '/ruche/v1/stacks/site';
 const blobs = new Map<string, Buffer>();
@@ -153,31 +151,22 @@ function reattribute(checkout: string, umask: number, uid: number, seconds: numb
   }
 }
 
-async function command(...words: string[]) {
-  const program = new Command();
-  registerDeploy(program);
-  registerEnv(program);
-  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  try {
-    await program.parseAsync(words, { from: 'user' });
-    return { stdout: stdout.mock.calls.join(''), stderr: stderr.mock.calls.join('') };
-  } finally {
-    stdout.mockRestore();
-    stderr.mockRestore();
-  }
-}
-
 async function run(checkout: string, ...flags: string[]): Promise<Plan & { output: string; changed: string[] }> {
   const options = ['--socket', api.socket, ...'-p site --no-build --pull never --detach --json'.split(' ')];
-  const { stdout, stderr } = await command('deploy', '-f', join(root, checkout, 'compose.yaml'), ...options, ...flags);
+  const { stdout, stderr } = await runCommand(
+    'deploy',
+    '-f',
+    join(root, checkout, 'compose.yaml'),
+    ...options,
+    ...flags,
+  );
   const result: Plan = JSON.parse(stdout);
   const changed = result.Changes.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
   return { ...result, changed, output: stderr };
 }
 
 async function env(verb: string, ...args: string[]): Promise<string> {
-  const { stdout, stderr } = await command('env', verb, '--socket', api.socket, '-p', 'site', ...args);
+  const { stdout, stderr } = await runCommand('env', verb, '--socket', api.socket, '-p', 'site', ...args);
   return stdout + stderr;
 }
 
@@ -472,12 +461,12 @@ test('stored variables win over .env, lose to the shell and --env-file, and are 
 
   await api.root('POST', `${STACK}/rollback`, { Revision: 1 });
   await finish();
-  expect(await env('ls')).toMatch(/^NAME.*\nPASSWORD +not deployed.*\n$/);
+  expect(await env('ls')).toMatch(/\nPASSWORD +ruche env +deployed \.env +not deployed /);
   write('ci', { 'once.env': 'PASSWORD=option' });
   vi.stubEnv('MODE', 'shell');
   expect((await deploy('ci', '--env-file', join(root, 'ci/once.env'))).output).toContain('--env-file overrides');
   expect(await webEnvironment()).toEqual(['MODE=shell', 'PASSWORD=option']);
-  expect(await env('ls', '--show-values')).toMatch(/PASSWORD +unused .*sword=fish/);
+  expect(await env('ls', '--show-values')).toMatch(/PASSWORD .* unused .*sword=fish/);
 });
 
 test('a removed variable returns with a local .env, but not with the deployed one', async () => {
@@ -628,40 +617,41 @@ services:
 volumes: {files: {labels: {volume: $KEY}}, other: {}}
 `;
 
-test.each(['ruche env', '.env', 'the shell'])(
-  'no comparison prints a value from %s in a command or a label, even after its rotation and removal',
-  async (source) => {
-    const supply = async (value: string) => {
-      if (source === 'ruche env') await env('set', `KEY=${value}`);
-      if (source === '.env') write('ci', { '.env': `KEY=${value}` });
-      if (source === 'the shell') vi.stubEnv('KEY', value);
-    };
-    const printed: unknown[] = [];
-    write('ci', { 'compose.yaml': COMMANDS_AND_LABELS });
-    for (const value of ['marker-1', 'marker-2']) {
-      await supply(value);
-      printed.push(await deploy('ci', '--verbose', '--yes'));
-    }
-    if (source === 'ruche env') await env('rm', 'KEY');
-    write('ci', { 'compose.yaml': COMMANDS_AND_LABELS.replaceAll(/\$KEY|\$\{KEY\}/g, 'public') });
-    // The second deployment depends on what the partial one has recorded about the service that it left out.
-    printed.push(await deploy('ci', 'db', '--verbose', '--yes'));
-    expect((await plan('ci', '--show-values')).output).toContain('marker-2');
+test.each([
+  'ruche env',
+  '.env',
+  'the shell',
+])('no comparison prints a value from %s in a command or a label, even after its rotation and removal', async (source) => {
+  const supply = async (value: string) => {
+    if (source === 'ruche env') await env('set', `KEY=${value}`);
+    if (source === '.env') write('ci', { '.env': `KEY=${value}` });
+    if (source === 'the shell') vi.stubEnv('KEY', value);
+  };
+  const printed: unknown[] = [];
+  write('ci', { 'compose.yaml': COMMANDS_AND_LABELS });
+  for (const value of ['marker-1', 'marker-2']) {
+    await supply(value);
     printed.push(await deploy('ci', '--verbose', '--yes'));
+  }
+  if (source === 'ruche env') await env('rm', 'KEY');
+  write('ci', { 'compose.yaml': COMMANDS_AND_LABELS.replaceAll(/\$KEY|\$\{KEY\}/g, 'public') });
+  // The second deployment depends on what the partial one has recorded about the service that it left out.
+  printed.push(await deploy('ci', 'db', '--verbose', '--yes'));
+  expect((await plan('ci', '--show-values')).output).toContain('marker-2');
+  printed.push(await deploy('ci', '--verbose', '--yes'));
 
-    const { History } = await api.root('GET', STACK);
-    for (const { Number: Revision } of History) {
-      printed.push(await api.root('GET', `${STACK}/revisions/${Revision}/changes`));
-      if (Revision < History.length) printed.push(await api.root('POST', `${STACK}/rollback?dry-run=true`, { Revision }));
-    }
-    // This brings back a spec from a revision that the next plan does not compare.
-    write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: plain}, db: {image: busybox}}' });
-    const { Version, Spec } = await api.root('GET', '/services/site_web');
-    await api.root('POST', `/services/site_web/update?version=${Version.Index}&rollback=previous`, Spec);
-    printed.push(await plan('ci', '--verbose'));
-    expect(JSON.stringify(printed)).not.toContain('marker');
-  },
-);
+  const { History } = await api.root('GET', STACK);
+  for (const { Number: Revision } of History) {
+    printed.push(await api.root('GET', `${STACK}/revisions/${Revision}/changes`));
+    if (Revision < History.length) printed.push(await api.root('POST', `${STACK}/rollback?dry-run=true`, { Revision }));
+  }
+  // This brings back a spec from a revision that the next plan does not compare.
+  write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: plain}, db: {image: busybox}}' });
+  const { Version, Spec } = await api.root('GET', '/services/site_web');
+  await api.root('POST', `/services/site_web/update?version=${Version.Index}&rollback=previous`, Spec);
+  printed.push(await plan('ci', '--verbose'));
+  expect(JSON.stringify(printed)).not.toContain('marker');
+});
 
 test('a plan shows a command that has only a default, and hides all commands of a 0.5 revision with variables', async () => {
   const Services = [{ Spec: stackService('site_web', { Args: ['serve', 'marker'] }) }];
@@ -799,7 +789,7 @@ test('the references in kept files follow stored variables and previews, as thos
   }
   await deploy('ci');
   expect(await webEnvironment()).toEqual(['BUCKET=uploads', ...rest]);
-  expect(await env('ls')).toMatch(/KEY +deployed.*\nSIZE +deployed/);
+  expect(await env('ls')).toMatch(/KEY +ruche env +- +deployed.*SIZE +ruche env +- +deployed/s);
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
@@ -835,6 +825,77 @@ test('the values that version 0.5 has kept stay literal', async () => {
   await env('set', 'B=c');
   await deploy('ci');
   expect(await environmentFrom('ci')).toEqual(['A=pa$B', 'B=c']);
+});
+
+/** Returns the columns of `ruche env ls`, except for the time. */
+async function listed(...flags: string[]): Promise<string[]> {
+  const rows = (await env('ls', ...flags)).trimEnd().split('\n');
+  return rows.slice(1).map((row) => row.split(/ {2,}/).toSpliced(4, 1).join(' | '));
+}
+
+test('"env ls" names the source of each variable, and the sources that it overrides', async () => {
+  writeProject(`command: "$A $B $C \${D:-d} $E"`, { '.env': 'A=file\nB=file\nC=$B/c', 'once.env': 'B=option' });
+  await deploy('laptop');
+  await env('set', 'A=stored', 'B=stored');
+  vi.stubEnv('A', 'shell');
+  const from = (checkout: string) => ['--show-values', '-f', join(root, checkout, 'compose.yaml')];
+  const withDotenv = (dotenv: string) => [
+    `A | shell | ruche env, ${dotenv} | not deployed | shell`,
+    `B | ruche env | ${dotenv} | not deployed | stored`,
+    `C | ${dotenv} | - | - | $B/c`,
+    'D | default | - | -',
+    'E | not set | - | -',
+  ];
+  expect(await listed(...from('laptop'))).toEqual(withDotenv('.env'));
+  expect(await listed(...from('ci'))).toEqual(withDotenv('deployed .env'));
+  expect((await listed(...from('laptop'), '--env-file', join(root, 'laptop/once.env'))).slice(1, 3)).toEqual([
+    'B | once.env | ruche env | not deployed | option',
+    'C | not set | - | -',
+  ]);
+  // Outside a project, only the cluster counts.
+  expect(await listed('--show-values')).toEqual([
+    'A | ruche env | deployed .env | not deployed | stored',
+    ...withDotenv('deployed .env').slice(1, 3),
+  ]);
+  expect(await env('ls', '-q')).toBe('A\nB\n');
+
+  writeProject(`command: "\${REQUIRED:?}"`, {});
+  expect(await env('ls', ...from('ci'))).toMatch(/REQUIRED +not set.*may be incomplete.*REQUIRED has no value/s);
+});
+
+test('"env ls" flags the copies that version 0.5 has made of .env, until they are removed or confirmed', async () => {
+  await env('set', 'PASSWORD=old', 'MODE=old');
+  await api.swarm.manager()?.update((view) => {
+    const stored = view.get('stackVariables', stackVariablesId('site')) ?? expect.unreachable();
+    const Variables = stored.Internal.Variables.map((variable) => ({ ...variable, Generation: 0 }));
+    const object = { ...stored, Internal: { ...stored.Internal, Variables } };
+    return { preconditions: [], changes: [{ kind: 'put', table: 'stackVariables', object, newVersion: true }] };
+  }, new AbortController().signal);
+  const list = () => env('ls', '-f', join(root, 'laptop/compose.yaml'));
+  expect(await list()).toMatch(/MODE +ruche env \(0\.5 copy\) +\.env .*has copied MODE, PASSWORD from \.env/s);
+  await env('rm', 'MODE');
+  await env('set', 'PASSWORD=old');
+  expect(await list()).toMatch(/MODE +\.env .*PASSWORD +ruche env +\.env /s);
+  expect(await list()).not.toContain('0.5');
+});
+
+test('a request without a record, like that of the dashboard, applies removals and checks the author of the deployed .env', async () => {
+  writeProject('env_file: .env', { '.env': 'A=a\nB=b\nC=c' });
+  await deploy('laptop', ...(await asOperator('olga')));
+  await env('rm', 'A');
+  await env('set', 'B=stored');
+  const { Revision, Variables } = await api.root('GET', `${STACK}/checkout`);
+  const send = (container = {}) =>
+    api.root('POST', `${STACK}/deploy`, {
+      Services: [{ Spec: stackService('site_web', container) }],
+      Variables: { Generation: Variables.Generation, Names: ['B'] },
+      BaseRevision: Revision,
+      KeptPaths: ['.env'],
+    });
+  await expect(send({ CapabilityAdd: ['CAP_SYS_ADMIN'] })).rejects.toThrow('olga supplied the file .env');
+  await send();
+  await finish();
+  expect(await listed()).toEqual(['B | ruche env | - | deployed', 'C | deployed .env | - | -']);
 });
 
 test('an operator becomes the author of a kept file by changing a reference, but not by resolving it', async () => {

@@ -1,5 +1,5 @@
 import { equalCanonical, STACK_NAME, withoutFallbacks } from '../../model/index.ts';
-import { fail, type Note, quote } from '../diagnostics.ts';
+import { fail, type Note, type Problem, problemsOf, quote } from '../diagnostics.ts';
 import { stackError } from '../errors.ts';
 import { baseName, type ProjectFiles, parentOf, resolvePath } from '../files.ts';
 import { type ClientOptions, checkClientInputs } from './client-inputs.ts';
@@ -21,6 +21,7 @@ import {
   shellVariables,
   trustedVariable,
   type VariableMap,
+  type VariableTrace,
   type VariableUsage,
 } from './variables.ts';
 
@@ -72,7 +73,13 @@ export interface Project {
  * @throws `compose-rejected` for the first problem, or `compose-file-not-found`. Errors of `files` pass through.
  */
 export function loadProject(request: ProjectRequest): Project {
-  const { reader, paths, directory, name, scope } = openProject(request);
+  return readProject(openProject(request), request);
+}
+
+function readProject(
+  { reader, paths, directory, name, scope }: ReturnType<typeof openProject>,
+  request: ProjectRequest,
+): Project {
   const source = withDefaultContexts(combineFiles(reader, paths, scope), directory);
   const file = readField(fileField, source);
   const model = resolveModel({ reader, scope, source, file, name, profiles: request.profiles ?? [] });
@@ -83,6 +90,27 @@ export function loadProject(request: ProjectRequest): Project {
     .filter(({ type, read_only }) => type === 'bind' && !read_only)
     .map((mount) => mount.source ?? '');
   return { model, directory, source, writtenPaths, variableUsage: reader.variableUsage, notes: reader.notes };
+}
+
+/**
+ * Finds out where a project gets each of its variables from. That is most useful if a required variable has no value, so a problem in the
+ * services is returned instead of thrown. The variables that the project would have read after that point may then be missing.
+ *
+ * @throws As `locateProject` does.
+ */
+export function traceVariables(request: ProjectRequest): {
+  traces: ReadonlyMap<string, VariableTrace>;
+  problems: readonly Problem[];
+} {
+  const opened = openProject(request);
+  let problems: readonly Problem[] = [];
+  try {
+    readProject(opened, request);
+  } catch (error) {
+    problems = problemsOf(error);
+    if (problems.length === 0) throw error;
+  }
+  return { traces: opened.reader.traceVariables(), problems };
 }
 
 export interface ProjectLocation {
@@ -183,7 +211,7 @@ function findInputs(reader: Reader, request: ProjectRequest) {
 
   const [firstFile] = composeFiles;
   const start = firstFile === undefined ? resolve('.') : parentOf(resolve(firstFile));
-  const shell = reader.observe(shellVariables(request.variables));
+  const shell = reader.readShell(request.variables);
   const given = reader.withEnvFiles(shell, namedEnvFiles.map(resolve), undefined, 'option');
   const early = reader.withEnvFiles(reader.withStoredVariables(given), defaultEnvFiles(start));
   const fromVariable = filesFromVariable(early);

@@ -1,3 +1,4 @@
+import { TEMPLATE_TEXT } from '../../model/index.ts';
 import { Budget, MAX_TEXT_FILE_BYTES } from '../budget.ts';
 import { fail, type Location, located, type Note } from '../diagnostics.ts';
 import { type ProjectFiles, relativePath, resolvePath } from '../files.ts';
@@ -8,9 +9,14 @@ import {
   type ClusterValue,
   type KeptVariableFiles,
   ObservedVariables,
+  PREVIEW_VARIABLE,
+  shellVariables,
   type Variable,
   type VariableFile,
+  type VariableLayer,
   type VariableMap,
+  type VariableSource,
+  type VariableTrace,
   type VariableUsage,
   withFallbacks,
 } from './variables.ts';
@@ -34,6 +40,8 @@ export class Reader {
   /** The names that files of variables refer to. */
   private readonly references = new Set<string>();
   private readonly substituted = new Set<string>();
+  /** The sources of the project's variables, in the order of their precedence. */
+  private readonly layers: VariableLayer[] = [];
   private usesAllStored = false;
 
   constructor(
@@ -71,10 +79,38 @@ export class Reader {
     };
   }
 
+  /** Returns the sources of each variable that the project has read so far, or that a file or the cluster has. */
+  traceVariables(): Map<string, VariableTrace> {
+    const read = new Set([...this.variableUsage.lookups.keys(), ...this.references]);
+    const lasting = this.layers.filter(({ isTemporary }) => !isTemporary);
+    const traces = new Map<string, VariableTrace>();
+    for (const name of new Set([...read, ...lasting.flatMap(({ variables }) => [...variables.keys()])])) {
+      // A variable that only `env_file: .env` passes to a service does not come from the shell.
+      const layers = (read.has(name) ? this.layers : lasting).filter(({ variables }) => variables.has(name));
+      const winner = layers[0]?.variables.get(name);
+      // The loader itself looks for these in every project.
+      if (winner === undefined && (name.startsWith('COMPOSE_') || name === PREVIEW_VARIABLE)) continue;
+      traces.set(name, {
+        sources: layers.map(({ source }) => source),
+        written: winner?.template?.[TEMPLATE_TEXT] ?? winner?.value,
+        usesDefault: winner === undefined && this.substituted.has(name),
+      });
+    }
+    return traces;
+  }
+
+  /** Returns the variables of the caller's environment, which take precedence over all others. */
+  readShell(environment: ReadonlyMap<string, string>): VariableMap {
+    const variables = shellVariables(environment);
+    this.layers.push({ source: { kind: 'shell' }, variables, isTemporary: true });
+    return this.observe(variables);
+  }
+
   /** Returns the variables with the stored ones added. A variable that is set already keeps its value. */
   withStoredVariables(variables: VariableMap): VariableMap {
     for (const [name, { value }] of this.stored)
       if ((ObservedVariables.peek(variables, name)?.value ?? value) !== value) this.overridden.add(name);
+    this.layers.push({ source: { kind: 'stored' }, variables: this.stored, isTemporary: false });
     return this.observe(withFallbacks(variables, this.stored));
   }
 
@@ -153,6 +189,7 @@ export class Reader {
   ): VariableMap {
     if (paths.length === 0) return variables;
     let added: VariableMap = new Map();
+    const layers: VariableLayer[] = [];
     for (const path of paths) {
       this.budget.spend('values', variables.size + added.size, at ?? this.locationOf(path));
       const peek = (name: string) => ObservedVariables.peek(variables, name);
@@ -161,9 +198,18 @@ export class Reader {
         return peek(name);
       };
       const parse = (file: TextFile) => parseDotenv(file, added, lookup, this.scope('/', variables), peek);
-      added = withFallbacks(this.readVariables(path, kind, parse, at), added);
+      const ofFile = this.readVariables(path, kind, parse, at);
+      added = withFallbacks(ofFile, added);
+      layers.push({ source: this.sourceOf(path, kind), variables: ofFile, isTemporary: kind === 'option' });
     }
+    // A later file overrides an earlier one.
+    for (const layer of layers.reverse()) this.layers.push(layer);
     return this.observe(withFallbacks(variables, added));
+  }
+
+  private sourceOf(writtenPath: string, kind: VariableFile['kind']): VariableSource {
+    const path = resolvePath('/', writtenPath);
+    return { kind: kind !== 'option' && this.keptFiles.has(path) ? 'kept' : 'file', path };
   }
 
   /** Returns the variables that one file sets. A kept file does not go through `parse`, which can read the user's environment. */

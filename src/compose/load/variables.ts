@@ -69,6 +69,24 @@ export interface VariableUsage {
   readonly overridden: readonly string[];
 }
 
+/** The variables that one source offers for substitution. */
+export interface VariableLayer {
+  readonly source: VariableSource;
+  readonly variables: VariableMap;
+  /** The caller supplies them for one command, through the shell or `--env-file`. */
+  readonly isTemporary: boolean;
+}
+
+/** Where a project gets a variable from. */
+export interface VariableTrace {
+  /** The sources that have a value, in the order of their precedence. */
+  readonly sources: readonly VariableSource[];
+  /** The value of the first source as it was written, which may have references. */
+  readonly written: string | undefined;
+  /** No source has a value, but a reference has a default. */
+  readonly usesDefault: boolean;
+}
+
 export function trustedVariable(value: string, source: VariableSource): Variable {
   return { value, trustedValue: value, changedBy: [], source };
 }

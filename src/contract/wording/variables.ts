@@ -2,7 +2,9 @@
 import { formatList } from '../../base/index.ts';
 import { TEMPLATE_TEXT } from '../../model/wording/index.ts';
 import type { RequestOf } from '../operations.ts';
-import type { DeployedCheckout } from '../stacks.ts';
+import type { DeployedCheckout, ListedVariable } from '../stacks.ts';
+
+type Templates = DeployedCheckout['Variables']['Templates'];
 
 /** A generated password is in hexadecimal, which needs no escaping in a URL or a shell. */
 export const GENERATED_PASSWORD_BYTES = 32;
@@ -14,9 +16,33 @@ export const VARIABLE_STATES = {
   unused: 'unused',
 } as const;
 
-/** Returns the stored values by name. One with references appears as it was written, because only a deployment resolves it. */
-export function writtenValues({ Values, Templates = {} }: DeployedCheckout['Variables']): Map<string, string> {
-  return new Map(Object.entries(Values).map(([name, value]) => [name, Templates[name]?.[TEMPLATE_TEXT] ?? value]));
+export const VARIABLE_SOURCES = {
+  stored: 'ruche env',
+  copy: 'ruche env (0.5 copy)',
+  kept: 'deployed .env',
+} as const;
+
+/** Returns the sources of a variable in the order of their precedence. A manager of version 0.5 lists only stored variables, and names no source. */
+export function sourcesOf({ Sources, State }: ListedVariable): NonNullable<ListedVariable['Sources']> {
+  return Sources ?? (State === 'removed' ? [] : ['stored']);
+}
+
+/** Returns a warning about the variables that version 0.5 has copied from `.env`, if there are any. */
+export function describeCopies(variables: readonly ListedVariable[]): string | undefined {
+  const names = variables.filter((variable) => sourcesOf(variable).includes('copy')).map(({ Name }) => Name);
+  if (names.length === 0) return undefined;
+  return `Version 0.5 has copied ${formatList(names)} from .env, and a copy overrides that file. To use the file again, remove the copy with "ruche env rm", and deploy from a checkout that has the file.`;
+}
+
+/**
+ * Returns the values of the stored variables and of the deployed `.env`, by name. A value with references appears as it was written,
+ * because only a deployment resolves it.
+ */
+export function writtenValues({ Variables, Record: record }: DeployedCheckout): Map<string, string> {
+  const written = (values: Readonly<Record<string, string>> = {}, templates: Templates = {}) =>
+    Object.entries(values).map(([name, value]) => [name, templates[name]?.[TEMPLATE_TEXT] ?? value] as const);
+  const kept = written(record?.VariableFiles?.['.env'], record?.VariableTemplates?.['.env']);
+  return new Map([...kept, ...written(Variables.Values, Variables.Templates)]);
 }
 
 /** Returns the lines that report the result of a request, without any values. */

@@ -1,7 +1,10 @@
 // Deploys a stack in Chromium as its operator. Each test builds on the state that the previous one left.
 
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
 import type { EndpointInfo } from '../../../src/contract/index.ts';
 import type { Service } from '../../../src/model/index.ts';
@@ -47,8 +50,8 @@ const see = (text: string | RegExp, on = page) => on.getByText(text).first().wai
 const button = (name: string, on = page) => on.getByRole('button', { name, exact: true });
 const link = (name: string, on = page) => on.getByRole('link', { name, exact: true }).first();
 
-async function logInAs(name: string, role: string, Allow?: readonly string[]): Promise<Page> {
-  const user = { Name: name, Password: PASSWORD, Grants: [{ Role: role, Stack: 'shop', ...(Allow && { Allow }) }] };
+async function logInAs(name: string, role: string, Allow?: readonly string[], Stack = 'shop'): Promise<Page> {
+  const user = { Name: name, Password: PASSWORD, Grants: [{ Role: role, Stack, ...(Allow && { Allow }) }] };
   await fetchApi(swarm.socketOf('node1'), '/ruche/v1/users', { body: user });
   const opened = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
   opened.setDefaultTimeout(WAIT_MS);
@@ -213,6 +216,33 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await button('Remove TOKEN').click();
     await submitAndDismiss('Remove', 'Removed TOKEN');
     expect(await values()).not.toMatch(/[0-9a-f]{64}/);
+  });
+
+  test('show the source of each variable, and deploy with the deployed .env', async () => {
+    const socket = swarm.socketOf('node1');
+    const directory = mkdtempSync(join(tmpdir(), 'ruche-dashboard-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const compose = `name: blog\nservices: {web: {image: busybox, command: "sleep \${SECONDS_LEFT:?} $UNIT", scale: 0}}`;
+    writeFileSync(join(directory, 'compose.yaml'), compose);
+    writeFileSync(join(directory, '.env'), 'SECONDS_LEFT=4321\nUNIT=s');
+    await ruche('deploy', '--socket', socket, '--pull', 'never', '--yes', '-f', join(directory, 'compose.yaml'));
+    await ruche('env', 'set', '--socket', socket, '-p', 'blog', 'UNIT=m');
+
+    const blog = await logInAs('bea', 'operator', undefined, 'blog');
+    await load(blog, `${endpoint}/ui/stacks/blog/variables`);
+    await see('ruche env, overrides deployed .env', blog);
+    await button('Show SECONDS_LEFT', blog).click();
+    await see('4321', blog);
+    await expectAccessible(blog);
+    await link('Deploy a new revision', blog).click();
+    await blog.getByLabel('Compose file').fill(compose);
+    await button('Show the plan', blog).click();
+    await blog.getByText('The variables of the deployed .env apply').waitFor({ state: 'attached' });
+    await see('(hidden)', blog);
+    await button('Deploy revision 2', blog).click();
+    await see('Revision 2 was deployed.', blog);
+    const { Spec } = await fetchApi<Service>(socket, '/services/blog_web');
+    expect(Spec.TaskTemplate?.ContainerSpec?.Args).toEqual(['sleep', '4321', 'm']);
   });
 
   test('hide the values in the spec and the dialogs of a service, and keep them in an update', async () => {

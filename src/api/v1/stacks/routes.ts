@@ -82,7 +82,7 @@ export function stackHandlers(ports: ApiPorts) {
         ),
       ),
     'GET /stacks/{name}/variables': async (exchange) =>
-      json(listVariables(await viewOf(exchange), exchange.param('name'))),
+      json(listVariables(await viewOf(exchange), exchange.param('name'), booleanParameter(exchange, 'kept'))),
     'POST /stacks/{name}/variables': (exchange, body) => updateVariables(ports, exchange, body).then(json),
     'POST /stacks/{name}/previews': (exchange, body) => updatePreviews(ports, exchange, body).then(json),
     'GET /stacks/{name}/deployment': (exchange) => watchDeployment(ports, exchange).then(json),

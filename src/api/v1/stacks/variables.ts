@@ -1,6 +1,12 @@
-import { assert } from '../../../base/index.ts';
-import type { DeployedCheckout, RequestOf } from '../../../contract/index.ts';
-import { decideVariableChange, inputStackOf, variableStatuses, warningsAbout } from '../../../control/index.ts';
+import { assert, compareText } from '../../../base/index.ts';
+import type { DeployedCheckout, ListedVariable, RequestOf } from '../../../contract/index.ts';
+import {
+  decideVariableChange,
+  inputStackOf,
+  variableSources,
+  variableStatuses,
+  warningsAbout,
+} from '../../../control/index.ts';
 import { stackVariablesId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
@@ -10,9 +16,18 @@ import { commit } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { warningFields } from '../warnings.ts';
 
-/** Copies an allowlist of fields, because viewers receive the result. */
-export function listVariables(view: View, stack: string) {
-  return variableStatuses(view, stack).map(({ Name, State, UpdatedAt }) => ({ Name, State, UpdatedAt }));
+/**
+ * Lists the stored variables by name. It copies an allowlist of fields, because viewers receive the result.
+ *
+ * @param includesKept Also lists the variables that only the deployed `.env` has.
+ */
+export function listVariables(view: View, stack: string, includesKept: boolean): ListedVariable[] {
+  const sources = variableSources(view, stack);
+  const listed = new Map<string, ListedVariable>();
+  if (includesKept) for (const [Name, Sources] of sources) listed.set(Name, { Name, Sources });
+  for (const { Name, State, UpdatedAt } of variableStatuses(view, stack))
+    listed.set(Name, { Name, Sources: sources.get(Name) ?? [], State, UpdatedAt });
+  return [...listed.values()].sort((a, b) => compareText(a.Name, b.Name));
 }
 
 /** Returns the values, which only operators of the stack and of its previews may receive. */

@@ -23,6 +23,7 @@ export {
   type VolumeInputs,
   volumeQueries,
 } from './plan/inputs.ts';
+export { withoutVariables } from './plan/kept-variables.ts';
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
 export { predictFit } from './plan/predict-placement.ts';
 export {
@@ -64,4 +65,4 @@ export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { nextRestoreWrite, trashExpiryLoop, trashPurge } from './trash.ts';
-export { decideVariableChange, variableStatuses, withoutVariables } from './variables.ts';
+export { decideVariableChange, variableSources, variableStatuses } from './variables.ts';

@@ -2,7 +2,6 @@
 import { compareText, formatBytes, formatList, type Instant } from '../../../base/index.ts';
 import {
   type Author,
-  type CheckoutRecord,
   equalCanonical,
   isReservedForPreviews,
   MAX_VARIABLES_BYTES,
@@ -19,10 +18,10 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { recordedAuthors, variableKey } from './plan/input-authors.ts';
+import { currentVariables, DOTENV, isNewerThan } from './plan/kept-variables.ts';
 import { invalidStack } from './revisions/errors.ts';
 import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
 
-const DOTENV = '.env';
 /** The names that a `.env` file can have. */
 const VARIABLE_NAME = /^[\p{L}\p{N}_.[\]-]{1,255}$/u;
 /** The most variables of one stack. The same limit applies to the removed ones that are remembered. */
@@ -77,7 +76,9 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     }
     const { Value, Template } = content;
     const old = variables.get(Name);
-    if (old?.Value === Value && equalCanonical([old.Template ?? {}, old.Authors], [Template ?? {}, Authors])) continue;
+    const isSame = old?.Value === Value && equalCanonical([old.Template ?? {}, old.Authors], [Template ?? {}, Authors]);
+    // Setting a copy to its own value confirms it, so that it is no longer listed as a copy.
+    if (isSame && !isCopy(old)) continue;
     variables.set(Name, {
       Name,
       ...(Value !== null && { Value }),
@@ -196,13 +197,9 @@ function containsValue(text: string | undefined, value: string): boolean {
   return value.length >= MIN_RECOGNIZED_CHARACTERS && text !== undefined && text.includes(value);
 }
 
-function isNewerThan(base: RevisionContent | undefined, { Generation }: StackVariable): boolean {
-  return Generation > (base?.Inputs?.VariablesGeneration ?? 0);
-}
-
-/** Returns a stack's stored variables, without the removed ones whose removal has been deployed. */
-function currentVariables(stored: StackVariables | undefined, base: RevisionContent | undefined): StackVariable[] {
-  return stored?.Internal.Variables.filter((each) => each.Value !== undefined || isNewerThan(base, each)) ?? [];
+/** Reports whether version 0.5 has copied a variable from the deployed `.env`, without anyone having named it. */
+function isCopy({ Generation }: StackVariable): boolean {
+  return Generation === 0;
 }
 
 interface VariableStatus extends StackVariable {
@@ -227,20 +224,19 @@ export function variableStatuses(view: View, stack: string): VariableStatus[] {
   return currentVariables(stored, base).map((variable) => ({ ...variable, State: stateOf(variable) }));
 }
 
-/** Takes some variables out of the deployed `.env`, which would otherwise bring back a value that has been removed. */
-export function withoutVariables(record: CheckoutRecord, variables: readonly StackVariable[]): CheckoutRecord {
-  const dotenv = record.VariableFiles?.[DOTENV];
-  if (dotenv === undefined) return record;
-  const names = new Set(variables.map(({ Name }) => Name));
-  const rest = Object.entries(dotenv).filter(([name]) => !names.has(name));
-  const templates = Object.entries(record.VariableTemplates?.[DOTENV] ?? {})
-    .filter(([name]) => !names.has(name))
-    .map(([name, template]) => [name, withoutFallbacks(template, (other) => names.has(other))]);
-  return {
-    ...record,
-    VariableFiles: { ...record.VariableFiles, [DOTENV]: Object.fromEntries(rest) },
-    ...(record.VariableTemplates && {
-      VariableTemplates: { ...record.VariableTemplates, [DOTENV]: Object.fromEntries(templates) },
-    }),
-  };
+/** The places in the cluster that can have a value for a variable. A `copy` is a stored variable that version 0.5 took from `.env`. */
+type ClusterSource = 'stored' | 'copy' | 'kept';
+
+/** Returns the sources in the cluster of each variable of a stack, by name. The first source overrides the others. */
+export function variableSources(view: View, stack: string): Map<string, ClusterSource[]> {
+  const sources = new Map<string, ClusterSource[]>();
+  // A preview has no variables of its own.
+  if (isReservedForPreviews(stack)) return sources;
+  for (const name of deployedDotenv(baseRevision(view, stack)?.content).keys()) sources.set(name, ['kept']);
+  for (const variable of variableStatuses(view, stack)) {
+    const overridden = sources.get(variable.Name) ?? [];
+    const source = isCopy(variable) ? 'copy' : 'stored';
+    sources.set(variable.Name, variable.State === 'removed' ? [] : [source, ...overridden]);
+  }
+  return sources;
 }

@@ -185,17 +185,18 @@ class Attribution {
       key: variableFileKey(path),
       isUnchanged: addsNothing(record, this.#base?.Checkout ?? {}, path),
     }));
-    if (this.#request.Checkout === undefined) {
-      for (const { key } of files) this.#after.set(key, this.#authorsBefore(key));
-      return;
-    }
     for (const { path, key, isUnchanged } of files.filter((file) => this.#keptPaths.has(file.path))) {
       const authors = this.#inherit({ kind: 'variables', name: `the file ${path}`, authors: this.#authorsBefore(key) });
       this.#after.set(key, isUnchanged ? authors : [...authors, ...this.#user]);
     }
+    const others = files.filter((file) => !this.#keptPaths.has(file.path));
+    if (this.#request.Checkout === undefined) {
+      for (const { key } of others) this.#after.set(key, this.#authorsBefore(key));
+      return;
+    }
     // A local file can refer to variables from the cluster, and it is recorded with their values.
     const referenced = distinct(this.#inherited.flatMap(({ authors }) => authors));
-    for (const { key, isUnchanged } of files.filter((file) => !this.#keptPaths.has(file.path)))
+    for (const { key, isUnchanged } of others)
       this.#after.set(key, isUnchanged && this.#isByAdministrator(key) ? [] : [...this.#user, ...referenced]);
   }
 

@@ -5,6 +5,7 @@ import { withExistingVolumes } from './existing-volumes.ts';
 import { nameImplicitVolumes } from './implicit-volumes.ts';
 import { withAuthors } from './input-authors.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
+import { withUpdatedDotenv } from './kept-variables.ts';
 import { type ProposedRevision, proposeRequest, withFindings } from './proposed-revision.ts';
 import { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
 
@@ -32,6 +33,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'assign-standbys', run: withStandbyGroups },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
+  { name: 'update-kept-variables', run: withUpdatedDotenv },
   { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },
 ];
 

@@ -1,0 +1,20 @@
+import { Command } from 'commander';
+import { vi } from 'vitest';
+import { registerDeploy } from '../../src/cli/deploy.ts';
+import { registerEnv } from '../../src/cli/env.ts';
+
+/** Runs `ruche deploy` or `ruche env` in this process, and returns what it has printed. */
+export async function runCommand(...words: string[]) {
+  const program = new Command();
+  registerDeploy(program);
+  registerEnv(program);
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  try {
+    await program.parseAsync(words, { from: 'user' });
+    return { stdout: stdout.mock.calls.join(''), stderr: stderr.mock.calls.join('') };
+  } finally {
+    stdout.mockRestore();
+    stderr.mockRestore();
+  }
+}
