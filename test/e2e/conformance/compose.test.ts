@@ -16,6 +16,7 @@ import {
   serviceSpecSchema,
 } from '../../../src/model/index.ts';
 import { succeed } from '../../support/command.ts';
+import { HISTORY_COMPOSE_FILE, HISTORY_COUNT, variableHistory } from '../../support/compose/variable-history.ts';
 import { CASE_HOME, parseComposeConfig, requestOf } from '../../support/compose-model.ts';
 import {
   type ComposeCase,
@@ -61,6 +62,24 @@ describe('the model equals the output of docker compose config', requiresMicroma
       'config',
     ]);
     expect(loadProject(requestOf(project, directory)).model).toEqual(parseComposeConfig(output));
+  });
+});
+
+// src/cli/checkout/variable-histories.test.ts compares Ruche with the same expectations.
+describe('the documented rule for variables equals that of Compose while nothing is stored', requiresMicromamba, () => {
+  test.each(Array.from({ length: HISTORY_COUNT }, (_, at) => at + 1))('for the history %i', async (seed) => {
+    const compose = join(await installFromConda('docker-compose=5'), 'bin', 'docker-compose');
+    for (const step of variableHistory(seed)) {
+      if (step.kind !== 'deploy' || step.dotenv === undefined || step.hasStoredVariables) continue;
+      const project = {
+        files: { 'compose.yaml': HISTORY_COMPOSE_FILE, '.env': step.dotenv },
+        variables: { ...step.shell, ...(step.preview && { RUCHE_PREVIEW: step.preview }) },
+      };
+      const output = await runIn(await writeProject(project), project, [compose, 'config']);
+      const { services } = parseComposeConfig(output) as { services: Record<string, { environment?: object }> };
+      const environments = Object.entries(services).map(([key, { environment = {} }]) => [key, environment]);
+      expect(Object.fromEntries(environments), JSON.stringify(step)).toEqual(step.environments);
+    }
   });
 });
 
