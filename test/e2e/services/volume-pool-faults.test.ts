@@ -204,6 +204,7 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     await createFastRepository(repository, password);
     await ruche(`backup repository set ${repository} --password-file ${password}`);
     await ruche('backup now shop_app');
+    const beforeLoss = new Date().toISOString();
 
     await losePool();
     await ruche('volume restore shop_app --snapshot latest --yes');
@@ -216,5 +217,10 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     expect(await isPooled()).toBe(true);
     await ruche('volume snapshot create shop_app');
     await expect.poll(currentProblems, STATUS_POLL).not.toMatch(/pool|missing/);
+
+    // The backups from before and after the reset have the same names, and a time tells them apart.
+    await ruche('backup now shop_app');
+    await ruche(`volume restore shop_app --at ${beforeLoss} --yes`);
+    expect(await checksums()).toBe(original);
   });
 });
