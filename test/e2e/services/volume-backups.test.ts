@@ -200,7 +200,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     const { stderr } = await tryRuche('volume backup embedded');
     expect(existsSync(`${directory}/repository`)).toBe(false);
     await rename(`${directory}/away`, `${directory}/repository`);
-    expect(stderr).toContain('restic unlock failed');
+    expect(stderr).toContain('restic cat failed');
   });
 
   test('shows the backups and their failures in the dashboard', async () => {
