@@ -31,7 +31,13 @@ import {
   type TaskFiles,
 } from './dependencies.ts';
 import { agentError } from './errors.ts';
-import { type FetchImage, type FindCredentials, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
+import {
+  type FetchImage,
+  type FindCredentials,
+  ImagePuller,
+  type MakeRoomAfter,
+  type OnImagePulled,
+} from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { type ProbeCounts, TaskProbes } from './probes/task-probes.ts';
 import { PayloadCache } from './session/payload-cache.ts';
@@ -82,6 +88,7 @@ export interface AgentOptions {
   readonly fetchImage?: FetchImage;
   readonly findCredentials?: FindCredentials;
   readonly onImagePulled?: OnImagePulled;
+  readonly makeRoomAfter?: MakeRoomAfter | undefined;
   /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onSession?: (managers: readonly RemoteManager[] | undefined) => void;
   /**
@@ -123,6 +130,16 @@ export interface Agent {
   statuses(): ReadonlyMap<TaskId, TaskStatus>;
   /** Lists the running containers of the node's tasks, without contacting the engine. */
   runningContainers(): readonly TaskContainer[];
+  /** Lists the tasks that have finished and are still in their service's history, oldest first. */
+  finishedTasks(): readonly FinishedTask[];
+}
+
+export interface FinishedTask {
+  readonly taskId: TaskId;
+  readonly serviceId: ServiceId;
+  readonly status: TaskStatus;
+  /** Undefined if the task has no stopped container. */
+  readonly containerId: ContainerId | undefined;
 }
 
 export interface TaskContainer {
@@ -184,6 +201,7 @@ class NodeAgent implements Agent {
       fetch,
       onPulled,
       findCredentials,
+      makeRoomAfter: options.makeRoomAfter,
     });
     const payloads = new PayloadCache();
     this.#runner = new StepRunner({
@@ -357,6 +375,17 @@ class NodeAgent implements Agent {
         startedAt: container.startedAt ?? machine.status.Timestamp,
       };
     });
+  }
+
+  finishedTasks(): readonly FinishedTask[] {
+    const finished = [...this.#taskManager.tasks.values()].filter(({ machine }) => isTerminal(machine.status.State));
+    const tasks = finished.map(({ task, machine: { status, container } }) => ({
+      taskId: task.ID,
+      serviceId: task.ServiceID,
+      status,
+      containerId: container?.phase === 'running' ? undefined : container?.id,
+    }));
+    return tasks.sort((a, b) => Date.parse(a.status.Timestamp) - Date.parse(b.status.Timestamp));
   }
 
   #openSessions(): Promise<void> {

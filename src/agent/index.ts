@@ -11,7 +11,7 @@
  * - Containers outlive this process. The agent finds them again by label and runs its tasks even without a manager.
  * - Secrets and registry credentials are never written to the agent's state file.
  */
-export { type Agent, type AgentOptions, createAgent } from './agent.ts';
+export { type Agent, type AgentOptions, createAgent, type FinishedTask } from './agent.ts';
 export { withServiceDiscovery } from './container/dns-config.ts';
 export { bindSources } from './container/host-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';

@@ -11,7 +11,14 @@ import {
   parseGenericResources,
   parsePrefix,
 } from '../model/index.ts';
-import { isAddress, isAddressOrPort, isAddressPool, type NodeConfig, splitAddress } from '../node/index.ts';
+import {
+  isAddress,
+  isAddressOrPort,
+  isAddressPool,
+  type NodeConfig,
+  SHARE_OF_DISK,
+  splitAddress,
+} from '../node/index.ts';
 import { daemonError } from './errors.ts';
 
 const DEFAULT_FILE = '/etc/ruche/ruche.json';
@@ -170,9 +177,9 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   logDriver: oneOf('json-file', ...LOG_DRIVERS, 'none'),
   logOptions: { default: {}, expected: 'an object of strings, such as {"max-file": "3"}', accepts: isStringMap },
   buildCacheBytes: {
-    default: 10 * 1024 ** 3,
-    expected: 'a whole number of bytes, where 0 keeps no build cache',
-    accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
+    default: SHARE_OF_DISK,
+    expected: 'a whole number of bytes, where 0 keeps no build cache, or -1 for a share of the disk',
+    accepts: (value) => typeof value === 'number' && value >= SHARE_OF_DISK && Number.isSafeInteger(value),
   },
   buildMemoryBytes: {
     default: 0,
@@ -181,9 +188,9 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
       typeof value === 'number' && (value === 0 || value >= 16 * 1024 ** 2) && Number.isSafeInteger(value),
   },
   logRetentionBytes: {
-    default: 1024 ** 3,
-    expected: 'a whole number of bytes, where 0 keeps no logs of removed tasks',
-    accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
+    default: SHARE_OF_DISK,
+    expected: 'a whole number of bytes, where 0 keeps no logs of removed tasks, or -1 for a share of the disk',
+    accepts: (value) => typeof value === 'number' && value >= SHARE_OF_DISK && Number.isSafeInteger(value),
   },
   logRetentionAge: {
     default: '168h',

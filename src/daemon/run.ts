@@ -31,6 +31,7 @@ import {
   ownerName,
   requireSameEngine,
   requireSupportedLevel,
+  SpaceRequests,
   SwarmNode,
   splitAddressOrPort,
 } from '../node/index.ts';
@@ -105,10 +106,11 @@ async function start(
   const socketFor = (caller: 'mounted' | 'viewer') =>
     new ContainerApiSocket({ ...context, groupId, caller, upstream: listenerFor(caller).path });
   const [apiSocket, viewerSocket] = [socketFor('mounted'), socketFor('viewer')];
-  const pool = await openVolumePool(context);
+  const space = new SpaceRequests(configuration.stateDirectory);
+  const pool = await openVolumePool(context, space.makeRoom);
   shutdown.add('volume pool', () => pool.close());
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
-  const engineContext = { ...context, pool };
+  const engineContext = { ...context, pool, makeRoom: space.makeRoom };
   const node = await openEngine(engineContext, (source) =>
     apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),
   );
@@ -130,6 +132,7 @@ async function start(
     checkVolume: volumes.checkVolume,
     copies: volumes.copies,
     pool,
+    space,
     metrics: collector,
     fatal: (error) => exitOnFatal(log, error),
   });

@@ -113,6 +113,11 @@ export class ImageReplicas {
     this.#retainedAt.set(id, this.#options.clock.now());
   }
 
+  /** Ends the grace period of an image. */
+  release(id: string): void {
+    this.#retainedAt.delete(id);
+  }
+
   /** Returns the IDs of the images that were retained within the grace period. */
   retained(): ReadonlySet<string> {
     const now = this.#options.clock.now();

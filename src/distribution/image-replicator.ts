@@ -11,6 +11,8 @@ import {
 import {
   availableManagers,
   type CopyReport,
+  expireOldestRevision,
+  expireUploadedBuilds,
   imagesToReplicate,
   isReplicationSettled,
   recordCopy,
@@ -101,6 +103,39 @@ export class ImageReplicator {
     const condition = () => isReplicationSettled(manager.view(), id);
     const watch = (check: () => void) => manager.watch(check);
     await waitUntil({ clock, signal, timeoutMs: SECOND_COPY_WAIT_MS, condition, watch });
+  }
+
+  /**
+   * Removes the oldest revisions of stacks and deletes the copies of their images, for as long as `needsSpace` resolves to true.
+   * It does nothing on a worker.
+   */
+  async reclaim(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    const { nodeId, log } = this.#options;
+    const manager = this.#options.manager();
+    if (manager === undefined || !(await needsSpace())) return;
+    await manager.readBarrier(signal);
+    await this.#freeCopies(manager, [], signal);
+    while (await needsSpace()) {
+      const node = manager.view().get('node', nodeId);
+      const expiry = node && expireOldestRevision(manager.view(), node);
+      if (expiry === undefined) return;
+      const { stack, revision, transaction } = expiry;
+      log.warn({ stack, revision }, 'removing an old revision from the history to free disk space');
+      await this.#freeCopies(manager, [transaction], signal);
+    }
+  }
+
+  /** Applies the transactions, and deletes the copies that are then no longer needed without waiting for their grace period. */
+  async #freeCopies(manager: CatalogManager, transactions: readonly Transaction[], signal: AbortSignal): Promise<void> {
+    const neededBefore = imagesToReplicate(manager.view());
+    for (const transaction of transactions) await manager.update(() => transaction, signal);
+    for (const transaction of expireUploadedBuilds(manager.view())) await manager.update(() => transaction, signal);
+    for (const id of neededBefore.difference(imagesToReplicate(manager.view()))) {
+      this.#options.replicas.release(id);
+      // The sweep would otherwise take the entry for a new one, and start another grace period.
+      this.#knownEntries = new Set(this.#knownEntries).add(id);
+    }
+    await this.#sweep(manager);
   }
 
   /** Never rejects. */

@@ -577,6 +577,7 @@ export { hostnamePatternOf, MAX_HOSTNAME_LENGTH, matchesHostname } from './servi
 export {
   buildKey,
   buildTagOf,
+  hasBuildTag,
   type ImageOrigin,
   type ImagePin,
   imageReferenceOf,

@@ -70,6 +70,9 @@ export interface NodeConfig {
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 
+/** The value of `buildCacheBytes` or `logRetentionBytes` that derives the limit from the size of the disk. */
+export const SHARE_OF_DISK = -1;
+
 /** Time, randomness and scheduling. A node reads them only through this interface, so that tests can control them. */
 export interface NodeEnvironment {
   /** A monotonic clock for timeouts and retries. */

@@ -16,7 +16,7 @@ export {
 } from './backup/backup.ts';
 export { engineCheck, startsCheck } from './conditions/checks.ts';
 export { ConditionMonitor } from './conditions/monitor.ts';
-export type { NodeConfig, NodeEnvironment } from './context.ts';
+export { type NodeConfig, type NodeEnvironment, SHARE_OF_DISK } from './context.ts';
 export { nodeError } from './errors.ts';
 export { CertificateRenewer } from './identity/certificate-renewer.ts';
 export { rootAuthorizer } from './identity/peer-authorization.ts';
@@ -44,5 +44,6 @@ export { acmePort, prepareIngressForShutdown, stopIngressProxy } from './runtime
 export type { NodeEngine } from './runtime/node-engine.ts';
 export { forwardingMarkerPath } from './runtime/node-networks.ts';
 export { ownerName } from './runtime/owner-name.ts';
+export { SpaceRequests } from './space-requests.ts';
 export { ensureDirectory, lockState } from './state-lock.ts';
 export type { TaskReading, UsageReading } from './usage/sampler.ts';

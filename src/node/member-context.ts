@@ -4,6 +4,7 @@ import type { LeaderIo } from '../control/index.ts';
 import type { NodeCopies } from '../volumes/index.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import type { NodeEngine } from './runtime/node-engine.ts';
+import type { SpaceRequests } from './space-requests.ts';
 
 /** What the node lifecycle needs to run. */
 export interface MemberContext extends EngineContext, NodeEnvironment {
@@ -20,6 +21,8 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly projectMounts?: ProjectMounts;
   readonly pool?: { readonly problem: string | undefined; readonly exists: boolean; readonly isSupported: boolean };
   readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'earlyDeletion' | 'freeSpace'>;
+  /** Undefined for a simulated engine, which stores nothing. */
+  readonly space?: SpaceRequests;
   /** Terminates the process. */
   readonly fatal: (error: Error) => void;
 }

@@ -45,3 +45,33 @@ export async function measureDisk(path: string): Promise<DiskUsage> {
   const { bsize, blocks, bavail, files, ffree } = await statfs(path);
   return { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
 }
+
+/**
+ * Asks the node to delete what it can do without, such as caches, until the file system of `directory` has `freeBytes` free.
+ * The node may free less, so the caller measures again. It never deletes data or logs for this, and it never rejects.
+ */
+export type MakeRoom = (directory: string, freeBytes: number) => Promise<void>;
+
+/** Logs and records change the free space all the time, so a smaller gain does not show that anything was deleted. */
+const MIN_GAIN_BYTES = 1024 ** 2;
+/** Nobody knows how much an operation lacked when it ran out of space. It asks for this share more than it had. */
+const RETRY_GROWTH = 0.25;
+
+/**
+ * Makes room for another attempt of an operation that has run out of space, and returns whether that attempt would have more.
+ *
+ * @param hadBytes The free space with which the failed attempt started.
+ */
+export async function makeRoomForRetry(makeRoom: MakeRoom, directory: string, hadBytes: number): Promise<boolean> {
+  await makeRoom(directory, hadBytes * (1 + RETRY_GROWTH) + MIN_GAIN_BYTES);
+  return (await measureDisk(directory)).freeBytes >= hadBytes + MIN_GAIN_BYTES;
+}
+
+/** The system's error codes for a full disk, and those that the image store and the engine turn them into. */
+const DISK_FULL_CODES: readonly unknown[] = ['ENOSPC', 'EDQUOT', 'image-disk-full', 'container-disk-full'];
+
+/** Reports whether an error or one of its causes is a write that failed for lack of space. */
+export function isDiskFull(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return ('code' in error && DISK_FULL_CODES.includes(error.code)) || isDiskFull(error.cause);
+}

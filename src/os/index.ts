@@ -6,7 +6,16 @@
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
 export { systemClock } from './clock.ts';
-export { type DiskThresholds, type DiskUsage, findShortage, measureDisk, spareBytes } from './disk-space.ts';
+export {
+  type DiskThresholds,
+  type DiskUsage,
+  findShortage,
+  isDiskFull,
+  type MakeRoom,
+  makeRoomForRetry,
+  measureDisk,
+  spareBytes,
+} from './disk-space.ts';
 export { type Distribution, packageCommand, parseDistribution, readDistribution } from './distribution.ts';
 export { renameDurably, replaceFile, replaceFileWithoutSync, syncDirectory } from './durable.ts';
 export { osError } from './errors.ts';

@@ -24,6 +24,7 @@ export const FAILED_PULL_TTL_MS = 60_000;
 /** The pauses between the transfers of a built image. Together, they outlast the restart of a manager's daemon. */
 export const TRANSFER_RETRY_DELAYS_MS: readonly number[] = [2_000, 4_000, 8_000, 16_000];
 const FIND_TIMEOUT_MS = 30_000;
+const MAX_PULLS_ON_FULL_DISK = 5;
 const MAX_CONCURRENT_FETCHES = 3;
 /** A manager accepts 64 of these requests from one node at a time. */
 const MAX_CONCURRENT_CREDENTIAL_LOOKUPS = 16;
@@ -47,7 +48,11 @@ export interface ImagePullerOptions {
   readonly fetch?: FetchImage | undefined;
   readonly onPulled?: OnImagePulled | undefined;
   readonly findCredentials?: FindCredentials | undefined;
+  readonly makeRoomAfter?: MakeRoomAfter | undefined;
 }
+
+/** Frees disk space if a pull has failed for lack of it. Resolves to true if another attempt would have more space. */
+export type MakeRoomAfter = (error: unknown) => Promise<boolean>;
 
 /** Returns the cluster's login for the registry of a task's image, if it has one. */
 export type FindCredentials = (taskId: TaskId, signal: AbortSignal) => Promise<PullCredentials | undefined>;
@@ -284,7 +289,7 @@ export class ImagePuller {
     const existing = this.#pulls.get(key);
     if (existing !== undefined) return existing;
     const response = Promise.withResolvers<void>();
-    const done = this.#pullWithStallTimeout(reference, credentials, response.resolve);
+    const done = this.#pullMakingRoom(reference, credentials, response.resolve);
     const pull = { done, firstResponse: response.promise };
     this.#pulls.set(key, pull);
     const forget = () => void this.#pulls.delete(key);
@@ -293,6 +298,23 @@ export class ImagePuller {
       this.#options.onPulled?.(reference, image, local);
     }, forget);
     return pull;
+  }
+
+  /** Repeats a pull that has run out of disk space, for as long as the node can free more. */
+  async #pullMakingRoom(
+    reference: string,
+    credentials: PullCredentials | undefined,
+    onFirstResponse: () => void,
+  ): Promise<EngineImage> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#pullWithStallTimeout(reference, credentials, onFirstResponse);
+      } catch (error) {
+        const { makeRoomAfter } = this.#options;
+        if (makeRoomAfter === undefined || attempt === MAX_PULLS_ON_FULL_DISK) throw error;
+        if (!(await makeRoomAfter(error))) throw error;
+      }
+    }
   }
 
   /** Runs one pull and aborts it if the registry sends nothing for `PULL_STALL_MS`. */

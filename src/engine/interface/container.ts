@@ -128,6 +128,8 @@ export interface ContainerInspect {
     readonly Healthcheck?: Healthcheck;
   };
   readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged'>;
+  /** Only a volume has a name. */
+  readonly Mounts?: ReadonlyArray<{ readonly Type?: string; readonly Name?: string }> | null;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
     /** Maps each container port to the host ports on which it is published. */
     readonly Ports?: Readonly<

@@ -110,16 +110,18 @@ export class LogArchive {
     });
   }
 
-  /** Deletes logs because of disk pressure for as long as `isNeeded` resolves to true, and returns the freed bytes. */
-  async reclaim(isNeeded: () => Promise<boolean>): Promise<number> {
+  /**
+   * Deletes logs because of disk pressure for as long as `isNeeded` resolves to true, and returns the freed bytes.
+   *
+   * @param sparedTasks The IDs of the tasks whose logs are kept.
+   */
+  async reclaim(isNeeded: () => Promise<boolean>, sparedTasks: ReadonlySet<string> = new Set()): Promise<number> {
     await this.#loaded();
+    const next = () =>
+      this.#leastValuable([...this.#entries.values()].filter(({ log }) => !sparedTasks.has(log.taskId)));
     let freedBytes = 0;
     await this.#deletions.run(async () => {
-      for (
-        let entry = this.#leastValuable();
-        entry !== undefined && (await isNeeded());
-        entry = this.#leastValuable()
-      ) {
+      for (let entry = next(); entry !== undefined && (await isNeeded()); entry = next()) {
         await this.#delete(entry, 'disk-pressure');
         freedBytes += entry.bytes;
       }
@@ -265,11 +267,11 @@ export class LogArchive {
   /** Returns a log that must be deleted to stay within the size limit, if there is one. */
   #nextExcess(): Entry | undefined {
     const used = [...this.#entries.values()].reduce((total, entry) => total + this.#costOf(entry), 0);
-    return used > this.#options.maxBytes ? this.#leastValuable() : undefined;
+    return used > this.#options.maxBytes ? this.#leastValuable(this.#entries.values()) : undefined;
   }
 
-  #leastValuable(): Entry | undefined {
-    return leastValuable(this.#entries.values(), (entry) => this.#costOf(entry));
+  #leastValuable(entries: Iterable<Entry>): Entry | undefined {
+    return leastValuable(entries, (entry) => this.#costOf(entry));
   }
 
   #costOf({ bytes }: Entry): number {

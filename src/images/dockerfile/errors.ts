@@ -20,6 +20,11 @@ export const buildError = defineErrors({
         ? `the step ran out of memory; the builds on this node share at most ${formatBytes(nodeBytes)}: build on another machine, or raise buildMemoryBytes in the node's configuration`
         : `the step ran out of memory; --memory limits it to ${formatBytes(stepBytes)}, of the ${formatBytes(nodeBytes)} that the builds on this node share`,
   },
+  'build-out-of-space': {
+    kind: 'invalid',
+    message: ({ freeBytes, cause }: { freeBytes: number; cause: unknown }) =>
+      `the build has filled the ${formatBytes(freeBytes)} of disk space that the node could free for it: build on another machine, or enlarge the disk (${messageOf(cause)})`,
+  },
   'build-command-failed': {
     kind: 'invalid',
     message: ({ command, exitCode }: { command: string; exitCode: number }) =>

@@ -146,3 +146,8 @@ export function repositoryOfImage(reference: string): string {
 export function buildTagOf(imageId: string): string {
   return `build-${imageId.replace('sha256:', '').slice(0, 12)}`;
 }
+
+/** Reports whether the tag of a name has the form that `buildTagOf` returns. */
+export function hasBuildTag(name: string): boolean {
+  return /:build-[\da-f]{12}$/.test(name);
+}

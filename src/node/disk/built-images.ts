@@ -2,6 +2,7 @@ import { type Clock, type Instant, type Log, messageOf, sleep, wallTime } from '
 import type { ImageLookup } from '../../engine/index.ts';
 import { buildTagOf } from '../../model/index.ts';
 import type { ImageStorage } from '../runtime/node-engine.ts';
+import type { ImageQuery } from './needed-images.ts';
 
 export const SWEEP_INTERVAL_MS = 30_000;
 /** A new image is not needed until the user has confirmed the plan of its deployment, which may be on the next morning. */
@@ -15,7 +16,7 @@ export interface BuiltImagesOptions {
   readonly clock: Clock;
   readonly log: Pick<Log, 'debug' | 'info' | 'warn'>;
   /** Reports whether the cluster needs an image with one of these references. Rejects if no manager responds. */
-  readonly isNeeded: (references: readonly string[]) => Promise<boolean>;
+  readonly isNeeded: (query: ImageQuery) => Promise<boolean>;
 }
 
 /**
@@ -43,6 +44,23 @@ export class BuiltImages {
     await this.#running;
   }
 
+  /**
+   * Removes images for as long as `needsSpace` resolves to true. That includes those of older revisions, of which a manager has a copy.
+   */
+  async reclaim(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    for (const name of await this.#listBuildNames(signal)) {
+      if (!(await needsSpace())) return;
+      // The first query records that the image has been deployed, so that it need not wait for its grace period.
+      const isRemovable = (await this.#isObsolete(name, signal)) || (await this.#isObsolete(name, signal, true));
+      if (isRemovable) await this.#remove(name, signal);
+    }
+  }
+
+  async #listBuildNames(signal: AbortSignal): Promise<string[]> {
+    const images = await this.#options.storage.listImages(signal);
+    return images.flatMap(({ Id, RepoTags }) => RepoTags?.filter((name) => isBuildName(name, Id)) ?? []);
+  }
+
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     for (;;) {
@@ -56,8 +74,7 @@ export class BuiltImages {
 
   async #sweep(signal: AbortSignal): Promise<void> {
     if (this.#unchecked.length === 0) {
-      const images = await this.#options.storage.listImages(signal);
-      this.#unchecked = images.flatMap(({ Id, RepoTags }) => RepoTags?.filter((name) => isBuildName(name, Id)) ?? []);
+      this.#unchecked = await this.#listBuildNames(signal);
       const existing = new Set(this.#unchecked);
       for (const name of this.#deployed.keys()) if (!existing.has(name)) this.#deployed.delete(name);
     }
@@ -67,11 +84,11 @@ export class BuiltImages {
     }
   }
 
-  async #isObsolete(name: string, signal: AbortSignal): Promise<boolean> {
+  async #isObsolete(name: string, signal: AbortSignal, isLowOnSpace = false): Promise<boolean> {
     const { lookup, clock, isNeeded, log } = this.#options;
     const image = await lookup.describeTag(name, signal);
     if (image === undefined || !isBuildName(name, image.id)) return false;
-    if (await isNeeded([image.id, name])) {
+    if (await isNeeded({ references: [image.id, name], isLowOnSpace })) {
       if (this.#deployed.has(name)) return false;
       log.debug({ image: name }, 'a built image is in use');
       this.#deployed.set(name, image.taggedAt);

@@ -4,8 +4,8 @@ import { type DiskThresholds, type DiskUsage, findShortage, measureDisk } from '
 
 export const CHECK_INTERVAL_MS = 2_000;
 
-/** While the pressure lasts, space is reclaimed this often, because images become unused over time. */
-const RECLAIM_INTERVAL_MS = 30_000;
+/** While the pressure lasts, space is reclaimed this often, because tasks stop and images become unused over time. */
+const RECLAIM_INTERVAL_MS = 10_000;
 
 export interface DiskMonitorOptions {
   /** The directories whose file systems are checked. */

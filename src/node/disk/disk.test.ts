@@ -6,7 +6,7 @@ import { toImage, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import { findShortage } from '../../os/disk-space.ts';
 import { isImageNeeded } from './needed-images.ts';
-import { PulledImages } from './pulled-images.ts';
+import { PulledImages, type PulledImagesOptions } from './pulled-images.ts';
 
 const GIB = 1024 ** 3;
 
@@ -47,7 +47,9 @@ test('the current and the previous image of a service are needed, and digests ma
   const { ID } = world.createService(web(0));
   world.updateService(ID, toImage('web:2@sha256:22'));
   world.updateService(ID, toImage('web:3'));
-  const needed = ['web:1', 'docker.io/library/web@sha256:22', 'web:3'].map((name) => isImageNeeded(world.view, [name]));
+  const needed = ['web:1', 'docker.io/library/web@sha256:22', 'web:3'].map((name) =>
+    isImageNeeded(world.view, { references: [name] }),
+  );
   expect(needed).toEqual([false, true, true]);
 });
 
@@ -55,7 +57,9 @@ test('a needed image is recognized under any spelling of its name', () => {
   const world = new World();
   const { ID } = world.createService(web(0));
   world.updateService(ID, toImage('docker.io/library/web'));
-  const needed = ['web', 'web:latest', 'library/web:1', 'other/web'].map((name) => isImageNeeded(world.view, [name]));
+  const needed = ['web', 'web:latest', 'library/web:1', 'other/web'].map((name) =>
+    isImageNeeded(world.view, { references: [name] }),
+  );
   expect(needed).toEqual([true, true, true, false]);
 });
 
@@ -74,7 +78,7 @@ describe('pulled images', () => {
   const find = (name: string) =>
     tagsOf(name).length > 0 ? image(name) : tags.has(name) ? image(tags.get(name) ?? '') : undefined;
   const ignore = () => undefined;
-  const open = (isNeeded = async (_references: readonly string[]) => false) =>
+  const open = (isNeeded: PulledImagesOptions['isNeeded'] = async () => false) =>
     PulledImages.open({
       file: join(directory, 'pulled.json'),
       engine: { findImage: async (name) => find(name) },
@@ -101,7 +105,7 @@ describe('pulled images', () => {
   });
 
   test('keeps images that a user loaded, tagged or rebuilt, and images that a service needs', async () => {
-    const images = await open(async (references) => references.includes('needed'));
+    const images = await open(async ({ references }) => references.includes('needed'));
     tags.set('loaded', 'a');
     for (const [tag, id] of Object.entries({ loaded: 'a', tagged: 'b', rebuilt: 'c', needed: 'd', unused: 'e' }))
       pull(images, tag, id);
@@ -121,7 +125,7 @@ describe('pulled images', () => {
       engine: { findImage: async (name) => (stored.has(name) ? image(name) : undefined) },
       storage: { tagsOf: async (id) => tagsOf(id), removeImage: async (id) => void stored.delete(id) },
       log: { debug: ignore, info: ignore, warn: ignore },
-      isNeeded: async ([id = '']) => {
+      isNeeded: async ({ references: [id = ''] }) => {
         queried.push(id);
         return id === needed;
       },
@@ -139,7 +143,7 @@ describe('pulled images', () => {
       engine: { findImage: async (name) => (stored.has(name) ? image(name) : find(name)) },
       storage: { tagsOf: async (id) => tagsOf(id), removeImage: async (id) => void stored.delete(id) },
       log: { debug: ignore, info: ignore, warn: ignore },
-      isNeeded: async (references) => references.includes('app:latest'),
+      isNeeded: async ({ references }) => references.includes('app:latest'),
     });
     for (const id of stored) pull(images, 'app:latest', id);
     await reclaim(images);

@@ -3,6 +3,7 @@ import { isRetryable, type Log, messageOf } from '../../base/index.ts';
 import { type Engine, type EngineImage, parseImageId } from '../../engine/index.ts';
 import { errorCode, replaceFile } from '../../os/index.ts';
 import type { ImageStorage } from '../runtime/node-engine.ts';
+import type { ImageQuery } from './needed-images.ts';
 
 /** Limits on the recorded images and on the references of each. The oldest are forgotten first. */
 const MAX_IMAGES = 2_000;
@@ -14,7 +15,7 @@ export interface PulledImagesOptions {
   readonly storage: Pick<ImageStorage, 'tagsOf' | 'removeImage'>;
   readonly log: Pick<Log, 'debug' | 'info' | 'warn'>;
   /** Reports whether a service needs an image with one of these references. Rejects if no manager responds. */
-  readonly isNeeded: (references: readonly string[]) => Promise<boolean>;
+  readonly isNeeded: (query: ImageQuery) => Promise<boolean>;
 }
 
 /**
@@ -70,7 +71,7 @@ export class PulledImages {
     this.record(reference, { id }, undefined);
     const { signal } = this.#closing;
     this.#removingCopies = this.#removingCopies
-      .then(() => this.#removeUnused(earlier, async () => true, signal))
+      .then(() => this.#removeUnused(earlier, signal))
       .catch((error: unknown) => {
         if (!signal.aborted) this.#options.log.warn({ reason: messageOf(error) }, 'failed to remove unused images');
       });
@@ -78,7 +79,7 @@ export class PulledImages {
 
   /** Removes unused images, least recently pulled first, for as long as `needsSpace` resolves to true. */
   reclaim(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
-    return this.#removeUnused([...this.#images], needsSpace, signal);
+    return this.#removeUnused([...this.#images], signal, needsSpace);
   }
 
   /** Stops removing images, and resolves when all changes have been written. */
@@ -88,18 +89,21 @@ export class PulledImages {
     await this.flush();
   }
 
+  /** @param needsSpace Set if the node is low on space. The removals end when it resolves to false. */
   async #removeUnused(
     candidates: ReadonlyArray<readonly [string, readonly string[]]>,
-    needsSpace: () => Promise<boolean>,
     signal: AbortSignal,
+    needsSpace?: () => Promise<boolean>,
   ): Promise<void> {
+    const isLowOnSpace = needsSpace !== undefined;
     const { engine, isNeeded } = this.#options;
     for (const [id, references] of candidates) {
-      if (signal.aborted || !(await needsSpace())) return;
+      if (signal.aborted || (isLowOnSpace && !(await needsSpace()))) return;
       const image = await engine.findImage(id, signal);
       if (image !== undefined) {
         const current = await this.#currentReferences(id, references, signal);
-        if (await isNeeded([id, ...current, ...image.repoDigests.slice(0, MAX_REFERENCES)])) continue;
+        const names = [id, ...current, ...image.repoDigests.slice(0, MAX_REFERENCES)];
+        if (await isNeeded({ references: names, isLowOnSpace })) continue;
         if (!(await this.#remove(id, current, signal))) continue;
       }
       this.#images.delete(id);

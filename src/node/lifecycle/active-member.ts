@@ -213,7 +213,7 @@ export class ActiveMember {
     try {
       await active.#roles.start(bootstrap);
       if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
-      const disk = await active.#monitors.watchDisk((references) => active.#images.isNeeded(references));
+      const disk = await active.#monitors.watchDisk(active.#images);
       const proxy = createIngressProxy(context, context.node.network, () => active.#agent?.checkDescription());
       await active.#monitors.watchDevices();
       // These settings can change, so they are read again for each description.
@@ -257,6 +257,7 @@ export class ActiveMember {
         checkVolume: active.#volumeCheck(),
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
+        makeRoomAfter: context.space?.makeRoomAfter,
         fetchImage: async (reference, signal, onProgress) => {
           const fetched = await active.#images.fetch(reference, signal, onProgress);
           if (fetched.id !== undefined) disk.pulledImages?.recordCopy(reference, fetched.id);

@@ -20,10 +20,10 @@ import {
 import { type OnCopyProgress, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
 import type { ImageSource } from '../../images/index.ts';
 import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
-import { findShortage, measureDisk } from '../../os/index.ts';
+import { type DiskUsage, findShortage, measureDisk, spareBytes } from '../../os/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
-import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
+import { type ImageQuery, queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
 import { nodeError } from '../errors.ts';
 import type { MemberContext } from '../member-context.ts';
 import { registrySettings } from '../runtime/registry-settings.ts';
@@ -72,7 +72,7 @@ export class MemberImages implements ImagesPort {
       ...{ nodeId, replicas, clock, log, isWorker },
       // The images of a simulated engine have no content to replicate.
       manager: () => node.layers && manager(),
-      isNeeded: (id) => this.isNeeded([id]),
+      isNeeded: (id) => this.isNeeded({ references: [id] }),
       uploadedBlobs: () => this.#uploads.blobs(),
     });
     this.resolver = new ManagerImageResolver({
@@ -134,9 +134,14 @@ export class MemberImages implements ImagesPort {
   }
 
   /** Asks a manager whether the cluster still needs the image with these references. */
-  isNeeded(references: readonly string[]): Promise<boolean> {
+  isNeeded(query: ImageQuery): Promise<boolean> {
     const { peers, authoritativeManager, knownManagers } = this.#options.connections;
-    return queryImageNeeded({ peers, local: authoritativeManager, others: knownManagers.rotated() }, references);
+    return queryImageNeeded({ peers, local: authoritativeManager, others: knownManagers.rotated() }, query);
+  }
+
+  /** See `ImageReplicator.reclaim`. */
+  reclaimCopies(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    return this.#replicator.reclaim(needsSpace, signal);
   }
 
   /** Requests the cluster's credentials for the image of a task on this node. */
@@ -212,6 +217,8 @@ export class MemberImages implements ImagesPort {
       const code = error instanceof RucheError ? error.code : undefined;
       if (isMiss(error)) return { isAvailable: false };
       log.warn({ image: id, manager, reason: messageOf(error) }, 'failed to fetch image from a manager');
+      // The agent repeats a failed transfer.
+      await context.space?.makeRoomAfter(error);
       if (error instanceof Error && code === 'image-transfer-failed') return { isAvailable: false, failure: error };
       return transferFailure({ from: manager, to: nodeId }, error);
     }
@@ -233,8 +240,13 @@ export class MemberImages implements ImagesPort {
   /** Copies stop at the level at which disk pressure ends, so they never cause it. */
   async #hasSpace(): Promise<boolean> {
     const { context, directory } = this.#options;
+    const isEnough = (usage: DiskUsage) =>
+      usage.freeBytes >= MIN_FREE_BYTES && findShortage(usage, context.configuration, true) === undefined;
     const usage = await measureDisk(directory);
-    return usage.freeBytes >= MIN_FREE_BYTES && findShortage(usage, context.configuration, true) === undefined;
+    if (isEnough(usage)) return true;
+    const reservedBytes = usage.freeBytes - spareBytes(usage, context.configuration);
+    await context.space?.makeRoom(directory, Math.max(MIN_FREE_BYTES, reservedBytes));
+    return isEnough(await measureDisk(directory));
   }
 
   /** The managers that are known to have a copy come first. */

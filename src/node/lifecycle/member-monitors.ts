@@ -14,6 +14,7 @@ import type { MemberContext } from '../member-context.ts';
 import { UsageExchange } from '../usage/exchange.ts';
 import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import type { MemberConnections } from './member-connections.ts';
+import type { MemberImages } from './member-images.ts';
 
 export interface MemberMonitorsOptions {
   readonly context: MemberContext;
@@ -104,9 +105,14 @@ export class MemberMonitors {
   }
 
   /** Call this before the agent starts, because the agent's first description of the node includes the disk pressure. */
-  async watchDisk(isImageNeeded: (references: readonly string[]) => Promise<boolean>): Promise<NodeDisk> {
+  async watchDisk(images: Pick<MemberImages, 'isNeeded' | 'reclaimCopies'>): Promise<NodeDisk> {
     const { context, agent } = this.#options;
-    this.#disk = await startNodeDisk(context, { isNeeded: isImageNeeded, onChange: () => agent()?.checkDescription() });
+    this.#disk = await startNodeDisk(context, {
+      isNeeded: (query) => images.isNeeded(query),
+      oldRevisions: (needsSpace, signal) => images.reclaimCopies(needsSpace, signal),
+      finishedTasks: () => agent()?.finishedTasks() ?? [],
+      onChange: () => agent()?.checkDescription(),
+    });
     return this.#disk;
   }
 

@@ -52,8 +52,13 @@ export interface ImageStorage {
   ): Promise<ReadonlyArray<{ readonly Id: string; readonly RepoTags?: readonly string[] | null }>>;
   /** Like `removeImage`, but also removes the intermediate images that Docker's classic builder has made for it. */
   removeBuiltImage(reference: string, signal: AbortSignal): Promise<void>;
-  /** Deletes the build cache unless a build is running, and returns the freed bytes. A Docker Engine manages its own cache. */
-  readonly pruneBuildCache?: () => Promise<number>;
+  /** Undefined for a Docker Engine, which manages its own build cache. */
+  readonly builder?: {
+    /** Whether a build is running. */
+    readonly isBusy: boolean;
+    /** Deletes all of the cache that no running step has mounted, and returns whether there was any. */
+    evictCache(): Promise<boolean>;
+  };
 }
 
 /** An engine that runs containers on this host, where they can mount the API socket. */

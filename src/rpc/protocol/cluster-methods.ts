@@ -134,7 +134,7 @@ export const imageNeeded = callMethod({
   callers: ['worker', 'manager'],
   channel: 'control',
   maxConcurrent: 2,
-  request: packed(object({ references: list(displayLine, 128) })),
+  request: packed(object({ references: list(displayLine, 128) }, { isLowOnSpace: bool })),
   response: packed(object({ isNeeded: bool })),
   timeoutMs: 10_000,
 });

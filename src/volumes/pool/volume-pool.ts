@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Clock, formatBytes, type Log, messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
-import { type DiskThresholds, measureDisk, spareBytes } from '../../os/index.ts';
+import { type DiskThresholds, type DiskUsage, type MakeRoom, measureDisk, spareBytes } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
   deleteSubvolume,
@@ -50,6 +50,8 @@ export interface VolumePoolOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Pick<Log, 'info' | 'warn'>;
+  /** Frees space on the disk that has the pool's file. */
+  readonly makeRoom?: MakeRoom;
   /** Overrides `HEADROOM_BYTES`, for tests. */
   readonly headroomBytes?: number;
 }
@@ -383,12 +385,23 @@ export class VolumePool {
     const mustFree = async () =>
       (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
       this.#cleaner?.canFreeSpace('pool') === true;
+    // Caches and stopped containers are deleted before snapshots.
+    if (await mustFree()) await this.#makeRoomOnHost();
     // Wait for the space of earlier deletions first, because that may be enough.
     if (await mustFree()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     while (await mustFree()) {
       await this.#cleaner?.freeSpace('pool');
       await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     }
+  }
+
+  /** Asks the node for the space that the file needs to grow, on top of the host's reserve. */
+  async #makeRoomOnHost(): Promise<void> {
+    if (this.#file === undefined) return;
+    const { configuration, makeRoom } = this.#options;
+    const usage = await measureDisk(configuration.stateDirectory);
+    const reservedBytes = usage.freeBytes - spareAboveReserve(usage, configuration, HOST_RESERVE_SHARE);
+    await makeRoom?.(configuration.stateDirectory, reservedBytes + roundUp(await this.#missingBytes(0)));
   }
 
   /**
@@ -410,9 +423,13 @@ export class VolumePool {
     if (this.#file === undefined) return 0;
     const { configuration } = this.#options;
     const usage = await measureDisk(configuration.stateDirectory);
-    const bytes = Math.min(spareBytes(usage, configuration), usage.freeBytes - usage.totalBytes * reserveShare);
+    const bytes = spareAboveReserve(usage, configuration, reserveShare);
     return Math.max(0, Math.floor(bytes / GROWTH_UNIT_BYTES) * GROWTH_UNIT_BYTES);
   }
+}
+
+function spareAboveReserve(usage: DiskUsage, thresholds: DiskThresholds, reserveShare: number): number {
+  return Math.min(spareBytes(usage, thresholds), usage.freeBytes - usage.totalBytes * reserveShare);
 }
 
 const roundUp = (bytes: number) => Math.ceil(bytes / GROWTH_UNIT_BYTES) * GROWTH_UNIT_BYTES;

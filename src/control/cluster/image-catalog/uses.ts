@@ -4,6 +4,7 @@ import {
   pinOf,
   projectDirectories,
   projectImageName,
+  type RevisionContent,
   type ServiceSpec,
   STACK_LABEL,
   type TaskTemplate,
@@ -29,8 +30,10 @@ export interface ImageUse {
  * replicate these images, and nothing removes them. To keep images for another purpose, yield their uses here.
  *
  * It scans all task templates and stack revisions, so it must not run for every commit.
+ *
+ * @param ignoredRevisions The IDs of stack revisions whose uses are left out.
  */
-export function* imageUses(view: View): Iterable<ImageUse> {
+export function* imageUses(view: View, ignoredRevisions?: ReadonlySet<string>): Iterable<ImageUse> {
   for (const template of view.list('template')) {
     const service = view.get('service', template.ServiceID);
     if (service === undefined) continue;
@@ -40,13 +43,19 @@ export function* imageUses(view: View): Iterable<ImageUse> {
     yield* usesOf(service.Spec, template);
   }
   // A stack can return to any revision that it keeps, and to one in the trash.
-  const kept = Array.from(view.list('stackRevision'), ({ Internal }) => Internal.Content);
+  const kept = [...view.list('stackRevision')]
+    .filter(({ ID }) => !ignoredRevisions?.has(ID))
+    .map(({ Internal }) => Internal.Content);
   const trashed = [...view.list('trashedObject')].flatMap(({ Internal: { Item } }) =>
     Item.Kind === 'revision' ? Item.Content : [],
   );
-  for (const { Services } of [...kept, ...trashed])
-    for (const { Spec, Pin } of Services)
-      yield* usesOf(Spec, { Spec: Spec.TaskTemplate ?? {}, ...(Pin && { Image: { State: 'pinned', Pin } }) });
+  for (const content of [...kept, ...trashed]) yield* usesOfRevision(content);
+}
+
+/** Returns the images that a rollback to a revision would run. */
+export function* usesOfRevision({ Services }: Pick<RevisionContent, 'Services'>): Iterable<ImageUse> {
+  for (const { Spec, Pin } of Services)
+    yield* usesOf(Spec, { Spec: Spec.TaskTemplate ?? {}, ...(Pin && { Image: { State: 'pinned', Pin } }) });
 }
 
 function* usesOf(

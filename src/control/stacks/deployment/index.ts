@@ -38,6 +38,7 @@ export {
   stacksWithPreparations,
 } from './plan/previews.ts';
 export { type InheritedInput, type ProposedRevision, reusableCredentials } from './plan/proposed-revision.ts';
+export { defaultRollbackTarget } from './plan/rollback-target.ts';
 export { type HostState, hasStartRequirements, type StartCheck, startObstacles } from './plan/start-requirements.ts';
 export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
 export type { Submission } from './plan/submit.ts';
@@ -51,6 +52,7 @@ export {
   requireStack,
   servicesOfStack,
   sourceOf,
+  withLatestRecord,
 } from './revisions/lookup.ts';
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';

@@ -20,6 +20,8 @@ export interface Build {
   readonly cache: BuildCache;
   /** Serializes the steps that have an exclusive cache mount among the builds of a stack. */
   readonly mountLock: Semaphore;
+  /** Notes whether the disk is almost full, so that a build that fails for this reason is repeated. */
+  readonly checkDisk: () => Promise<void>;
   /** Sends output to the client, and resolves when the client has read it. */
   readonly write: (text: string) => Promise<void>;
 }

@@ -1,9 +1,9 @@
-import { mkdir, readdir, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, mkdtemp, readdir, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { Images } from '../../../images/index.ts';
 import { type Digest, pruneCutoff, shortId } from '../../../images/index.ts';
-import { removeTree } from '../../../os/index.ts';
+import { isDiskFull, type MakeRoom, makeRoomForRetry, measureDisk, removeTree } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
 import type { BuildLimits } from '../../build-limits.ts';
 import { engineError } from '../../errors.ts';
@@ -17,6 +17,7 @@ import { BuildContext } from './context.ts';
 import { interpret } from './interpreter.ts';
 import { type BuildOptions, parseBuildOptions } from './options.ts';
 import { receiveSecrets, secretsRoot } from './secrets.ts';
+import { SpaceRetries } from './space-retries.ts';
 
 const MAX_CONCURRENT_BUILDS = 8;
 /** How much of the end of its output a quiet build shows if it fails. */
@@ -41,6 +42,8 @@ export class Builder {
   readonly #limits: BuildLimits;
   /** Contains one directory for each running build. */
   readonly #work: string;
+  /** Exists before the first build, unlike the builder's own directory. */
+  readonly #stateDirectory: string;
   readonly #slots = new Semaphore(MAX_CONCURRENT_BUILDS);
   /** Keeps builds from starting while the cache is being deleted. */
   readonly #lock = new Semaphore(1);
@@ -48,14 +51,42 @@ export class Builder {
   readonly #mountLocks = new Map<string, Semaphore>();
   readonly #closing = new AbortController();
   readonly #requests = new Set<Promise<void>>();
+  readonly #makeRoom: MakeRoom;
+  readonly #retries: SpaceRetries;
   #running = 0;
 
-  constructor(context: EngineContext, images: Images, directory: string, limits: BuildLimits) {
+  constructor(context: EngineContext, images: Images, directory: string, limits: BuildLimits, makeRoom: MakeRoom) {
     this.#context = context;
     this.#images = images;
     this.#cache = new BuildCache(join(directory, 'cache'), (path) => this.#measure(path));
     this.#limits = limits;
     this.#work = join(directory, 'work');
+    this.#stateDirectory = dirname(directory);
+    // A node outside a swarm has nothing else to delete than the cache.
+    this.#makeRoom = async (path, freeBytes) => {
+      await makeRoom(path, freeBytes);
+      if ((await measureDisk(path)).freeBytes < freeBytes) await this.evictCache();
+    };
+    this.#retries = new SpaceRetries({ directory: this.#work, clock: context.clock, makeRoom: this.#makeRoom });
+  }
+
+  /** Whether a build is running. */
+  get isBusy(): boolean {
+    return this.#running > 0;
+  }
+
+  /** Deletes all of the cache that no running step has mounted, and returns whether there was any. Running builds continue. */
+  evictCache(): Promise<boolean> {
+    return this.#lock.run(async () => {
+      const trash = join(this.#work, 'evicted');
+      const hadEntries = await this.#cache.evictAll(() => mkdir(trash, { recursive: true }).then(() => trash));
+      await removeTree(trash);
+      // This removes the time of the last use too, so that `usage` reports no cache.
+      if (!this.isBusy) await this.#cache.clear();
+      // The image store still has the layers of early stages and of failed builds.
+      await this.#images.collectGarbage();
+      return hadEntries;
+    });
   }
 
   /** Removes what a crash during a build left. That includes the cache, which may be incomplete. Never rejects. */
@@ -146,28 +177,58 @@ export class Builder {
   async #run(id: string, options: BuildOptions, request: BuildRequest): Promise<Digest> {
     const { signal, emit } = request;
     const directory = join(this.#work, id);
-    for (const path of [directory, this.#cache.root]) await mkdir(path, { recursive: true, mode: 0o700 });
-    await writeFile(join(this.#cache.root, 'used'), id);
-    using store = this.#images.openBuildStore();
+    await this.#persist(async () => {
+      for (const path of [directory, this.#cache.root]) await mkdir(path, { recursive: true, mode: 0o700 });
+      await writeFile(join(this.#cache.root, 'used'), id);
+    });
     const cache = this.#cache;
     const { secrets, archive } = await receiveSecrets(request.archive, options.secretsBytes);
     const write = (stream: string) => {
       emit({ stream });
       return abortable(request.drained(), signal);
     };
+    const print = (line: string) => emit({ stream: `${line}\n` });
     const mountLock = this.#mountLocks.get(options.stack) ?? new Semaphore(1);
     this.#mountLocks.set(options.stack, mountLock);
     const shared = { engine: this.#context, images: this.#images, limits: this.#limits, mountLock };
-    const build: Build = { ...shared, directory, options, secrets, signal, store, cache, write };
-    const context = await BuildContext.receive(archive, directory, options.dockerfile, signal);
-    const backend = new Backend(build, context, request);
-    for (const warning of options.warnings) backend.print(`[Warning] ${warning}`);
-    const result = await interpret(
-      await context.dockerfile(cache),
-      { ...options, secretIds: [...secrets.keys()] },
-      backend,
-    );
-    return await this.#images.addBuilt(store, result.isStored ? result.id : result.config, options.tags);
+    const persist = <T>(work: () => Promise<T>) => this.#persist(work);
+    const context = await BuildContext.receive(archive, directory, options.dockerfile, signal, persist);
+    for (const warning of options.warnings) print(`[Warning] ${warning}`);
+
+    const attempt = async (checkDisk: Build['checkDisk']) => {
+      await using cleanup = new AsyncDisposableStack();
+      const temporary = cleanup.adopt(await mkdtemp(join(directory, 'attempt-')), removeTree);
+      const store = cleanup.use(this.#images.openBuildStore());
+      const build: Build = {
+        ...shared,
+        options,
+        secrets,
+        signal,
+        cache,
+        write,
+        directory: temporary,
+        store,
+        checkDisk,
+      };
+      const backend = new Backend(build, context, request);
+      const dockerfile = await context.dockerfile(cache);
+      const result = await interpret(dockerfile, { ...options, secretIds: [...secrets.keys()] }, backend);
+      return await this.#images.addBuilt(store, result.isStored ? result.id : result.config, options.tags);
+    };
+    return await this.#retries.run({ run: attempt, print, signal });
+  }
+
+  /** Repeats a small write for as long as it fails for lack of space and the node can free more. */
+  async #persist<T>(write: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await write();
+      } catch (error) {
+        if (!isDiskFull(error)) throw error;
+        const { freeBytes } = await measureDisk(this.#stateDirectory);
+        if (!(await makeRoomForRetry(this.#makeRoom, this.#stateDirectory, freeBytes))) throw error;
+      }
+    }
   }
 
   async #measure(directory: string): Promise<number> {

@@ -24,7 +24,8 @@ async function openCache() {
     sizes.set(path, megabytes * MB);
     return path;
   }
-  return { cache, fill, measured, trim: async (megabytes: number) => cache.trim(megabytes * MB, await temporary()) };
+  const trim = async (megabytes: number) => cache.trim(megabytes * MB, await temporary());
+  return { cache, fill, measured, temporary, trim };
 }
 
 test('evicts the least recently used entries', async () => {
@@ -64,4 +65,15 @@ test('evicts a mount that cannot be measured, and spares the rest', async () => 
   const paths = [await fill('a', 1), await fill('b', -1)];
   await trim(5);
   expect(paths.map(existsSync)).toEqual([true, false]);
+});
+
+test('a full disk evicts everything except the mounts of running steps', async () => {
+  const { cache, fill, temporary } = await openCache();
+  await using running = new AsyncDisposableStack();
+  const paths = [await fill('idle', 1), await fill('busy', 1, running)];
+  await cache.write('step', 'result');
+  expect(await cache.evictAll(temporary)).toBe(true);
+  expect(paths.map(existsSync)).toEqual([false, true]);
+  expect(await cache.read('step')).toBeUndefined();
+  expect(await cache.evictAll(temporary)).toBe(false);
 });

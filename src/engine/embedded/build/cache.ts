@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { mkdir, readdir, rename, stat, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Semaphore } from '../../../base/index.ts';
 import { computeDigest, type Digest, digestHex } from '../../../images/index.ts';
@@ -118,6 +118,28 @@ export class BuildCache {
     });
   }
 
+  /**
+   * Evicts all entries except the mounts of running steps, and returns whether there were any. It works on a full disk.
+   *
+   * @param createTrash Returns a directory that receives the mounts, so that no build sees half of one. The caller deletes it.
+   */
+  evictAll(createTrash: () => Promise<string>): Promise<boolean> {
+    return this.#lock.run(async () => {
+      const files = [...(await this.#pathsOf('records')), ...(await this.#pathsOf('layers'))];
+      // The files go first, because creating the trash needs space.
+      for (const path of files) await rm(path, { force: true });
+      const mounts = (await this.#pathsOf('mounts')).filter((path) => !this.#mounted.includes(path));
+      for (const path of mounts) await rename(path, join(await createTrash(), basename(path)));
+      this.#sizes.clear();
+      return files.length + mounts.length > 0;
+    });
+  }
+
+  async #pathsOf(kind: string): Promise<string[]> {
+    const names = (await ignoreMissing(readdir(join(this.root, kind)))) ?? [];
+    return names.map((name) => join(this.root, kind, name));
+  }
+
   /** Deletes everything. No build may be running. */
   async clear(): Promise<void> {
     this.#sizes.clear();
@@ -127,8 +149,7 @@ export class BuildCache {
   async #idleEntries(unknownBytes: number): Promise<Array<{ readonly path: string; readonly bytes: number }>> {
     const entries = [];
     for (const kind of ['records', 'layers', 'mounts']) {
-      for (const name of (await ignoreMissing(readdir(join(this.root, kind)))) ?? []) {
-        const path = join(this.root, kind, name);
+      for (const path of await this.#pathsOf(kind)) {
         if (this.#mounted.includes(path)) continue;
         const size = this.#sizes.get(path) ?? (kind === 'mounts' ? await this.#measure(path) : (await stat(path)).size);
         if (size >= 0) this.#sizes.set(path, size);

@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { chmod, mkdir, rm, unlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, open, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
 import { formatBytes, RucheError } from '../../../base/index.ts';
 import { buildError } from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { PathPatterns } from '../../../images/tar/index.ts';
+import { removeTree } from '../../../os/index.ts';
 import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
 import { readContent, resolveInLayers } from '../rootfs/union.ts';
 import type { BuildCache } from './cache.ts';
@@ -29,21 +30,28 @@ export class BuildContext {
     this.#signal = signal;
   }
 
-  /** Stores a plain or compressed tar archive in the build's directory. */
+  /**
+   * Stores a plain or compressed tar archive in the build's directory.
+   *
+   * @param persist Repeats a write that has failed for lack of space. The client cannot send the archive again.
+   */
   static async receive(
     archive: AsyncIterable<Buffer>,
     directory: string,
     dockerfilePath: string,
     signal: AbortSignal,
+    persist: <T>(write: () => Promise<T>) => Promise<T>,
   ): Promise<BuildContext> {
     const hash = createHash('sha256');
-    async function* hashed(): AsyncGenerator<Buffer> {
-      for await (const chunk of archive) {
-        hash.update(chunk);
-        yield chunk;
+    await using file = await persist(() => open(join(directory, 'context.tar'), 'w'));
+    for await (const chunk of archive) {
+      signal.throwIfAborted();
+      hash.update(chunk);
+      for (let offset = 0; offset < chunk.length; ) {
+        const { bytesWritten } = await persist(() => file.write(chunk, offset));
+        offset += bytesWritten;
       }
     }
-    await writeFile(join(directory, 'context.tar'), hashed(), { signal });
     return new BuildContext(`${hash.digest('hex')} ${dockerfilePath}`, directory, normalize(dockerfilePath), signal);
   }
 
@@ -72,6 +80,9 @@ export class BuildContext {
     try {
       await unpackArchive(archive, root, this.#signal, { uid: 0, gid: 0 });
     } catch (cause) {
+      // A build that has run out of space is repeated, and unpacks the archive again.
+      this.#unpacked = undefined;
+      await removeTree(root);
       if (!(cause instanceof RucheError) || cause.code !== 'container-archive-outside') throw cause;
       throw buildError('build-failed', { reason: cause.message.replace(/"\/"$/, 'the build context'), cause });
     }

@@ -86,6 +86,7 @@ async function runInContainer(
     await addSecretVariables(build, step, container, workspace);
     const mountPoints = await checkMountTargets(container.bundle, container.record);
     const exitCode = await execute(build, container);
+    if (exitCode !== 0) await build.checkDisk();
     const { state } = container.record;
     if (exitCode !== 0 && state.kind === 'exited' && state.oomKilled)
       throw buildError('build-out-of-memory', { stepBytes: memoryLimitOf(build), nodeBytes: build.limits.memoryBytes });

@@ -82,9 +82,9 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
     driver.plugin === undefined
       ? relayedNetworks({ ...common, reason: driver.reason })
       : await dockerNetworks({ ...common, connection: daemonConnection, plugin: driver.plugin, run });
-  const archive = openLogArchive(context);
-  const accessLogs = openAccessLogs(context);
-  if (configuration.logRetentionBytes > 0)
+  const archive = await openLogArchive(context);
+  const accessLogs = await openAccessLogs(context);
+  if (configuration.logRetentionBytes !== 0)
     engine.beforeRemoval((id, signal) =>
       copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) => {
         // The removal is aborted too, so it is repeated later.
@@ -114,7 +114,7 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
     apiBackend: createDockerProxy(clientConnection, {
       nameServerFor: networks.nameServerFor,
       resolveBindSource,
-      buildMemoryBytes: buildLimits(configuration).memoryBytes,
+      buildMemoryBytes: (await buildLimits(configuration)).memoryBytes,
     }),
     info: {
       info: (signal) => infoCache.current(signal),

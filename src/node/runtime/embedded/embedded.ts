@@ -12,7 +12,7 @@ import {
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
-import { readBoot } from '../../../os/index.ts';
+import { type MakeRoom, readBoot } from '../../../os/index.ts';
 import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
@@ -28,7 +28,7 @@ import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(
-  context: EngineContext & { readonly pool: VolumePool },
+  context: EngineContext & { readonly pool: VolumePool; readonly makeRoom: MakeRoom },
   resolveBindSource: ResolveBindSource,
 ): Promise<HostEngine> {
   const { configuration, clock, random, log } = context;
@@ -52,8 +52,8 @@ export async function openEmbedded(
     onEvent: (event) => publish(imageMessage(event, wallTime(clock))),
   });
   const networking = Promise.withResolvers<EmbeddedNetworking>();
-  const archive = openLogArchive(context);
-  const accessLogs = openAccessLogs(context);
+  const archive = await openLogArchive(context);
+  const accessLogs = await openAccessLogs(context);
   const engine = await createEmbeddedEngine({
     stateDirectory: join(stateDirectory, 'engine'),
     runDirectory: engineRunDirectory(configuration),
@@ -81,7 +81,12 @@ export async function openEmbedded(
     log.warn({ cause }, 'failed to create the directory in which cAdvisor looks for containers'),
   );
   await images.collectGarbage();
-  const builder = await engine.openBuilder(images, join(stateDirectory, 'build'), buildLimits(configuration));
+  const builder = await engine.openBuilder(
+    images,
+    join(stateDirectory, 'build'),
+    await buildLimits(configuration),
+    context.makeRoom,
+  );
   const { network, containers, configNetworks } = await networking.promise;
   return {
     engine,
@@ -98,7 +103,7 @@ export async function openEmbedded(
       removeImage: async (reference) => void (await images.remove(reference)),
       listImages: async () => images.list(),
       removeBuiltImage: async (reference) => void (await images.remove(reference)),
-      pruneBuildCache: async () => (await builder.prune(new Map(), 0)).SpaceReclaimed,
+      builder,
     },
     apiBackend: createEmbeddedBackend(
       engine,

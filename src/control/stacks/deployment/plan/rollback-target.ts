@@ -28,7 +28,8 @@ export function rollbackTarget(view: View, stack: StoredStack, requested: Revisi
   throw controlError('stack-conflict', { reason });
 }
 
-function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
+/** Returns the revision that a rollback restores if the user names none. */
+export function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
   const { CopyOf: attempted } = latestRecord(stack);
   if (attempted !== undefined && hasFailed(stack)) return stack.History.find((record) => record.Number === attempted);
   let rollback: RevisionRecord | undefined;
