@@ -22,6 +22,11 @@ describe('planContainer', () => {
     expect([hostnameWith({}), hostnameWith({ Hostname: 'mine' })]).toEqual(['0123456789ab', 'mine']);
   });
 
+  test('passes on the domain name of the sysctl only if it is valid', () => {
+    const domainWith = (name: string) => plan({ Sysctls: { 'kernel.domainname': name } }).create.Domainname;
+    expect(['example.test', 'a\n192.0.2.1 db', ''].map(domainWith)).toEqual(['example.test', undefined, undefined]);
+  });
+
   test('omits fields that the spec does not set', () => {
     expect(plan({}).create).toEqual({
       Image: 'busybox:latest',

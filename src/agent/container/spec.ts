@@ -62,6 +62,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...taskEnv(task)])),
     ...optionalField('ExposedPorts', exposedPortsOf(spec.Labels)),
     ...optionalField('Hostname', nonEmptyString(spec.Hostname) ?? task.Hostname),
+    ...optionalField('Domainname', domainNameOf(spec)),
     ...optionalField('User', nonEmptyString(spec.User)),
     ...optionalField('WorkingDir', nonEmptyString(spec.Dir)),
     ...optionalField('Tty', spec.TTY),
@@ -74,6 +75,15 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     HostConfig: hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
   };
   return { name, create, files: payloadFiles(spec), context };
+}
+
+/**
+ * Returns the domain that the engine adds to the hostname in `/etc/hosts`, where `hostname -f` finds it. A service has no field for
+ * Compose's `domainname`, so it has the sysctl instead. A sysctl can be any text, and only a valid name may reach that file.
+ */
+function domainNameOf({ Sysctls }: ContainerSpec): string | undefined {
+  const name = Sysctls?.['kernel.domainname'];
+  return name !== undefined && /^[\w-]+(\.[\w-]+)*$/.test(name) ? name : undefined;
 }
 
 /** Mounts the read-only API socket. It also replaces every mount of the Docker socket, which would give full access. */

@@ -107,7 +107,7 @@ function translateHosts(place: Place): string[] {
 
 function translateSysctls({ sysctls, domainname }: ComposeService, place: Place): ContainerSpec['Sysctls'] {
   if (domainname === undefined) return sysctls;
-  place.key('domainname').note('This sets the sysctl kernel.domainname. It does not change /etc/hosts.');
+  place.key('domainname').note('This sets the sysctl kernel.domainname.');
   return { 'kernel.domainname': domainname, ...sysctls };
 }
 
