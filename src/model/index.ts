@@ -425,6 +425,7 @@ export {
 export { inheritedLabels, REBOOT_LABEL, SSH_LABEL } from './node/machine-labels.ts';
 export {
   type CdiAlias,
+  type ChangedFile,
   type DataPath,
   type DiskPressure,
   MAX_UNMET_REQUIREMENTS,
@@ -465,6 +466,12 @@ export {
   type NotificationEvent,
 } from './notification/destination.ts';
 export { defaultFormat, maskUrl, parseWebhookUrl } from './notification/urls.ts';
+export {
+  changedFilesByService,
+  describeChangedFile,
+  MAX_CHANGED_FILES,
+  MAX_CHANGED_PATH,
+} from './project/changed-files.ts';
 export type { FileComparison, FileComparisonRequest, FileVersions } from './project/comparison.ts';
 export {
   COMPOSE_PROJECT_LABEL,

@@ -30,6 +30,7 @@ import {
 import type { View } from '../store/index.ts';
 import { autoscaleWarnings } from './autoscale.ts';
 import { backupWarnings } from './backups.ts';
+import { changedFileWarnings } from './changed-files.ts';
 import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
@@ -131,6 +132,7 @@ export function* assessCluster(
       ...withCode('stack', previewWarnings(view, permissions)),
       ...withCode('variables', variableWarnings(view, permissions)),
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
+      ...withCode('data', changedFileWarnings(view, permissions)),
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
       ...withCode('volume-pool', earlyDeletionProblems(view)),

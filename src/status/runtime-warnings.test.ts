@@ -28,6 +28,14 @@ test('the status says why a node has no user namespaces', () => {
   expect(runtimeWarnings(store, undefined)).toEqual([{ Message }]);
 });
 
+test('administrators learn which services share the quotas of a node', () => {
+  const description = { Hostname: 'edge', Internal: { ServicesSharingQuotas: ['service1', 'removed'] } };
+  const store = cluster({ nodes: [{ description }], service: { spec: { Name: 'search' } } });
+  const Message = expect.stringMatching(/^tasks of search can use up .* of edge, .*CAP_SYS_RESOURCE/);
+  expect(runtimeWarnings(store, undefined)).toEqual([{ Message }]);
+  expect(runtimeWarnings(store, new Permissions([]))).toEqual([]);
+});
+
 const OPERATOR: User = {
   ID: 'user1' as User['ID'],
   Version: { Index: 0 },

@@ -73,9 +73,20 @@ function clusterWarnings(view: View, ready: readonly Node[]): string[] {
     );
   // A Docker Engine never has them, which matters only if there are users who must not become root.
   const relevant = ready.filter((node) => hasOperators || !hasDockerEngine(node));
-  messages.push(...gapWarnings(relevant), ...serviceWarnings(view, ready));
+  messages.push(...gapWarnings(relevant), ...serviceWarnings(view, ready), ...quotaWarnings(view, ready));
   if (hasOperators) messages.push(...olderServiceWarnings(view));
   return messages;
+}
+
+function quotaWarnings(view: View, nodes: readonly Node[]): string[] {
+  const servicesOn = ({ Description }: Node) =>
+    (Description?.Internal?.ServicesSharingQuotas ?? []).flatMap((id) => view.get('service', id) ?? []);
+  const affected = nodes.filter((node) => servicesOn(node).length > 0);
+  if (affected.length === 0) return [];
+  const names = new Set(affected.flatMap(servicesOn).map((service) => nameOf('service', service)));
+  return [
+    `tasks of ${formatList([...names].sort())} can use up the inotify instances and other quotas of ${formatNames(affected)}, because they have ulimits and the daemon lacks CAP_SYS_RESOURCE: remove the ulimits, or give the daemon that capability and restart the tasks`,
+  ];
 }
 
 function gapWarnings(nodes: readonly Node[]): string[] {

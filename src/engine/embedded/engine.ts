@@ -178,7 +178,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
     signal.throwIfAborted();
-    return describeNode(this.#context, this.#version, this.#labels, await this.#context.volumes.drivers());
+    return await describeNode(this.#context, this.#version, this.#labels);
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {

@@ -93,12 +93,23 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly UnmappedServices?: readonly string[];
     /** The IDs of the services with running tasks that have no user namespaces, because the node had an obstacle when it created them. */
     readonly ServicesAwaitingUserNamespace?: readonly string[];
+    /** The IDs of the services whose user namespaces share the quotas of the node's root, because they have `ulimits`. */
+    readonly ServicesSharingQuotas?: readonly string[];
+    /** Only the embedded engine reports these. Read them with `changedFilesByService`. */
+    readonly ChangedFiles?: readonly ChangedFile[];
     /** The programs and kernel features that are too old, each as one line with its remedy. */
     readonly UnmetRequirements?: readonly string[];
     /** Read it with `runcWarning`. */
     readonly Runc?: RuncReport;
   };
 };
+
+/** A single file of a project whose copy a running task has written to. The copy is not data, so nothing keeps the change. */
+export interface ChangedFile {
+  readonly ServiceID: string;
+  /** The absolute path in the container. The project chooses it, so it is untrusted. */
+  readonly Path: string;
+}
 
 /** This is more than the number of requirements that can be outdated. */
 export const MAX_UNMET_REQUIREMENTS = 16;

@@ -32,7 +32,9 @@ let app: string;
 
 const docker = (line: string, ...rest: string[]) => fixture.daemon.dockerOk([...line.split(/\s+/), ...rest]);
 const shell = (container: string, script: string) => docker(`exec ${container} sh -c`, script);
-const { ruche } = commandsOn(() => fixture.daemon.socket);
+const { ruche, tryRuche } = commandsOn(() => fixture.daemon.socket);
+/** Some tests leave a failed service behind, so the exit status does not count. */
+const clusterStatus = async () => (await tryRuche('status --all')).stdout;
 const pidOf = (container: string) => docker(`inspect -f {{.State.Pid}} ${container}`);
 
 async function ownerOf(path: string): Promise<string> {
@@ -250,6 +252,15 @@ test('a task can have its own limits on the resources that its namespace counts'
   expect(await shell(task, 'ulimit -q; ulimit -u; ulimit -i')).toBe('4096\n50\n70');
 });
 
+test('the status names a service with ulimits if the daemon lacks CAP_SYS_RESOURCE', async () => {
+  const task = await start('bounded', '--ulimit nofile=500');
+  const canChangeLimits = (await succeed('setpriv', ['--dump'])).includes('sys_resource');
+  const isReported = async () => /tasks of .*bounded.* can use up/.test(await clusterStatus());
+  await expect.poll(isReported).toBe(!canChangeLimits);
+  expect(await shell(task, 'ulimit -n')).toBe('500');
+  await docker('service rm bounded');
+});
+
 test(
   'a namespace as a whole has the limits that were requested for it',
   skipUnless(existsSync(PERL), `requires ${PERL}`),
@@ -299,6 +310,38 @@ test('a deployment names the files that would fail without an error, until the u
   const second = await deployBuilt('silent', `${instructions}\nRUN chown 70 /data`);
   expect([second.includes('/fping cannot'), second.includes('/data has')]).toEqual([true, false]);
   expect(await deployBuilt('silent', instructions, { cap_add: ['NET_RAW'] })).not.toMatch(/\/fping cannot|\/data has/);
+});
+
+test('the status and the next plan name a mounted file that a task has written to', async () => {
+  const project = join(directory, 'writes');
+  await mkdir(project);
+  await writeFile(join(project, 'settings'), 'a');
+  await writeFile(join(project, 'empty'), '');
+  const service = (file: string, script: string, keys: object) => ({
+    image: 'busybox',
+    command: ['sh', '-c', `${script} /file; exec sleep 999`],
+    volumes: [`./${file}:/file`],
+    stop_signal: 'SIGKILL',
+    deploy: { update_config: { monitor: '1s' } },
+    ...keys,
+  });
+  const deploy = async (release: string, flag: string) => {
+    const keys = { environment: { RELEASE: release } };
+    const services = {
+      owner: service('settings', 'chown 70', keys),
+      staged: service('settings', 'sleep 1; echo b >', keys),
+      direct: service('settings', 'sleep 1; echo b >', { ...keys, userns_mode: 'host' }),
+      empty: service('empty', 'sleep 1; echo b >', keys),
+    };
+    await writeFile(join(project, 'compose.yaml'), JSON.stringify({ services }));
+    return await ruche(`deploy ${flag} --pull never -f ${project}/compose.yaml`);
+  };
+  const writersIn = (output: string) => (output.match(/(?<=writes_)\w+(?= has written to .* \/file)/g) ?? []).sort();
+
+  await deploy('1', '--yes');
+  await expect.poll(async () => writersIn(await clusterStatus())).toEqual(['direct', 'empty', 'staged']);
+  expect(writersIn(await deploy('2', '--dry-run'))).toEqual(['direct', 'empty', 'staged']);
+  await ruche('stack rm writes --yes');
 });
 
 test('a failed deployment names the way out of any operation that is not permitted', async () => {

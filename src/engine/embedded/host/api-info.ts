@@ -5,6 +5,7 @@ import {
   runcReport,
   SERVICE_ID_LABEL,
 } from '../../../model/index.ts';
+import { findChangedFiles } from '../containers/changed-files.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import type { HostInfo } from './host-info.ts';
@@ -35,12 +36,15 @@ export function toHostFeatures(
 const NANO = 1_000_000_000;
 
 /** Returns the swarm node description of this host. Each label has the form `name=value`. */
-export function describeNode(
-  { host, containers, userNamespaceObstacle }: EngineContext,
+export async function describeNode(
+  context: EngineContext,
   version: string,
   labels: readonly string[],
-  volumeDrivers: readonly string[],
-): NodeDescription {
+): Promise<NodeDescription> {
+  const { host, containers, userNamespaceObstacle } = context;
+  const volumeDrivers = await context.volumes.drivers();
+  const ChangedFiles = await findChangedFiles(context);
+  const ServicesSharingQuotas = host.capabilities.has('CAP_SYS_RESOURCE') ? [] : servicesWithUlimits(containers.all());
   const Runc = runcReport(host.runcVersion, 'embedded');
   return {
     Hostname: host.hostname,
@@ -55,7 +59,12 @@ export function describeNode(
         ...volumeDrivers.map((Name) => ({ Type: 'Volume', Name })),
       ],
     },
-    Internal: { ...(Runc && { Runc }), ...describeUserNamespaces(containers.all(), userNamespaceObstacle) },
+    Internal: {
+      ...(Runc && { Runc }),
+      ...describeUserNamespaces(containers.all(), userNamespaceObstacle),
+      ...(ServicesSharingQuotas.length > 0 && { ServicesSharingQuotas }),
+      ...(ChangedFiles.length > 0 && { ChangedFiles }),
+    },
   };
 }
 
@@ -80,7 +89,17 @@ function servicesAwaitingUserNamespace(containers: readonly ContainerState[]): s
   const denied = containers.filter(
     ({ isRunning, record }) => isRunning && record.hasUserNamespace === false && record.unmappedTarget === undefined,
   );
-  const services = new Set(denied.flatMap(({ record }) => record.create.Labels?.[SERVICE_ID_LABEL] ?? []));
+  return servicesOf(denied);
+}
+
+/** Without `CAP_SYS_RESOURCE`, root must create the user namespace of a container with `ulimits`. See `withUserNamespace`. */
+function servicesWithUlimits(containers: readonly ContainerState[]): string[] {
+  const running = containers.filter(({ isRunning, record }) => isRunning && record.hasUserNamespace);
+  return servicesOf(running.filter(({ record }) => (record.create.HostConfig?.Ulimits ?? []).length > 0));
+}
+
+function servicesOf(containers: readonly ContainerState[]): string[] {
+  const services = new Set(containers.flatMap(({ record }) => record.create.Labels?.[SERVICE_ID_LABEL] ?? []));
   return [...services].sort().slice(0, MAX_UNMAPPED_SERVICES);
 }
 

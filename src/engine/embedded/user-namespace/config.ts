@@ -11,6 +11,7 @@ import {
   STAGED_USER_NAMESPACE,
   type StagedBind,
   type StagePlan,
+  stagedCopyPath,
   toHostId,
 } from './stage.ts';
 
@@ -48,9 +49,10 @@ export function withUserNamespace(
     const { type, source, destination, options } = mount;
     if (type === 'sysfs' || type === 'mqueue') return bindFromStage(`${STAGE}/${type}`, destination);
     if (type !== 'bind') return mount;
-    const path = `${STAGE}/${binds.length}`;
+    const owners = ownersOf(source);
+    const path = owners === 'copied' ? stagedCopyPath(destination) : `${STAGE}/${binds.length}`;
     const isRecursive = options.includes('rbind');
-    binds.push({ source, path, destination, isRecursive, readOnly: readOnlyMode(options), owners: ownersOf(source) });
+    binds.push({ source, path, destination, isRecursive, readOnly: readOnlyMode(options), owners });
     return bindFromStage(path, destination);
   });
   const namespaces = [

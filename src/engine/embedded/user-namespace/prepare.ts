@@ -121,6 +121,8 @@ function mountCopy(bind: StagedBind): void {
   fs.copyFileSync(source, path);
   fs.chownSync(path, toHostId(stats.uid), toHostId(stats.gid));
   fs.chmodSync(path, stats.mode);
+  // A later time would look like a change by the task.
+  fs.utimesSync(path, stats.atime, stats.mtime);
   using descriptors = new DisposableStack();
   const copy = descriptors.adopt(fs.openSync(path, O_PATH), fs.closeSync);
   const mount = descriptors.adopt(cloneMountSync(copy, false), fs.closeSync);

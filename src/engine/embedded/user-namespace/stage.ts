@@ -1,4 +1,5 @@
 // The stage holds the mounts from which runc builds a container with a user namespace. See docs/design/user-namespaces.md.
+import { hash } from 'node:crypto';
 import { ID_MAPPING, type NamespaceQuota } from '../../../os/index.ts';
 
 /**
@@ -12,6 +13,11 @@ export const STAGED_ROOT = `${STAGE}/root`;
 export const STAGED_LAYERS = `${STAGE}/layers`;
 /** The container's user namespace, which runc joins. */
 export const STAGED_USER_NAMESPACE = `${STAGE}/user-namespace`;
+
+/** Returns where the stage has its copy of the secret or config that the container mounts at `destination`. */
+export function stagedCopyPath(destination: string): string {
+  return `${STAGE}/copy-${hash('sha256', destination)}`;
+}
 
 /** The container inherits these namespaces, so that they belong to the host's root. The names are options of nsenter. */
 export const INHERITED_NAMESPACES = { network: '--net', ipc: '--ipc', uts: '--uts' } as const;

@@ -1,3 +1,4 @@
+import { withChangedFileWarnings } from './changed-files.ts';
 import { withColocation } from './colocation.ts';
 import { withComposeStartup } from './compose-startup.ts';
 import { withConnectionWarnings } from './connections.ts';
@@ -34,6 +35,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
+  { name: 'check-changed-files', run: withChangedFileWarnings },
   { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },
 ];
 
