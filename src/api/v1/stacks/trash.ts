@@ -5,6 +5,7 @@ import {
   allOf,
   controlError,
   hostnameOfData,
+  isLeftBehind,
   itemsOf,
   nextRestoreWrite,
   timeOfDay,
@@ -57,8 +58,17 @@ export async function restoreStack(
     const current = view.get('volumeRecord', ID);
     return current === undefined || current.Problem !== undefined;
   };
-  const missing = trashedRecordsOf(removal).filter(isDataMissing);
   const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
+  // `ruche stack rm --volumes` keeps the records if any node is down, but it has emptied the other nodes by then.
+  const isEmptied = (record: VolumeRecord) => {
+    const copy = chooseCopy(record, Snapshots);
+    return copy !== undefined && isRemovedVolume(record, copy) && !isLeftBehind(record);
+  };
+  const trashed = trashedRecordsOf(removal);
+  const kept = [...view.find('volumeRecord', 'stack', name)].filter(({ ID }) =>
+    trashed.every((each) => each.ID !== ID),
+  );
+  const missing = [...trashed.filter(isDataMissing), ...kept.filter(isEmptied)];
   // A node that is down is asked for its copies only if it had reported its trash by then.
   const isSilent = ({ NodeID }: VolumeRecord) =>
     view.get('node', NodeID)?.Status.State === 'down' || Missing.some((node) => node.NodeID === NodeID);
