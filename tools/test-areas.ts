@@ -55,6 +55,7 @@ export const AREAS: readonly Area[] = [
       'sim-snapshots',
       'sim-standby',
       'sim-failover',
+      'sim-panic',
       'test/sim/failover',
       'test/sim/volume-operations',
       'install/standby',

@@ -42,6 +42,8 @@ export type {
   SwarmMembership,
   TunnelsPort,
 } from './ports.ts';
+export { restoreStack } from './v1/stacks/trash.ts';
 export { readFindings } from './v1/status/routes.ts';
 export { describeLocalSnapshot } from './v1/volumes/local-snapshots.ts';
+export { volumeHandlers } from './v1/volumes/routes.ts';
 export type { VolumesPort } from './volumes-port.ts';

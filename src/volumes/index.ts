@@ -10,7 +10,7 @@
 
 export { BackupRunner } from './backups/backup-runner.ts';
 export { Restic } from './backups/restic.ts';
-export { NodeCopies } from './copies/node-copies.ts';
+export { NodeCopies, type SnapshotStorage } from './copies/node-copies.ts';
 export { type CopyTransport, reviewCopies } from './copies/review.ts';
 export { type VolumeStorage, VolumeTrash } from './copies/volume-trash.ts';
 export { volumeDataError } from './errors.ts';

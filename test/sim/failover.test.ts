@@ -40,7 +40,7 @@ async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handover
 
 const promoteAfter = (delayMs: number): ScenarioEvent => ({
   atMs: READY_MS + delayMs,
-  data: { kind: 'promote', host: 'worker2', slot: 1 },
+  command: 'volume move bank_db worker2 --accept-data-loss',
 });
 
 test.each([
@@ -122,11 +122,24 @@ describe('a primary that returns with an older disk', () => {
 
   test('continues if a user chooses its data', async () => {
     const reset: ScenarioEvent = { atMs: READY_MS + 100_000, data: { kind: 'reset', host: '', slot: 1 } };
-    await expectChoice([reset], 'branch lost volume reset');
+    await expectChoice([reset], 'branch ruche volume reset succeeded');
   });
 
   test('starts its task while the standby is silent, but never overwrites that copy', async () => {
     const silence = faultAfter(25_000, { kind: 'partition', node: 'worker2', forMs: 40_000 });
     await expectChoice([silence, promoteAfter(150_000)], 'branch diverged copy chosen');
   });
+});
+
+test('a stack whose volumes were removed while a node was down comes back from the trash', async () => {
+  const events: ScenarioEvent[] = [
+    faultAfter(0, { kind: 'powerLoss', node: 'standby', forMs: 90_000 }),
+    { atMs: READY_MS + 10_000, command: 'stack rm bank --volumes' },
+    { atMs: READY_MS + 20_000, command: 'restore bank --from-trash' },
+  ];
+  const { failure, counts } = await runScenario({ scenario: generateScenario(afterSetUp(events), 1) });
+  expect(failure).toBeUndefined();
+  expect(counts.has('branch ruche stack rm succeeded')).toBe(false);
+  expect(counts.get('branch volume of a removed stack restored')).toBe(1);
+  expect(counts.get('branch ruche restore succeeded')).toBe(1);
 });

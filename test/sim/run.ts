@@ -5,6 +5,7 @@ import { convergence, findEndpointMismatch } from './invariants/convergence.ts';
 import { createObservers, invariants } from './invariants/index.ts';
 import type { Scenario } from './plan/index.ts';
 import { drive, ms } from './virtual/index.ts';
+import { runCommand } from './workload/commands.ts';
 import { applyDataAction } from './workload/data-actions.ts';
 import type { Seams } from './world/seams.ts';
 import { defaultSeams } from './world/seams.ts';
@@ -63,12 +64,13 @@ export async function runScenario(options: RunOptions): Promise<RunResult> {
   world.observers.push(...createObservers(world), branchCounter(world), convergenceMonitor, livelockDetector);
   world.onEpoch = () => world.observers.splice(0, invariants.length, ...createObservers(world));
   world.timeline.after(0, () => world.startCluster());
-  for (const { atMs, fault, request, stack, data } of scenario.events) {
+  for (const { atMs, fault, request, stack, data, command } of scenario.events) {
     world.timeline.at(ms(STARTUP_MS + atMs), () => {
       if (fault !== undefined) applyFault(world, fault);
       if (request !== undefined) world.submit(request);
       if (stack !== undefined) world.client.sendForStack(stack, world);
       if (data !== undefined) void applyDataAction(world, data);
+      if (command !== undefined) void runCommand(world, command);
     });
   }
   await drive(world.timeline, {

@@ -1,6 +1,7 @@
 import type { LeaderJob } from '../../../src/control/index.ts';
 import { FENCING_DELAY_MS, type SnapshotHolder, type StandbyEntry } from '../../../src/model/index.ts';
-import { dataPlan, snapshotsPlan } from '../plan/named-plans.ts';
+import type { LocalSnapshot } from '../../../src/volumes/index.ts';
+import { dataPlan, panicPlan, snapshotsPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
 import {
   backupAfterDeletion,
@@ -195,6 +196,49 @@ export const dataBugs: readonly Bug[] = [
     ]),
     seed: 3,
     symptom: 'was replaced by an older one',
+  },
+  {
+    ...dataBug('older-disk-overwrites-standby', 'a primary with an older disk syncs without a proof of its ancestry', {
+      standbyTransport: (transport) => ({
+        ...transport,
+        proveAncestry: async () => undefined,
+        takeForStandby: (nodeId, request, signal) =>
+          transport.takeForStandby(nodeId, { ...request, copies: [] }, signal),
+      }),
+    }),
+    plan: panicPlan,
+    seed: 10,
+  },
+  {
+    ...dataBug(
+      'restore-deletes-newer-copy',
+      "a standby's copy is deleted, and not trashed, when its node gets other data",
+      {
+        snapshotStorage: (storage) => ({
+          list: () => storage.list(),
+          deleteIf: (...request) => storage.deleteIf(...request),
+          async change(id, update) {
+            const isTrashedStandbyCopy = (snapshot: LocalSnapshot) =>
+              snapshot.isReceived === true && update(snapshot).trashedAt !== undefined;
+            if (!(await storage.deleteIf(id, isTrashedStandbyCopy))) await storage.change(id, update);
+          },
+        }),
+      },
+    ),
+    plan: panicPlan,
+    symptom: 'has deleted its last copy',
+  },
+  {
+    ...dataBug('redeploy-strands-standby', 'a volume loses its standby together with its last service', {
+      loops: mapWrites((change) => {
+        if (change.kind !== 'put' || change.table !== 'volumeRecord' || change.object.Claims.length > 0) return change;
+        const { Standby: _standby, ...object } = change.object;
+        return { ...change, object };
+      }),
+    }),
+    plan: panicPlan,
+    seed: 3,
+    symptom: 'is stranded',
   },
   {
     ...dataBug('failover-before-lease-ends', 'a standby is promoted as soon as its primary is down', {

@@ -3,6 +3,8 @@ import { copyHolderOf, taskIdOf } from '../../../src/model/index.ts';
 import { simulatedError } from '../../support/engine/simulated/errors.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms, type Process, randomStream, withProbability } from '../virtual/index.ts';
+import { findDataHost } from '../workload/data.ts';
+import { generationKey } from '../world/cluster-data.ts';
 import { describeHardware } from '../world/hardware.ts';
 import type { Host } from '../world/host.ts';
 import { UNREADY_DURATION } from '../world/prober.ts';
@@ -21,8 +23,8 @@ export function applyFault(world: World, fault: Fault): void {
 }
 
 /**
- * Resolves a fault target to hosts. The target is a list of host names, the current leader, a quorum of managers, or
- * all workers.
+ * Resolves a fault target to hosts. The target is a list of host names, the current leader, a quorum of managers, all
+ * workers, or the primary or the standby of the database.
  */
 function resolveTargets(world: World, name: string): readonly Host[] {
   const leader = world.leader();
@@ -36,7 +38,7 @@ function resolveTargets(world: World, name: string): readonly Host[] {
     if (managers.length > 1) world.count('branch quorum lost');
     return [...(leader === undefined ? [] : [leader]), ...others].slice(0, count);
   }
-  return name.split(',').flatMap((hostName) => world.host(hostName) ?? []);
+  return name.split(',').flatMap((hostName) => world.host(hostName) ?? findDataHost(world, hostName) ?? []);
 }
 
 function injectFault(world: World, host: Host, fault: Fault): void {
@@ -257,6 +259,7 @@ function restoreOlderDisk(world: World, host: Host): (() => void) | undefined {
     host.data.restoreImage();
     // A task may start without the later writes only if no standby can tell it about them.
     for (const record of world.view()?.find('volumeRecord', 'node', host.nodeId) ?? []) {
+      world.data.lastEntries.delete(generationKey(record));
       const holder = copyHolderOf(record);
       if (holder === undefined || world.data.reach(holder) === undefined) world.data.acknowledged.delete(record.Name);
     }

@@ -47,6 +47,8 @@ export const dataSurvives: Invariant = {
       },
       onTick: (view) => {
         if (!hasData) return;
+        for (const [volume, until] of world.data.discardedUntil)
+          if (until > world.timeline.now) acknowledged.delete(volume);
         for (const { ID, Volume, entries, expectedEntry } of snapshots)
           if (expectedEntry !== undefined && !entries.includes(expectedEntry))
             world.fail(name, `snapshot ${ID} has the ID of ${Volume}, but not its data`);
@@ -82,6 +84,7 @@ function appendAndCheckLedgers(world: World, view: View | undefined, host: Host)
     if (lost.size > 0) world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
     if (!isDatabase) continue;
     acknowledged.set(volume, [...expected, world.timeline.now]);
+    world.data.everAcknowledged.add(world.timeline.now);
     for (const expectedVolume of task.Internal.Volumes ?? [])
       lastEntries.set(generationKey(expectedVolume), world.timeline.now);
   }

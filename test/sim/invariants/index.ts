@@ -53,6 +53,7 @@ import { updatesKeepSpread } from './updates-keep-spread.ts';
 import { updatesMatchConfig } from './updates-match-config.ts';
 import { updatesProgress } from './updates-progress.ts';
 import { vxlanIdCooldown } from './vxlan-id-cooldown.ts';
+import { writesStayReachable } from './writes-stay-reachable.ts';
 
 /** All invariants, in the order in which they are checked. */
 export const invariants: readonly Invariant[] = [
@@ -64,6 +65,7 @@ export const invariants: readonly Invariant[] = [
   placementMatchesSpec,
   pendingOnlyWithoutCapacity,
   tasksStayWithVolumes,
+  writesStayReachable,
   failoversAreSafe,
   dataSurvives,
   holdsMatchNeeds,

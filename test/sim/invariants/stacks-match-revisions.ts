@@ -87,6 +87,9 @@ function findMissingRun(view: View, stack: StoredStack): string | undefined {
     const { mode, image } = paramsOf(service.Spec);
     // A global service has no task while all nodes are drained.
     if (!listed.has(service.Spec.Name) || mode === 'global') return false;
+    // A release is not blamed for a service that it leaves alone, if it says what is wrong with that service.
+    const progress = stack.Deployment.Services.find(({ Name }) => Name === service.Spec.Name);
+    if (progress?.Action === 'none' && progress.Message !== undefined) return false;
     if (isJob(service.Spec)) return !hasCompleted(view, service);
     // A task can end between the decision and its commit.
     return ![...view.tasksOfService(service.ID)].some(

@@ -31,8 +31,11 @@ export const startDelaysHonored: Invariant = {
       const slot = slotName(view, after);
       if (storeTime < StartAt)
         world.fail('start-delays-honored', `${slot} started ${StartAt - storeTime} ms before its delay had passed`);
-      // An exclusive task also waits for the other tasks of its slot. `no-stuck-task` limits its delay after that.
-      const mayWait = isExclusive(view.get('service', after.ServiceID)?.Spec.Labels);
+      // A task also waits for the exclusive tasks of its slot. `no-stuck-task` limits its delay after that.
+      const templates = Array.from(view.tasksOfService(after.ServiceID), ({ ServiceID, Internal }) =>
+        view.template(ServiceID, Internal.SpecVersion),
+      );
+      const mayWait = templates.some((template) => isExclusive(template?.ServiceLabels));
       const due = mayWait ? undefined : earliestStart(view, after);
       if (due !== undefined && isLate(world, due, storeTime, commitTimes))
         world.fail('start-delays-honored', `${slot} started ${storeTime - due} ms late`);

@@ -166,6 +166,15 @@ export const failoverPlan: Plan = {
   ],
 };
 
+/** A database with a standby has three outages, and its user panics in each. The workload brings its own faults. */
+export const panicPlan: Plan = {
+  ...basePlan,
+  name: 'panic',
+  cluster: withWorkers(3),
+  faultPhaseMs: 660_000,
+  workload: { everyMs: 1_000_000, services: 0, panics: true },
+};
+
 /** The default workload and faults, with affinity rules. */
 const affinityPlan: Plan = {
   ...defaultPlan,
@@ -187,6 +196,7 @@ export const namedPlans: readonly Plan[] = [
   snapshotsPlan,
   standbyPlan,
   failoverPlan,
+  panicPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

@@ -54,6 +54,7 @@ const eventSchema = Type.Object(
     request: Type.Optional(requestSchema),
     stack: Type.Optional(stackActionSchema),
     data: Type.Optional(dataActionSchema),
+    command: Type.Optional(Type.String({ description: 'a command of the CLI that `workload/commands.ts` supports' })),
   },
   { additionalProperties: false },
 );
@@ -101,6 +102,8 @@ export const planSchema = Type.Object(
         hasStandby: Type.Optional(Type.Boolean()),
         /** Whether those services have leases, so that they fail over by themselves. */
         failsOver: Type.Optional(Type.Boolean()),
+        /** Whether a database with a standby has outages, in which its user tries commands at random. */
+        panics: Type.Optional(Type.Boolean()),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */

@@ -144,9 +144,9 @@ export const stackActionSchema = Type.Union([
     /** The user leaves out `--allow-empty-volumes`, so the plan is refused if a node that may have a volume does not respond. */
     needsAllNodes: Type.Optional(Type.Boolean()),
   }),
-  request('rollback', { stack, withData: Type.Optional(Type.Boolean()) }),
+  request('rollback', { stack, revision: Type.Optional(Type.Integer()), withData: Type.Optional(Type.Boolean()) }),
   request('cancel', { stack }),
-  request('remove', { stack }),
+  request('remove', { stack, forgetsVolumes: Type.Optional(Type.Boolean()) }),
   request('enablePreviews', { stack, ttlSeconds: Type.Integer() }),
 ]);
 
@@ -166,10 +166,8 @@ export const dataActionSchema = Type.Object(
       'prune',
       'delete',
       'reset',
-      'recover',
       'snapshot',
       'rewind',
-      'promote',
       'fill',
       'populate',
     ]),

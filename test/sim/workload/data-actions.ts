@@ -7,17 +7,14 @@ import {
   findOperation,
   findRepository,
   findVolumeRecord,
-  nodeRecovery,
   operationCreation,
   phaseCompletion,
   planImport,
-  planManualFailover,
   planMove,
   planRestore,
   repositoryUpdate,
   servicesOfStack,
   snapshotGroupOf,
-  volumeReset,
   type WriteContext,
 } from '../../../src/control/index.ts';
 import {
@@ -25,7 +22,6 @@ import {
   DEFAULT_RETENTION,
   expectedVolumeOf,
   newId,
-  type VolumeRecord,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
@@ -33,7 +29,8 @@ import type { DataAction } from '../plan/request.ts';
 import { pick, randomStream } from '../virtual/index.ts';
 import { volumeNamesOf } from '../world/host-volumes.ts';
 import type { World } from '../world/world.ts';
-import { DATA_STACK, LEDGER, SHARER } from './data.ts';
+import { runCommand } from './commands.ts';
+import { DATA_STACK, findDataHost, LEDGER, SHARER } from './data.ts';
 
 const FULL_POOL_MS = 20_000;
 const never = new AbortController().signal;
@@ -47,17 +44,16 @@ export async function applyDataAction(world: World, action: DataAction): Promise
   if (kind === 'fill') return fillPool(world, action.host);
   if (kind === 'populate') return populateVolume(world, action);
   if (kind === 'snapshot') return takeSnapshot(world, action.slot);
+  if (kind === 'reset') return await resetLostVolume(world);
   const server = world.client.server();
   if (server === undefined) return;
   const random = randomStream(world.scenario.seed, `data ${world.timeline.now}`);
   const id = newId(random);
   try {
     await server.process.receive(server.manager.readBarrier());
-    const copies = kind === 'rewind' ? await localSnapshots(world, server.manager.view()) : [];
-    const lost = findLostRecord(server.manager.view());
-    if (lost?.Problem === 'diverged' && kind === 'promote') world.count('branch diverged copy chosen');
-    if (lost?.Problem === 'diverged' && kind === 'reset')
-      await world.data.reach(lost.NodeID)?.data.marks.forget(lost.Name, never);
+    const copies = ['rewind', 'restore', 'load'].includes(kind)
+      ? await localSnapshots(world, server.manager.view())
+      : [];
     await server.process.receive(
       server.manager.update((view, now) => decide(world, view, action, { id, copies }, { now, random }) ?? allOf([])),
     );
@@ -78,7 +74,7 @@ function decide(
 ): Transaction | undefined {
   const { now } = context;
   const service = [...servicesOfStack(view, DATA_STACK).values()].find(({ Spec }) => !Spec.Name?.endsWith(SHARER));
-  const node = view.get('node', world.host(host)?.nodeId ?? '');
+  const node = view.get('node', (world.host(host) ?? findDataHost(world, host))?.nodeId ?? '');
   if (findRepository(view) === undefined)
     return repositoryUpdate(
       view,
@@ -88,12 +84,6 @@ function decide(
   if (kind === 'move' && activeOperations(view).length > 0) world.count('branch move requested during an operation');
   if (kind === 'move')
     return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
-  if (kind === 'promote')
-    return (
-      service &&
-      node &&
-      operationCreation(view, id, planManualFailover(view, { service, slot, target: node }, now), now)
-    );
   if (kind === 'backup') return service && backupRequest(view, service, { ID: id, CopiesFiles: true }, now);
   if (kind === 'restore' || kind === 'load') {
     const Kind = kind === 'restore' ? 'files' : 'dump';
@@ -101,7 +91,7 @@ function decide(
       .filter(({ Slot }) => Slot === slot)
       .slice(-1)
       .map((snapshot) => ({ ...snapshot, Kind }) as const);
-    return operationCreation(view, id, planRestore(view, { snapshots, node, name: undefined }), now);
+    return operationCreation(view, id, planRestore(view, { snapshots, node, name: undefined, copies }), now);
   }
   if (kind === 'rewind') {
     const snapshots = copies.filter(({ Volume }) => Volume === `${LEDGER}${slot}`);
@@ -110,31 +100,16 @@ function decide(
     const request = { node: undefined, name: undefined, copies };
     return chosen && operationCreation(view, id, planRestore(view, { ...request, snapshots: [chosen] }), now);
   }
-  if (kind === 'import') {
-    const name = `${LEDGER}${slot}`;
-    const isNew = [...view.find('volumeRecord', 'volume', name)].length === 0;
-    return operationCreation(
-      view,
-      id,
-      planImport(view, { name, node: isNew ? node : undefined, stack: DATA_STACK }),
-      now,
-    );
-  }
-  if (kind === 'recover') {
-    const request = { snapshots: world.data.snapshots, inventories: inventoriesOf(world), isForced: false };
-    return node && nodeRecovery(view, node, request, context);
-  }
-  const lost = findLostRecord(view);
-  if (lost === undefined) return undefined;
-  const reset = volumeReset(view, lost, view.get('node', lost.NodeID), context);
-  world.count('branch lost volume reset');
-  world.data.acknowledged.delete(lost.Name);
-  return reset;
+  const name = `${LEDGER}${slot}`;
+  const isNew = [...view.find('volumeRecord', 'volume', name)].length === 0;
+  const plan = planImport(view, { name, node: isNew ? node : undefined, stack: DATA_STACK });
+  return operationCreation(view, id, plan, now);
 }
 
-function findLostRecord(view: View | undefined): VolumeRecord | undefined {
-  const records = [...(view?.find('volumeRecord', 'stack', DATA_STACK) ?? [])];
-  return records.find(({ Problem }) => Problem === 'missing' || Problem === 'diverged');
+async function resetLostVolume(world: World): Promise<void> {
+  const records = [...(world.view()?.find('volumeRecord', 'stack', DATA_STACK) ?? [])];
+  const lost = records.find(({ Problem }) => Problem === 'missing' || Problem === 'diverged');
+  if (lost !== undefined) await runCommand(world, `volume reset ${lost.Name} --node ${lost.Hostname}`);
 }
 
 function populateVolume(world: World, { host, slot }: DataAction): void {
@@ -165,10 +140,7 @@ async function localSnapshots(world: World, view: View): Promise<BackupSnapshot[
   const reachable = [...world.hosts.values()].filter(({ nodeId }) => world.data.reach(nodeId) !== undefined);
   const lists = await Array.fromAsync(reachable, async ({ nodeId, data }) => {
     const reported = await data.listCopies(never);
-    // Simulated volumes have no labels.
-    return reported.flatMap(
-      (copy) => describeLocalSnapshot(view, undefined, nodeId, { ...copy, stack: DATA_STACK }) ?? [],
-    );
+    return reported.flatMap((copy) => describeLocalSnapshot(view, undefined, nodeId, copy) ?? []);
   });
   return lists.flat();
 }
@@ -194,7 +166,7 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
       if (kind === 'prune' && isCurrent) world.fail('data-survives', `a prune has deleted the current copy of ${name}`);
       // An administrator who deletes a volume in a Docker Engine bypasses the trash.
       if (kind === 'prune') await data.copies.removeVolume(name, false, never);
-      else data.delete(name);
+      else data.destroy(name);
     }
   }
 }
@@ -203,6 +175,8 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
 async function checkOutdatedCopies(world: World): Promise<void> {
   for (const record of [...(world.view()?.find('volumeRecord', 'stack', DATA_STACK) ?? [])]) {
     for (const { name, nodeId, data } of world.hosts.values()) {
+      // Nobody tells a removed node that its copy is outdated, and an image of a disk can be from before that.
+      if (world.view()?.get('node', nodeId) === undefined || data.imageRestores > 0) continue;
       if (nodeId === record.NodeID || record.OldCopies?.includes(nodeId)) continue;
       const { generation } = await data.marks.check(
         { ...expectedVolumeOf(record), Generation: 1, State: 'marked' },
@@ -212,11 +186,4 @@ async function checkOutdatedCopies(world: World): Promise<void> {
         world.fail('data-survives', `${name} would start a task on its outdated copy of ${record.Name}`);
     }
   }
-}
-
-/** Returns what each reachable node has as a standby. */
-function inventoriesOf(world: World) {
-  const reachable = [...world.hosts.values()].filter(({ nodeId }) => world.data.reach(nodeId) !== undefined);
-  const empty = { sequence: 0, entries: [], snapshotIds: [] };
-  return new Map(reachable.map(({ nodeId, data }) => [nodeId, { ...empty, ...data.ledger }]));
 }

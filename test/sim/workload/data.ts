@@ -1,8 +1,11 @@
 import type { Random } from '../../../src/base/index.ts';
+import { isLeftBehind } from '../../../src/control/index.ts';
 import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
 import type { DataAction, ServiceParams, StackAction, StackMember } from '../plan/request.ts';
 import { pick, randomStream, withProbability } from '../virtual/index.ts';
+import type { Host } from '../world/host.ts';
 import { imageReference } from '../world/images.ts';
+import type { World } from '../world/world.ts';
 
 export const DATA_STACK = 'bank';
 /** Each slot of the database has a volume with this prefix. */
@@ -42,6 +45,15 @@ const deployment = {
   stack: DATA_STACK,
   services: [{ key: 'db', params, volume: `${LEDGER}1` }],
 } satisfies StackAction;
+
+/** Returns the host that is now the `primary` or the `standby` of the database's first volume. Any other role has none. */
+export function findDataHost(world: World, role: string): Host | undefined {
+  const record = [...(world.view()?.find('volumeRecord', 'volume', `${LEDGER}1`) ?? [])].find(
+    (each) => !isLeftBehind(each),
+  );
+  const nodeId = { primary: record?.NodeID, standby: record?.Standby?.NodeID }[role];
+  return [...world.hosts.values()].find((host) => host.nodeId === nodeId);
+}
 
 /** A backup of a volume that was deleted since the last check of its node. Random sequences rarely get there. */
 export const backupAfterDeletion: ScenarioEvent[] = [
@@ -94,7 +106,7 @@ export function recoveryOfLostNode(crashAfterMs: number): ScenarioEvent[] {
     { atMs: 15_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
     { atMs: 40_000, data: { kind: 'backup', host: '', slot: 1 } },
     { atMs: 50_000, fault: { kind: 'powerLoss', node: 'worker1', forMs: 60_000 } },
-    { atMs: 90_000, data: { kind: 'recover', host: 'worker1', slot: 1 } },
+    { atMs: 90_000, command: 'node replace worker1' },
     { atMs: 90_000 + crashAfterMs, fault: { kind: 'crash', node: 'leader', forMs: 2_000 } },
   ];
 }
@@ -222,7 +234,7 @@ export function generateDataActions(
 function drawPromotions(durationMs: number, hosts: readonly string[], random: Random): ScenarioEvent[] {
   return Array.from({ length: Math.floor(durationMs / PROMOTION_INTERVAL_MS) }, (_, at) => ({
     atMs: (at + 1) * PROMOTION_INTERVAL_MS,
-    data: { kind: 'promote', host: pick(random, hosts) ?? '', slot: 1 },
+    command: `volume move ${LEDGER}1 ${pick(random, hosts)} --accept-data-loss`,
   }));
 }
 

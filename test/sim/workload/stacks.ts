@@ -168,8 +168,9 @@ export async function sendStackAction(
 
 function planRequestOf(action: Extract<StackAction, { kind: 'deploy' | 'rollback' | 'remove' }>): PlanRequest {
   const { stack } = action;
-  if (action.kind === 'remove') return { kind: 'removal', stack };
-  if (action.kind === 'rollback') return { kind: 'rollback', stack, withData: action.withData };
+  if (action.kind === 'remove') return { kind: 'removal', stack, forgetsVolumes: action.forgetsVolumes };
+  if (action.kind === 'rollback')
+    return { kind: 'rollback', stack, revision: action.revision, withData: action.withData };
   const sent = { ...requestOf(stack, action.services), AllowsEmptyVolumes: !action.needsAllNodes };
   return { kind: 'deploy', accepted: runToCompletion(acceptStackRequest(stack, sent)), sent };
 }

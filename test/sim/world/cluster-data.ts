@@ -1,4 +1,4 @@
-import { baseError, sleep } from '../../../src/base/index.ts';
+import { baseError, RucheError, sleep } from '../../../src/base/index.ts';
 import {
   planBackup,
   type StepInput,
@@ -33,6 +33,7 @@ import {
   StandbyRunner,
   standbySteps,
 } from '../../../src/volumes/index.ts';
+import type { Micros } from '../virtual/index.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -41,7 +42,8 @@ import { simulatedStandbyTransport } from './standby.ts';
 
 const MAX_LATENCY_MS = 500;
 /** The trash keeps a copy for 100 seconds instead of seven days, so that some expire within a run. */
-const TRASH_SCALE = TRASH_MS / 100_000;
+export const SIMULATED_TRASH_MS = 100_000;
+const TRASH_SCALE = TRASH_MS / SIMULATED_TRASH_MS;
 
 /** Runs some work on a node. The request or the response is lost if the node is unreachable at that time. */
 type Call = <T>(nodeId: NodeId, signal: AbortSignal, work: (host: Host) => T | Promise<T>) => Promise<T>;
@@ -60,7 +62,11 @@ export function generationKey(volume: Pick<ExpectedVolume, 'ID' | 'Generation'> 
 export class ClusterData {
   /** The entries of each volume that clients have seen. Only a restore or a reset removes any. */
   readonly acknowledged = new Map<string, readonly number[]>();
-  /** The last acknowledged entry of each generation of a record, by `generationKey`. Nothing removes one. */
+  /** Every entry that a client has seen, including those that a user has discarded since. */
+  readonly everAcknowledged = new Set<number>();
+  /** The virtual time until which a user's command may discard the data of a volume, by its name. */
+  readonly discardedUntil = new Map<string, Micros>();
+  /** The last acknowledged entry of each generation of a record, by `generationKey`. Only an older disk removes one. */
   readonly lastEntries = new Map<string, number>();
   /** The entries that the last restore or import of each volume has removed. */
   readonly discarded = new Map<string, readonly number[]>();
@@ -149,11 +155,7 @@ export class ClusterData {
         call(nodeId, signal, ({ data }) => data.copies.review({ ...review, now: review.now * TRASH_SCALE }, signal)),
     };
     const previews: VolumeIo['previews'] = {
-      // Simulated volumes have no labels, so their names stand in for them.
-      list: (nodeId, _withSizes, signal) =>
-        call(nodeId, signal, ({ data }) =>
-          Array.from(data.volumes.keys(), (Name) => ({ Name, Stack: Name.slice(0, Name.indexOf('_')) })),
-        ),
+      list: (nodeId, _withSizes, signal) => call(nodeId, signal, ({ data }) => data.listVolumes()),
       deletePreviewVolume: (nodeId, { Name }, signal) =>
         call(nodeId, signal, async (host) => {
           if (isInUse(host, Name)) throw new Error(`${Name} is in use`);
@@ -191,7 +193,13 @@ export class ClusterData {
         }),
       preserve: async (restore, signal) => {
         const names = volumesOfOperation(restore);
-        const taken = await takeSnapshots(restore.Spec.Target.NodeID, names, 'before-restore', signal);
+        const taken = await takeSnapshots(restore.Spec.Target.NodeID, names, 'before-restore', signal).catch(
+          (error: unknown) => {
+            // As in the real step, missing data does not prevent its own restore.
+            if (error instanceof RucheError && error.code === 'volume-operation-refused') return [];
+            throw error;
+          },
+        );
         return taken.length === names.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       },
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
@@ -237,7 +245,8 @@ export class ClusterData {
         if (service === undefined) throw new Error('the service was removed');
         const { targets, errors } = planBackup(view(), service, true);
         const origin = { Service: nameOf('service', service), Stack: service.Spec.Labels?.[STACK_LABEL] ?? '' };
-        const unused = { Time: '', ClusterID: '', Hostname: '', Path: '', SizeBytes: 1 };
+        const ClusterID = view().cluster()?.ID ?? '';
+        const unused = { Time: new Date(startedAt).toISOString(), ClusterID, Hostname: '', Path: '', SizeBytes: 1 };
         for (const { node, slot: Slot, volumes } of targets)
           for (const { Name: Volume } of volumes) {
             const content = await read(node.ID, Volume, signal);
@@ -305,12 +314,15 @@ async function revertSwap(host: Host, { ID, KeptVolumes }: StepInput, name: stri
   if (isInUse(host, name)) throw new Error('a container still uses the volume');
   const keptName = keptVolumeName(name, ID);
   if (!KeptVolumes.includes(keptName)) {
-    data.delete(name);
+    data.destroy(name);
     return await data.marks.forget(name, signal);
   }
   const kept = data.volumes.get(keptName);
   if (kept === undefined) throw new Error(`volume ${keptName} does not exist`);
-  if (kept.entries.length > 0) data.moveData(keptName, name);
+  if (kept.entries.length > 0) {
+    data.destroyedEntries.push(...data.open(name).entries);
+    data.moveData(keptName, name);
+  }
   await data.marks.protect(name, signal);
   await data.copies.releaseReplaced(keptName);
 }

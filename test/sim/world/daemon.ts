@@ -103,6 +103,7 @@ export class Daemon {
     this.process = new Process(timeline, host.name);
     this.raftThread = new Process(timeline, host.name);
     host.data.interceptMark = seams.volumeMark;
+    host.data.interceptSnapshots = seams.snapshotStorage;
     host.data.pool.reopen();
     this.#clock = seams.clock({ ...createClock(this.process, host.createProcessWallClock()), wall: host.wall });
     this.#caller = { process: this.process, link: host.link, clock: this.#clock };

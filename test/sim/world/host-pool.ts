@@ -53,7 +53,8 @@ export class HostPool {
     const { recordId, generation } = identity;
     const ancestry = generation && nextAncestry(this.list(), { recordId, generation }, `start ${this.#starts}`);
     const snapshot = {
-      id: `s${takenAt}x${++this.#taken}`,
+      // The last letter keeps one ID from being a prefix of another.
+      id: `s${takenAt}x${++this.#taken}x`,
       ...identity,
       ...(ancestry && { ancestry }),
       subvolume: identity.volume,

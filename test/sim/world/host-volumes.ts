@@ -12,6 +12,7 @@ import {
   isTrashed,
   type LedgerState,
   NodeCopies,
+  type SnapshotStorage,
   StandbyLedger,
   type VolumeMark,
   VolumeMarks,
@@ -32,6 +33,20 @@ interface DeletedSnapshot extends SimulatedLocalSnapshot {
   readonly wasPoolFull: boolean;
 }
 
+/** A volume or a snapshot as it is on the disk, whatever the records say about it. */
+export interface CopyOnDisk {
+  /** The name of a volume, or the ID of a snapshot. */
+  readonly key: string;
+  readonly recordId: string;
+  readonly entries: readonly number[];
+  /** Whether it is a snapshot or in the trash, so that no task can use it. */
+  readonly isHistory: boolean;
+  readonly isInTrash: boolean;
+  readonly isPooled: boolean;
+  /** Whether it is what a former primary had when its standby took over. */
+  readonly hasLostWrites: boolean;
+}
+
 interface DiskContents {
   readonly volumes: ReadonlyMap<string, SimulatedVolume>;
   readonly staged: ReadonlyMap<string, readonly number[]>;
@@ -50,6 +65,11 @@ export class HostVolumes {
   copies: NodeCopies;
   /** The snapshots that were deleted since an invariant has last emptied this list. */
   readonly deleted: DeletedSnapshot[] = [];
+  /**
+   * The entries that may have vanished on purpose since an invariant has last emptied this list: through a purge, the
+   * reversal of a dump, or an action outside Ruche.
+   */
+  readonly destroyedEntries: number[] = [];
   /** The names of the volumes that are in the pool, or that will be created there. */
   readonly #pooled = new Set<string>();
   readonly #files = new Map<string, VolumeMark>();
@@ -62,6 +82,8 @@ export class HostVolumes {
   imageRestores = 0;
   /** The daemon sets it to its seam. */
   interceptMark = (mark: VolumeMark) => mark;
+  /** The daemon sets it to its seam. */
+  interceptSnapshots = (storage: SnapshotStorage) => storage;
   readonly marks = new VolumeMarks({
     read: async (name) => this.#files.get(name),
     write: async (mark) => void this.#files.set(mark.Name, this.interceptMark(mark)),
@@ -111,6 +133,7 @@ export class HostVolumes {
   /** Puts back the last image, if there is one. The host must be off. */
   restoreImage(): void {
     if (this.#image === undefined) return;
+    for (const { entries } of this.describeDisk()) this.destroyedEntries.push(...entries);
     const { volumes, staged, ledger, snapshots, pooled, marks } = structuredClone(this.#image);
     replaceEntries(this.volumes, volumes);
     replaceEntries(this.staged, staged);
@@ -140,9 +163,13 @@ export class HostVolumes {
       marks: this.marks,
       volumes,
       trash: new VolumeTrash(volumes, this.marks, [...this.#files.values()].filter(isTrashed)),
-      snapshots: this.pool,
+      snapshots: {
+        list: () => this.pool.list(),
+        change: (...request) => this.interceptSnapshots(this.pool).change(...request),
+        deleteIf: (...request) => this.interceptSnapshots(this.pool).deleteIf(...request),
+      },
       wall: this.#wall,
-      newId: () => `strash${++this.#created}`,
+      newId: () => `s${this.#wall()}t${++this.#created}t`,
       log: { info: ignore, warn: ignore },
     });
   }
@@ -185,7 +212,49 @@ export class HostVolumes {
 
   /** Returns the snapshots and the volumes in the trash, as a node reports them. */
   async listCopies(signal: AbortSignal): Promise<ReportedSnapshot[]> {
-    return [...this.pool.list(), ...(await this.copies.listTrashedVolumes(signal))];
+    const copies = [...this.pool.list(), ...(await this.copies.listTrashedVolumes(signal))];
+    return copies.map((copy) => ({ ...copy, stack: stackOfVolume(copy.volume) }));
+  }
+
+  /** Returns the volumes outside the trash, as a node reports them. */
+  listVolumes() {
+    const names = [...this.volumes.keys()].filter((name) => this.#files.get(name)?.Trash === undefined);
+    return names.map((Name) => ({
+      Name,
+      Driver: 'local',
+      Stack: stackOfVolume(Name),
+      IsSuperseded: this.isSuperseded(Name),
+    }));
+  }
+
+  /** Returns all snapshots, oldest first, and then all volumes. */
+  describeDisk(): CopyOnDisk[] {
+    const snapshots = this.pool.list().map(({ id, recordId, entries, trashedAt, reason }) => ({
+      ...{ key: id, recordId, entries, isHistory: true, isPooled: true },
+      ...{ isInTrash: trashedAt !== undefined, hasLostWrites: reason === 'superseded' },
+    }));
+    const volumes = Array.from(this.volumes, ([name, { entries }]) => {
+      const { ID = '', Trash } = this.#files.get(name) ?? {};
+      const isInTrash = Trash !== undefined;
+      return {
+        ...{ key: name, recordId: ID, entries: [...entries], isPooled: this.isPooled(name) },
+        ...{ isHistory: isInTrash, isInTrash, hasLostWrites: Trash?.HasLostWrites === true },
+      };
+    });
+    return [...snapshots, ...volumes];
+  }
+
+  /** Deletes copies for `ruche volume rm --purge`, and returns the IDs of those that remain. */
+  purge(ids: readonly string[]): Promise<string[]> {
+    const isInTrash = (id: string) => !this.pool.snapshots.has(id) || this.pool.require(id).trashedAt !== undefined;
+    for (const id of ids.filter(isInTrash)) this.destroyedEntries.push(...(this.readCopy(id) ?? []));
+    return this.copies.purge(ids);
+  }
+
+  /** Deletes a volume without the trash, although it may have the only copy of its entries. */
+  destroy(name: string): void {
+    this.destroyedEntries.push(...(this.volumes.get(name)?.entries ?? []));
+    this.delete(name);
   }
 
   /** Deletes a volume. Its snapshots stay. */
@@ -245,6 +314,11 @@ export class HostVolumes {
     this.volumes.set(name, volume);
     return volume;
   }
+}
+
+/** Simulated volumes have no labels, so the start of a name stands in for its stack. */
+function stackOfVolume(name: string): string {
+  return name.slice(0, name.indexOf('_'));
 }
 
 function replaceEntries<Value>(target: Map<string, Value>, source: ReadonlyMap<string, Value>): void {

@@ -17,12 +17,12 @@ import { healthyLink, type Link } from './link.ts';
 import { LoadBalancers } from './load-balancers.ts';
 import { StartGate } from './start-gate.ts';
 import type { DiskFaultState } from './timed-disk.ts';
-import { initialVersion } from './versions.ts';
 
 export interface HostOptions {
   readonly name: string;
   readonly nodeId: NodeId;
   readonly isManager: boolean;
+  readonly version: RucheVersion;
   readonly seed: number;
   readonly timeline: Timeline;
   readonly random: Random;
@@ -96,7 +96,7 @@ export class Host {
     this.name = name;
     this.nodeId = nodeId;
     this.isManager = isManager;
-    this.version = initialVersion(seed);
+    this.version = options.version;
     this.certificate = { role: this.role, fingerprint: nodeId };
     this.#timeline = timeline;
     this.#random = random;

@@ -5,7 +5,7 @@ import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { VolumeCheck } from '../../../src/model/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../../src/rpc/index.ts';
-import type { StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
+import type { SnapshotStorage, StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
 
@@ -30,6 +30,8 @@ export interface Seams {
   readonly taskFiles: (files: TaskFiles) => TaskFiles;
   /** Intercepts the mark of a volume before a node stores it. */
   readonly volumeMark: (mark: VolumeMark) => VolumeMark;
+  /** Wraps the calls with which a node moves snapshots to the trash, and deletes them. */
+  readonly snapshotStorage: (storage: SnapshotStorage) => SnapshotStorage;
   /** Intercepts what a node reports about a volume that is about to be copied. */
   readonly sourceCheck: (check: VolumeCheck) => VolumeCheck;
   /** Wraps the calls with which the leader updates a standby. */
@@ -65,6 +67,7 @@ export const defaultSeams: Seams = {
   agentState: identity,
   taskFiles: identity,
   volumeMark: identity,
+  snapshotStorage: identity,
   sourceCheck: identity,
   standbyTransport: identity,
   hostProbe: identity,

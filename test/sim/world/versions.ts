@@ -1,5 +1,6 @@
 import { featureLevels, type RucheVersion } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import type { Plan } from '../plan/index.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
 
@@ -14,9 +15,10 @@ export const versionForLevel = (level: number): RucheVersion => ({
  * Returns the version that all hosts of a run start with. Most runs have the current one, so that they can use all
  * features. Every fifth has the oldest or the previous one, at which the control loops must not use anything newer.
  */
-export function initialVersion(seed: number): RucheVersion {
+export function initialVersion(seed: number, { workload }: Plan): RucheVersion {
   const { OldestLevel, NewestLevel } = featureLevels;
-  if (seed % 5 !== 0) return versionForLevel(NewestLevel);
+  // Earlier versions make no promises to a user who panics.
+  if (seed % 5 !== 0 || workload.panics) return versionForLevel(NewestLevel);
   return versionForLevel(seed % 10 === 0 ? OldestLevel : NewestLevel - 1);
 }
 

@@ -19,7 +19,7 @@ import { Network } from './network.ts';
 import type { Observer } from './observer.ts';
 import { buildNode, Registrar } from './registrar.ts';
 import type { Seams } from './seams.ts';
-import { installRequiredVersion } from './versions.ts';
+import { initialVersion, installRequiredVersion } from './versions.ts';
 
 /** Delay before systemd restarts a daemon that has exited. */
 const RESTART_DELAY: Micros = ms(1_000);
@@ -118,6 +118,7 @@ export class World {
         // A new ID can be cast to any ID type.
         nodeId: newId(this.#idRandom) as NodeId,
         isManager: managers.includes(name),
+        version: initialVersion(seed, plan),
         seed,
         timeline: this.timeline,
         random: randomStream(seed, `disk ${name}`),

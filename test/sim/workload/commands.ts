@@ -1,0 +1,210 @@
+/**
+ * Runs a user's commands for volumes, always with `--yes`. Each one sends the same requests as the CLI, to the real API
+ * handlers.
+ */
+import { parseArgs } from 'node:util';
+import { type Random, RucheError, sleep } from '../../../src/base/index.ts';
+import {
+  activeOperations,
+  controlError,
+  describeRecordProblem,
+  findOperation,
+  isLeftBehind,
+  trashedStacks,
+} from '../../../src/control/index.ts';
+import { hasOperationEnded, stackId } from '../../../src/model/index.ts';
+import type { View } from '../../../src/store/index.ts';
+import type { StackAction } from '../plan/request.ts';
+import { ms, pick, randomStream } from '../virtual/index.ts';
+import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
+import type { World } from '../world/world.ts';
+import type { Server } from './client.ts';
+import { DATA_STACK, findDataHost } from './data.ts';
+import { sendStackAction } from './stacks.ts';
+
+/** A user stops waiting for a deployment or a restore after this long. */
+const PATIENCE_MS = 40_000;
+/** A request whose manager dies can still take effect for this long. */
+const LOST_REQUEST_MS = 30_000;
+/** The old tasks of a volume are told to stop within this time after the command that discards its data. */
+const STOP_DELAY_MS = 3_000;
+
+const FLAGS = {
+  node: { type: 'string' },
+  to: { type: 'string' },
+  purge: { type: 'boolean' },
+  force: { type: 'boolean' },
+  volumes: { type: 'boolean' },
+  'from-trash': { type: 'boolean' },
+  'accept-data-loss': { type: 'boolean' },
+} as const;
+
+interface Session {
+  readonly world: World;
+  readonly server: Server;
+  readonly api: VolumeApi;
+  readonly random: Random;
+}
+
+/** The arguments that follow the name of a command, and its flags. */
+type Arguments = ReturnType<typeof parseArgs<{ options: typeof FLAGS; allowPositionals: true }>>;
+
+const commands: Readonly<Record<string, (session: Session, args: Arguments) => Promise<void>>> = {
+  'volume rm': removeVolume,
+  'volume reset': resetVolume,
+  'volume move': promoteCopy,
+  'volume cancel': cancelOperation,
+  'node replace': replaceNode,
+  'stack rm': removeStackWithVolumes,
+  restore: restoreFromTrash,
+  status: followAdvice,
+};
+
+/**
+ * Runs a command line, such as `volume reset bank_ledger1 --to standby`. The cluster may refuse it.
+ *
+ * The words `primary` and `standby` stand for the hosts that have these roles now.
+ */
+export async function runCommand(world: World, template: string): Promise<void> {
+  const line = template.replaceAll(/\b(primary|standby)\b/g, (role) => findDataHost(world, role)?.name ?? 'worker1');
+  const name = Object.keys(commands).find((each) => line.startsWith(each)) ?? '';
+  const command = commands[name];
+  if (command === undefined) throw new Error(`the simulator has no such command: ${line}`);
+  const args = parseArgs({
+    args: line.split(' ').slice(name.split(' ').length),
+    options: FLAGS,
+    allowPositionals: true,
+  });
+
+  const server = world.client.server();
+  if (server === undefined) return;
+  world.trace.record('client', `ruche ${line}`);
+  const random = randomStream(world.scenario.seed, `command ${line} ${world.timeline.now}`);
+  const label = args.values.purge ? `${name} --purge` : name;
+  try {
+    await command({ world, server, random, api: openVolumeApi(world, server, random) }, args);
+    world.count(`branch ruche ${label} succeeded`);
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    world.trace.record('client', `ruche ${line}: ${error.message}`);
+    world.count(`response to ruche ${label}: ${error.code}`);
+  }
+}
+
+/** Runs one of the commands that the status recommends for a volume, if there is any. */
+async function followAdvice({ world, server, random }: Session): Promise<void> {
+  const view = server.manager.view();
+  const problems = [...view.list('volumeRecord')].map((record) => describeRecordProblem(view, record) ?? '');
+  const advice = pick(random, problems.join('\n').match(/(?<=ruche )volume [^"\n]+/g) ?? []);
+  if (advice === undefined) return;
+  world.count('branch advice followed');
+  await runCommand(world, advice);
+}
+
+async function removeVolume(session: Session, { positionals: [Name = ''], values }: Arguments): Promise<void> {
+  const { api, server } = session;
+  const body = { Name, ...(values.node && { Node: values.node }), ...(values.purge && { Purge: true }) };
+  const send = (confirmation: { Plan?: string }) =>
+    api.handlers['POST /volume-records/remove'](api.request(), { ...body, ...confirmation });
+  const { Fingerprint: Plan } = (await send({})).body;
+  // A purge and the removal of an outdated copy must not affect the data that is in use.
+  const records = [...server.manager.view().find('volumeRecord', 'volume', Name)];
+  const isCurrent = records.some(
+    (record) => !isLeftBehind(record) && (values.node ?? record.Hostname) === record.Hostname,
+  );
+  await discarding(session, isCurrent && !values.purge ? [Name] : [], () => send({ Plan }));
+}
+
+async function resetVolume(session: Session, { positionals: [Name = ''], values }: Arguments): Promise<void> {
+  const { api } = session;
+  const body = { Name, ...(values.node && { Node: values.node }), ...(values.to && { To: values.to }) };
+  const send = (confirmation: { Plan?: string }) =>
+    api.handlers['POST /volume-records/reset'](api.request(), { ...body, ...confirmation });
+  const { Fingerprint: Plan } = (await send({})).body;
+  await discarding(session, [Name], () => send({ Plan }));
+}
+
+async function promoteCopy({ world, server, api }: Session, { positionals }: Arguments): Promise<void> {
+  const [Service = '', Node = ''] = positionals;
+  const hasDiverged = [...server.manager.view().list('volumeRecord')].some(({ Problem }) => Problem === 'diverged');
+  const body = { Service, Node, AcceptsDataLoss: true, Confirmed: true };
+  await api.handlers['POST /volume-operations/move'](api.request(), body);
+  if (hasDiverged) world.count('branch diverged copy chosen');
+}
+
+async function cancelOperation({ server, api }: Session, { values }: Arguments): Promise<void> {
+  const request = ({ ID }: { readonly ID: string }) => api.request(ID, values.force ? 'force=true' : '');
+  for (const operation of activeOperations(server.manager.view()))
+    await api.handlers['POST /volume-operations/{id}/cancel'](request(operation));
+}
+
+async function replaceNode({ api }: Session, { positionals: [host], values }: Arguments): Promise<void> {
+  for (const DryRun of [true, false])
+    await api.handlers['POST /nodes/{id}/recovery'](api.request(host), { DryRun, Force: values.force === true });
+}
+
+async function removeStackWithVolumes(session: Session): Promise<void> {
+  const { server, api } = session;
+  const { signal } = api.request();
+  await changeStack(session, { kind: 'remove', stack: DATA_STACK });
+
+  const failures: unknown[] = [];
+  const emptyNode = async (nodeId: Parameters<typeof api.volumes.listVolumes>[0]) => {
+    const volumes = await api.volumes.listVolumes(nodeId, false, signal);
+    for (const { Name } of volumes.filter(({ Stack }) => Stack === DATA_STACK))
+      await discarding(session, [Name], () => api.volumes.forgetVolume(nodeId, { Name, Labels: {} }, true, signal));
+  };
+  for (const { ID } of [...server.manager.view().list('node')])
+    await emptyNode(ID).catch((error: unknown) => failures.push(error));
+  if (failures.length > 0) throw failures[0];
+
+  const names = Array.from(server.manager.view().find('volumeRecord', 'stack', DATA_STACK), ({ Name }) => Name);
+  await discarding(session, names, () =>
+    changeStack(session, { kind: 'remove', stack: DATA_STACK, forgetsVolumes: true }),
+  );
+}
+
+async function restoreFromTrash(session: Session): Promise<void> {
+  const { world, server, api } = session;
+  const RemovedAt = trashedStacks(server.manager.view(), DATA_STACK).at(-1)?.removedAt ?? '';
+  const { Volumes, Revision } = await api.restoreStack(DATA_STACK, { RemovedAt, DryRun: false });
+  for (const { NodeID, Snapshot } of Volumes) {
+    const body = { Snapshots: [Snapshot], Node: NodeID, Confirmed: true };
+    const { ID = '' } = (await api.handlers['POST /volume-operations/restore'](api.request(), body)).body;
+    const findRestore = (view: View) => findOperation(view, ID);
+    await waitUntil(session, (view) => [findRestore(view) ?? []].flat().every(hasOperationEnded));
+    if (findRestore(server.manager.view())?.Status.Phase !== 'complete') throw userError('the restore has failed');
+    world.count('branch volume of a removed stack restored');
+  }
+  if (Revision !== undefined) await changeStack(session, { kind: 'rollback', stack: DATA_STACK, revision: Revision });
+}
+
+/** Sends a request for the stack, and waits for its deployment. A stack that does not exist needs no removal. */
+async function changeStack(session: Session, action: StackAction): Promise<void> {
+  const { world, server, random } = session;
+  const response = await sendStackAction(server, action, random, world);
+  if (response === 'object-not-found' && action.kind === 'remove') return;
+  if (response !== 'done') throw userError(response);
+  await waitUntil(session, (view) => (view.get('stack', stackId(DATA_STACK))?.Deployment.Phase ?? 'ended') === 'ended');
+}
+
+async function waitUntil({ server, api }: Session, condition: (view: View) => boolean): Promise<void> {
+  for (let waitedMs = 0; !condition(server.manager.view()); waitedMs += 500) {
+    if (waitedMs >= PATIENCE_MS) throw userError('the user has stopped waiting');
+    await sleep(api.clock, 500);
+  }
+}
+
+/** Sends a request by which the user accepts that the next tasks of some volumes start without their present data. */
+async function discarding({ world }: Session, names: readonly string[], send: () => Promise<unknown>): Promise<void> {
+  const discardFor = (durationMs: number) => {
+    for (const name of names) world.data.discardedUntil.set(name, world.timeline.now + ms(durationMs));
+  };
+  discardFor(PATIENCE_MS + LOST_REQUEST_MS);
+  await send();
+  discardFor(STOP_DELAY_MS);
+}
+
+function userError(reason: string): RucheError {
+  return controlError('volume-refused', { reason });
+}
