@@ -1,3 +1,7 @@
+/**
+ * Connects the background work on volumes to the manager that runs it. Store time is the clock that the managers share
+ * through Raft, in milliseconds. Unlike a wall clock, it never jumps.
+ */
 import type { Instant } from '../base/index.ts';
 import type { Outcome, Transaction, View } from '../store/index.ts';
 

@@ -4,6 +4,9 @@
  *
  * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Its
  * generation is a number that rises whenever that data is moved or replaced.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. Store time is the clock that the
+ * managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { unreachable } from '../../base/index.ts';
 import { TRASH_MS } from '../../model/index.ts';

@@ -4,6 +4,9 @@
  * A volume record is the entry in the cluster's store that says which node has the current data of a volume. In a
  * review, the managers tell the node which records still exist, and whether their data is reachable. A hold on a
  * snapshot keeps it from being deleted.
+ *
+ * A mark is a small file in which a node notes the record and the generation of one of its volumes. Store time is the
+ * clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import type { Log } from '../../base/index.ts';
 import { type CopyReview, isStandbyHolder, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';

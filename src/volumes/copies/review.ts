@@ -1,3 +1,7 @@
+/**
+ * Lets the leader expire the trash of a node. A volume record is the entry in the cluster's store that says which node
+ * has the current data of a volume.
+ */
 import { planCopyReview } from '../../control/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import type { ManagerPort } from '../manager-port.ts';

@@ -6,6 +6,8 @@
  * notes the record and the generation of one of its volumes. Data is "required" if its services must never start
  * without it, which is the default for a deployed stack. A volume is "superseded" once a later generation is on another
  * node.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type Instant, Semaphore } from '../../base/index.ts';
 import { type ExpectedVolume, equalCanonical, type VolumeCheck } from '../../model/index.ts';

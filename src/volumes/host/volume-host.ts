@@ -2,6 +2,8 @@
  * Serves the managers' requests for the volumes of this node. A restore or a move first stages new data in a temporary
  * volume, and then swaps it into place. A mark is a small file in which a node notes the record and the generation of
  * one of its volumes.
+ *
+ * A generation is a number that rises whenever the data of a volume is moved or replaced.
  */
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';

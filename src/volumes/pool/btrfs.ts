@@ -83,8 +83,11 @@ export async function hasNestedSubvolumes(subvolume: string, signal?: AbortSigna
 }
 
 /**
- * Reports whether a subvolume has changed since one of its snapshots. The caller must sync the pool first, because a generation counts
- * only committed writes. Even with `nodatacow`, the first write to a block that a snapshot shares changes the subvolume's tree.
+ * Reports whether a subvolume has changed since one of its snapshots, by comparing the numbers of the btrfs transactions
+ * that last changed them. The caller must flush the pool first, because only committed writes count.
+ *
+ * The pool is mounted with `nodatacow`, so one might fear that an overwrite goes unnoticed. It does not: a block that a
+ * snapshot shares is still copied on its first write, which changes the subvolume's metadata.
  */
 export async function hasChangedSince(subvolume: string, snapshot: string): Promise<boolean> {
   const [current, atSnapshot] = await Promise.all([readGenerations(subvolume), readGenerations(snapshot)]);

@@ -32,7 +32,7 @@ export class LoopFile {
 
   /**
    * Creates and formats the file under a temporary name, and renames it when it is complete. A file that has the final
-   * name is therefore never formatted.
+   * name is therefore never formatted again.
    */
   async create(sizeBytes: number): Promise<void> {
     const partial = `${this.path}.new`;

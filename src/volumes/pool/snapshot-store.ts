@@ -40,7 +40,7 @@ export type WhilePaused = (work: (signal: AbortSignal) => Promise<unknown>) => P
  * A record is written before its subvolume gets that name, and removed after the subvolume. Only one with both counts as a snapshot.
  */
 export class SnapshotStore {
-  /** Why the last snapshot of a volume has failed, by the path of its subvolume. It is reported `until` a monotonic time. */
+  /** The error of each volume's last snapshot, by the path of the volume. The pool reports it until a monotonic time. */
   readonly failures = new Map<string, { readonly message: string; readonly until: number }>();
   readonly #root: string;
   readonly #snapshots = new Map<string, LocalSnapshot>();

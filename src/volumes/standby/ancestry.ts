@@ -4,9 +4,12 @@
  * The generation cannot show that. If a provider restores last night's image of a disk, the volume, its mark and its
  * snapshots all go back together, and the next sync would replace today's writes on the standby with yesterday's data.
  *
- * The primary therefore numbers the snapshots of each generation, and the standby stores the number of its copy. A number
- * alone would be reached again on the restored disk, so each start of the daemon begins a new timeline, as each recovery
- * of PostgreSQL does. Every snapshot lists how far it has followed each timeline.
+ * The primary therefore numbers the snapshots of each generation, and the standby stores the number of its copy. A
+ * number alone would be reached again on the restored disk, so each start of the daemon begins a new timeline, as each
+ * recovery of PostgreSQL does. Every snapshot lists how far it has followed each timeline.
+ *
+ * A mark is a small file in which a node notes the record and the generation of one of its volumes. A generation is a
+ * number that rises whenever the data of a volume is moved or replaced.
  */
 import type { AncestryPosition, StandbyEntry } from '../../model/index.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';

@@ -1,6 +1,8 @@
 /**
  * Runs syncs on the leader. A sync copies new snapshots of a group of volumes from the node that uses them, their
  * primary, to their standby. It sends only the differences from a parent snapshot, if both nodes have one.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
  */
 import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
 import type { StandbyIo, SyncPlan } from '../../control/index.ts';

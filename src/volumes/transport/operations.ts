@@ -4,6 +4,8 @@
  *
  * Staged data is what an operation has prepared in a temporary volume, and a swap puts it in the place of the old data.
  * A sync copies snapshots from a volume's node, its primary, to its standby.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import * as Type from 'typebox';
 import type { TaskImage } from '../../agent/index.ts';

@@ -1,15 +1,21 @@
 /**
  * Lets a manager stream the data of volumes from and to any node, on either engine. It knows nothing about backups.
  *
- * To replace a volume, fill a staged one with `stage` and `verify`, or from another node with `sync`, and then call `swap`.
- * `src/control/volumes/holds` keeps the tasks stopped for that. `host/archive.ts` describes what a copy preserves.
+ * To replace a volume, fill a staged one with `stage` and `verify`, or from another node with `sync`, and then call
+ * `swap`. `src/control/volumes/holds` keeps the tasks stopped for that. `host/archive.ts` describes what a copy
+ * preserves.
  *
- * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read.
- * - Aborting the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`.
- * - The result of a node is validated, and its error messages are sanitized. Its bytes are as untrusted as the volume.
- * - Methods throw `volume-node-unreachable`, which is retryable and leaves the outcome unknown, or `volume-node-failed`.
+ * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read. - Aborting
+ * the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`. - The
+ * result of a node is validated, and its error messages are sanitized. Its bytes are as untrusted as the volume. -
+ * Methods throw `volume-node-unreachable`, which is retryable and leaves the outcome unknown, or `volume-node-failed`.
  *
  * To add an operation, extend `VolumeRequest` and `resultSchemas`, implement it in `VolumeHost`, and add a method here.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
+ * cluster's store that says which node has the current data of a volume. Its generation is a number that rises whenever
+ * that data is moved or replaced. A mark is a small file in which a node notes the record and the generation of one of
+ * its volumes.
  */
 import { once } from 'node:events';
 import { type Duplex, PassThrough, Readable } from 'node:stream';

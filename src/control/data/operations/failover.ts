@@ -4,6 +4,11 @@
  * One transaction promotes the copy by giving it the next generation. Until then, the primary has the only valid data,
  * so if it comes back online, the operation is aborted and nothing is lost. Afterward, the generation acts as a fencing
  * token: no node accepts a task or a sync with the primary's old generation.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
+ * cluster's store that says which node has the current data of a volume. Its generation is a number that rises whenever
+ * that data is moved or replaced. Store time is the clock that the managers share through Raft, in milliseconds. Unlike
+ * a wall clock, it never jumps.
  */
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {

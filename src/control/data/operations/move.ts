@@ -6,6 +6,8 @@
  * `findFallback` has the one exception.
  *
  * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {

@@ -4,6 +4,8 @@
  * A volume record is the entry in the cluster's store that says which node has the current data of a volume. A replica
  * claims the records of the volumes that it writes to. A dump is a backup that a command of the service has written,
  * such as `pg_dump`.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
  */
 import { formatList } from '../../../base/index.ts';
 import {

@@ -1,6 +1,9 @@
 /**
- * Follows who has supplied each file, built image and variable of a stack. A deployment can take such an input from the cluster, and
- * its user then has not seen the content. See docs/design/checkouts.md.
+ * Tracks who has supplied each file, built image and variable of a stack. See docs/design/checkouts.md.
+ *
+ * A deployment can reuse such an input from the cluster, and its user then has not seen the content. An operator could
+ * therefore plant a file that an administrator later deploys with more privileges. To prevent that, the API refuses to
+ * reuse an input if the new release has privileges that its authors lack.
  */
 
 import {

@@ -91,7 +91,8 @@ export interface PlanInputs extends WriteContext {
 
 /**
  * Returns what the caller must ask the nodes in order to complete `VolumeInputs`: the anonymous volumes that current tasks may
- * have, and the names of the volumes and host paths that may exist without a record.
+ * have, and the names of the volumes and host paths that may have data which the
+ * cluster does not track yet.
  *
  * @throws {RucheError} `stack-conflict` if a renamed service could lose the data in an anonymous volume.
  */

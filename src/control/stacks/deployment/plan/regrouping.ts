@@ -1,6 +1,8 @@
 /**
  * Finds the running tasks that must move, because a revision ties them to each other or to a node. It reads only the
  * specs, so it covers rollbacks too.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
  */
 import { compareText, formatList } from '../../../../base/index.ts';
 import { hasGroupNode, isJob, nameOf, pinnedHostname, type ServiceSpec } from '../../../../model/index.ts';

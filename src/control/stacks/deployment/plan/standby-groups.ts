@@ -1,4 +1,8 @@
-/** Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md. */
+/**
+ * Extends `ruche.volume.standby` to the services that must run beside one with the label. See docs/design/standby.md.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
+ */
 
 import { formatList, formatMs, messageOf } from '../../../../base/index.ts';
 import {

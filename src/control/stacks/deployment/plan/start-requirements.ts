@@ -1,4 +1,8 @@
-/** What a node needs to start a task, beyond what the scheduler checks. A plan asks the nodes about it. */
+/**
+ * What a node needs to start a task, beyond what the scheduler checks. A plan asks the nodes about it.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
+ */
 import {
   isApiSocket,
   isOverlappingData,

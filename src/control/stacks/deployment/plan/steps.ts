@@ -1,3 +1,7 @@
+/**
+ * Lists the steps that plan a deployment. A group is a set of services that must run on one node, with their volumes
+ * there.
+ */
 import { withChangedFileWarnings } from './changed-files.ts';
 import { withColocation } from './colocation.ts';
 import { withComposeStartup } from './compose-startup.ts';

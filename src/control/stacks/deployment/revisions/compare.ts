@@ -1,6 +1,8 @@
 /**
  * Compares a revision, which is one complete version of a stack, with the services that run now. A group is a set of
  * services that must run on one node.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import type { Instant } from '../../../../base/index.ts';
 import {

@@ -106,7 +106,8 @@ export function noRollbackWarnings(
 
 /**
  * Returns the restore that an automatic rollback may do, if any. It covers only the data of services whose new tasks
- * never became ready, and therefore accepted no writes.
+ * never became ready, and therefore accepted no writes. The snapshot of any other service has already left the state
+ * `taken`. One that no task has modified needs no restore.
  */
 function automaticDataRollback({ Deployment: { Checkpoints = [] } }: StoredStack): DataRollback | undefined {
   const usable = Checkpoints.flatMap(({ Service, Snapshot, IsModified }) =>

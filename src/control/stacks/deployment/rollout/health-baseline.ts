@@ -1,4 +1,8 @@
-/** A release is judged by what it changes. A service that it leaves alone must only be no worse than it was before. */
+/**
+ * A release is judged by what it changes. A service that it leaves alone must only be no worse than it was before.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
+ */
 import type { Instant } from '../../../../base/index.ts';
 import {
   clockOffsetMs,

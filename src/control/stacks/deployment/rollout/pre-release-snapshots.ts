@@ -2,6 +2,8 @@
  * Decides whether the data of a failed release may be restored without confirmation. That is so only while no task can
  * have served a write since the pre-release snapshot. Any doubt makes the snapshot permanently unusable for an
  * automatic rollback. See docs/design/snapshots.md.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
  */
 import {
   desiredReplicas,

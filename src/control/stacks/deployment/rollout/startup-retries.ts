@@ -1,4 +1,9 @@
-/** Lets a new service crash and restart while its dependencies start, as under Compose. See docs/decisions/85-startup-and-hooks.md. */
+/**
+ * Lets a new service crash and restart while its dependencies start, as under Compose. See
+ * docs/decisions/85-startup-and-hooks.md.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
+ */
 
 import type { Instant } from '../../../../base/index.ts';
 import { hasComposeStartup, hasRequiredData, isJob, type ServiceProgress } from '../../../../model/index.ts';

@@ -1,6 +1,8 @@
 /**
  * Adding or removing the label `ruche.volume.snapshots` converts a volume: it is copied into the node's btrfs pool, or
  * out of it. A deployment announces these conversions in its plan, and waits for them.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { formatBytes, formatList, type Instant, unreachable } from '../../../../base/index.ts';
 import {
