@@ -68,7 +68,11 @@ function judgeVolume(
     expected.filter((entry) => promoted.has(entry)),
   );
   world.count(`branch ${Source.DownSince === undefined ? 'manual' : 'automatic'} failover`);
-  if (Source.DownSince === undefined) return;
+  if (Source.DownSince === undefined) {
+    // A user may promote a copy from before a restore, which brings back what that restore has discarded.
+    discarded.set(volume, discarded.get(volume)?.filter((entry) => !promoted.has(entry)) ?? []);
+    return;
+  }
 
   const primary = [...world.hosts.values()].find(({ nodeId }) => nodeId === Source.NodeID);
   if (primary !== undefined && isInUse(primary, volume))
