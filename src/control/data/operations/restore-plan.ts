@@ -273,6 +273,14 @@ export function planReplacement(view: View, replicas: readonly Replica[], replac
   return plan;
 }
 
+/**
+ * Returns the node on which a replica has some volumes. A replica that has not run yet, as after a rename, has no node
+ * of its own, but it has already claimed the records of the volumes that it will get.
+ */
+function nodeOfData(view: View, { key, nodeId }: Replica, names: readonly string[]): string | undefined {
+  return nodeId ?? [...view.find('volumeRecord', 'slot', key)].find(({ Name }) => names.includes(Name))?.NodeID;
+}
+
 function planSwap(
   view: View,
   replicas: readonly Replica[],
@@ -287,7 +295,9 @@ function planSwap(
     (replica) => replica.nodeId === node.ID && volumeMountsOn(replica, node).some(isRestored),
   );
   const writes = (replica: Replica) => replica.slot !== undefined && dataMountsOn(replica, node).some(isRestored);
-  const sharesData = (replica: Replica) => replica.nodeId !== undefined && replica.nodeId === origin?.nodeId;
+  const sourceId = origin && nodeOfData(view, origin, names);
+  const isElsewhere = sourceId !== undefined && sourceId !== node.ID;
+  const sharesData = (replica: Replica) => isElsewhere && nodeOfData(view, replica, names) === sourceId;
   const mustMove = origin !== undefined && origin.nodeId !== node.ID && writes(origin);
   const moved = mustMove
     ? replicas.filter((replica) => replica === origin || (sharesData(replica) && writes(replica)))

@@ -117,3 +117,17 @@ test.each([
   world.work(200);
   expect(world.operation.Phase).toBe(phase);
 });
+
+test('a restore on another node also moves the sharers of a renamed service that has not run yet', () => {
+  const audit = stateful('audit', 'shop_data');
+  const { world, nodeOf } = deploy(stateful('old', 'shop_data'), audit);
+  const snapshots = [{ ...world.snapshot('old', 'files'), Service: 'shop_db' }];
+  const [lost, target] = [nodeOf('old'), world.addNode()];
+  world.agents.setBehavior('db:1', { prepareMs: 1_000_000 });
+  world.start([db, audit]);
+  world.run(10);
+  world.loseNode(lost.ID);
+  world.run(10);
+  const { moved } = planRestore(world.view, { snapshots, node: target, name: undefined });
+  expect(moved.toSorted()).toEqual(['shop_audit.1', 'shop_db.1']);
+});
