@@ -124,7 +124,8 @@ export class SnapshotHost {
   take(group: SnapshotGroup, reason: SnapshotReason, signal: AbortSignal): Promise<LocalSnapshot[]> {
     const { projects, clock } = this.#options;
     const names = group.volumes.map(({ volume }) => volume.Name);
-    // Also block the daemon's own writes to project directories, which pausing the containers does not stop.
+    // Pausing the containers is not enough, because the daemon itself writes to a volume when it updates the files
+    // that a deployment has uploaded.
     return projects.withoutUpdates(names, signal, async () => {
       const members = await Array.fromAsync(group.volumes, (entry) => this.#locate(entry, signal));
       try {

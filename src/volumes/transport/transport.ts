@@ -5,10 +5,10 @@
  * `swap`. `src/control/volumes/holds` keeps the tasks stopped for that. `host/archive.ts` describes what a copy
  * preserves.
  *
- * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read. - Aborting
- * the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`. - The
- * result of a node is validated, and its error messages are sanitized. Its bytes are as untrusted as the volume. -
- * Methods throw `volume-node-unreachable`, which is retryable and leaves the outcome unknown, or `volume-node-failed`.
+ * - A stream is complete or it throws. Streams have back pressure, and they start when they are first read.
+ * - Aborting the signal cancels the work on the node. The caller sets the deadlines, for example with `withStallTimeout`.
+ * - The result of a node is validated, and its error messages are sanitized. Its bytes are as untrusted as the volume.
+ * - Methods throw `volume-node-unreachable`, which is retryable and leaves the outcome unknown, or `volume-node-failed`.
  *
  * To add an operation, extend `VolumeRequest` and `resultSchemas`, implement it in `VolumeHost`, and add a method here.
  *

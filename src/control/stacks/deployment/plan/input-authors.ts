@@ -239,7 +239,7 @@ class Attribution {
     const readers = indexSpecs(this.#specs, (spec) => directoriesOf(spec).map(({ Path }) => Path));
     const earlierReaders = indexSpecs(specsOf(this.#base), (spec) => directoriesOf(spec).map(directoryKey));
     const earlierVersions = versionsByPath(specsOf(this.#base));
-    // These remain for the services that a partial deployment leaves out.
+    // Also keep the authors of directories that only the services left out of a partial deployment mount.
     for (const key of specsOf(this.#proposed.content).flatMap(directoriesOf).map(directoryKey))
       this.#after.set(key, this.#authorsBefore(key));
 

@@ -116,7 +116,8 @@ export function admitPreview(view: View, stack: string): PreviewSettings | undef
 }
 
 /**
- * Returns the fields about previews that a stack has once a revision is submitted.
+ * Returns two fields of the stored stack for a new revision. `Preview` is set if the stack is itself a preview, which
+ * is a temporary copy of another stack, and has its expiry. `Previews` has the settings for previews of this stack.
  *
  * @throws {RucheError} As `admitPreview` does.
  */

@@ -25,7 +25,7 @@ export interface Need {
    */
   readonly kind: 'host' | 'call' | 'socket';
   readonly specs: readonly ServiceSpec[];
-  /** The reason for the plan, as a clause that can follow "because". */
+  /** The explanation that the user sees, as a clause that can follow "because". */
   readonly reason: string;
 }
 

@@ -96,8 +96,8 @@ function dueSnapshot(view: View, stack: StoredStack | undefined): ReleaseSnapsho
 interface SnapshotInput {
   readonly snapshot: ReleaseSnapshot;
   /**
-   * This field and the next one identify the request, so that its result is not taken for that of a later one for the
-   * same volumes.
+   * The revision and `isBetweenTasks` identify the request, so that a late result cannot answer a newer request. A
+   * release takes one snapshot before it starts, and another between stopping a service's old task and starting its new one.
    */
   readonly revision: number;
   readonly isBetweenTasks: boolean;

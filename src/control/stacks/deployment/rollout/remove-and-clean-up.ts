@@ -97,8 +97,8 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
 }
 
 /**
- * Returns the records of a stack's volumes that the user has removed. A volume that a service of another stack
- * still uses keeps its record, so that the loss is reported.
+ * Returns the volume records to delete when a stack is removed with its volumes. A volume that a service of another
+ * stack still uses keeps its record, so that the status can report it as missing if its data is gone.
  */
 function deletedVolumes(view: View, stack: StoredStack): VolumeRecord[] {
   const records = [...view.find('volumeRecord', 'stack', stack.Spec.Name)];

@@ -1,5 +1,6 @@
 /**
- * What one step of a deployment knows. It is read from the store, so a new leader or a plan arrives at the same state.
+ * What one step of a deployment knows. It is read from the store, so a new leader continues
+ * exactly where the previous one stopped, and a dry run can predict the order of the services.
  */
 import { assert, type Instant } from '../../../../base/index.ts';
 import {
