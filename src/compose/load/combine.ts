@@ -121,8 +121,11 @@ export function withDefaultContexts(project: Tree, directory: string): Tree {
   if (services?.kind !== 'mapping') return project;
   const entries = [...services.entries].map(([name, service]) => {
     const build = childOf(service, 'build');
-    if (build?.kind !== 'mapping' || textOf(childOf(build, 'context'))) return [name, service] as const;
-    return [name, withEntry(service, 'build', withEntry(build, 'context', scalarTree(build.at, directory)))] as const;
+    const written = childOf(build, 'context');
+    if (build?.kind !== 'mapping' || textOf(written)) return [name, service] as const;
+    // Keep the location of an empty context, because it records whether an untrusted value has emptied it.
+    const context = scalarTree((written ?? build).at, directory);
+    return [name, withEntry(service, 'build', withEntry(build, 'context', context))] as const;
   });
   return withEntry(project, 'services', mappingTree(services.at, entries));
 }

@@ -59,7 +59,7 @@ const clientKeys: Readonly<Record<string, Attack>> = {
   'configs.file': [payload('configs', 'file: $X'), 'private/key'],
   'configs.environment': [payload('configs', 'environment: $X'), 'TOKEN'],
   'configs.external': [payload('configs', 'file: private/key, external: $X'), 'false'],
-  'services.build.context': [service('build: $X'), 'private'],
+  'services.build.context': [build('context: $X'), 'private'],
   'services.build.dockerfile': [build('dockerfile: $X'), 'private/key'],
   'services.build.dockerfile_inline': [build('dockerfile_inline: FROM $X'), 'private'],
   'services.build.additional_contexts': [build('additional_contexts: {extra: $X}'), 'private'],
@@ -226,8 +226,16 @@ test.each(Object.entries(clientKeys))('an untrusted value cannot choose %s', (_k
   expectStop(compose.replace('$X', '$COPY'), { X }, { localFiles: { '.env': 'COPY=$X' } });
 });
 
+// An empty text often selects a default, such as the whole project as the context of a build. An empty name only keeps a secret from being sent.
+const keysWithDefaults = Object.entries(clientKeys).filter(([key]) => key !== 'secrets.name');
+
+test.each(keysWithDefaults)('an untrusted value cannot empty %s', (_key, [compose, X]) => {
+  expect(attempt(compose, { X: '' }, { localFiles: { '.env': `X=${X}` } }).problems).not.toEqual([]);
+});
+
 test.each<[string, string, Record<string, string>, Situation?]>([
   ['the Compose files', service(''), { COMPOSE_FILE: 'private/compose.yaml' }],
+  ['the context of a build in its short form', service('build: $X'), { X: 'private' }],
   [
     'how the list of files is split',
     service(''),
