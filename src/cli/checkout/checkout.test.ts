@@ -763,6 +763,32 @@ async function environmentFrom(checkout: string, preview?: string) {
   return stack.services[0]?.spec.TaskTemplate?.ContainerSpec?.Env;
 }
 
+test("an operator's stored variable does not make them an author of the other lines in an administrator's .env", async () => {
+  writeProject('environment: {URL: $URL}, volumes: ["./conf/$STAGE:/conf:ro"]', {
+    '.env': `URL=db://$KEY@db\nSTAGE=\${CHOSEN:-bin}`,
+  });
+  const [olga, rita] = [await asOperator('olga'), await asOperator('rita')];
+  await env('set', 'KEY=hunter2', ...olga);
+  await deploy('laptop');
+  await deploy('ci', ...rita);
+  expect((await plan('ci')).Unchanged).toBe(true);
+
+  await env('set', 'CHOSEN=.', ...olga);
+  await expect(plan('ci')).rejects.toThrow('olga supplied the variable CHOSEN with "ruche env"');
+});
+
+test('a file whose references were resolved by a client of version 0.5 has the authors of the stored variables', async () => {
+  await env('set', 'CHOSEN=.', ...(await asOperator('olga')));
+  await api.root('POST', `${STACK}/deploy`, {
+    Services: [{ Spec: stackService('site_web') }],
+    Checkout: { VariableFiles: { '.env': { STAGE: '.' } } },
+    Variables: { Generation: 1, Names: ['CHOSEN'] },
+  });
+  await finish();
+  write('ci', { 'compose.yaml': STAGED });
+  await expect(plan('ci')).rejects.toThrow('olga supplied the variable STAGE in the deployed');
+});
+
 test('storing one variable leaves the others to .env', async () => {
   writeProject('env_file: .env', { '.env': 'DEBUG=true\nKEY=first' });
   await deploy('laptop');

@@ -38,11 +38,21 @@ export const UNKNOWN_AUTHORS: readonly Author[] = [{ Name: 'unknown', Grants: []
 
 export const variableKey = ({ Name, Generation }: StackVariable): string => `variable ${Name} ${Generation}`;
 export const variableFileKey = (path: string): string => `file ${path}`;
+/**
+ * The key for those who wrote the text of a file of variables. It is recorded only if they are fewer than the authors of the file,
+ * who also include the authors of the stored variables in its recorded values.
+ */
+const variableTextKey = (path: string) => `text ${path}`;
 const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Path} ${Image}`;
 
 /** Returns the authors of a revision's inputs by their keys. */
 export function recordedAuthors(content: RevisionContent | undefined): ReadonlyMap<string, readonly Author[]> {
   return new Map(content?.Inputs?.Groups.flatMap(({ Authors, Keys }) => Keys.map((key) => [key, Authors] as const)));
+}
+
+/** Returns the users who wrote a kept file of variables. They have chosen its references, but not the values of stored variables. */
+function writersOf(recorded: ReadonlyMap<string, readonly Author[]>, path: string): readonly Author[] {
+  return recorded.get(variableTextKey(path)) ?? recorded.get(variableFileKey(path)) ?? UNKNOWN_AUTHORS;
 }
 
 /** Reports whether any variable of `ruche env` has reached a revision. */
@@ -64,7 +74,7 @@ export function inputAuthors(view: View, stack: string) {
   return {
     // Prefer the authors in the revision, which name a user who has accepted the variable with `--trust`.
     variables: new Map(stored.map((each) => [each.Name, recorded.get(variableKey(each)) ?? each.Authors])),
-    files: new Map(paths.map((path) => [path, authorsOf(variableFileKey(path))])),
+    files: new Map(paths.map((path) => [path, writersOf(recorded, path)])),
     directories: new Map(directories),
   };
 }
@@ -154,6 +164,7 @@ class Attribution {
     // The order matters, because the files of variables take on the authors that have been found before them.
     this.#addStoredVariables();
     this.#addVariableFiles();
+    this.#addVariableTexts();
     this.#addPayloads();
     this.#addDirectories();
     this.#addBuilds();
@@ -201,6 +212,36 @@ class Attribution {
     const referenced = distinct(this.#inherited.flatMap(({ authors }) => authors));
     for (const { key, isUnchanged } of others)
       this.#after.set(key, isUnchanged && this.#isByAdministrator(key) ? [] : [...this.#user, ...referenced]);
+  }
+
+  /**
+   * Records who wrote each file of variables. A client that resolves references checks the author of each stored variable by itself.
+   * Without this record, an operator who stored one password would count as an author of every line in an administrator's `.env`.
+   *
+   * A client of version 0.5 sends only the results of references, so all authors of its files count as their writers.
+   */
+  #addVariableTexts(): void {
+    const { view, content } = this.#proposed;
+    const keepsReferences = this.#request.Variables?.WithValues !== undefined && hasFeatureLevel(view, LEVEL_0_6);
+    if (!keepsReferences) return;
+    const record = content.Checkout ?? {};
+    const paths = Object.keys(record.VariableFiles ?? {});
+    const keptFiles = paths.filter((path) => this.#keptPaths.has(path));
+    const keptWriters = (path: string) => this.#withTrust(writersOf(this.#before, path));
+    const findWriters = (path: string): readonly Author[] => {
+      const isUnchanged = addsNothing(record, this.#base?.Checkout ?? {}, path);
+      if (this.#keptPaths.has(path)) return isUnchanged ? keptWriters(path) : [...keptWriters(path), ...this.#user];
+      if (this.#request.Checkout === undefined) return writersOf(this.#before, path);
+      if (isUnchanged && writersOf(this.#before, path).length === 0) return [];
+      // A reference to a line of a kept file is recorded with a copy of that line.
+      const hasReferences = record.VariableTemplates?.[path] !== undefined;
+      return [...this.#user, ...(hasReferences ? keptFiles.flatMap(keptWriters) : [])];
+    };
+    for (const path of paths) {
+      const writers = distinct(findWriters(path));
+      const authors = distinct(this.#after.get(variableFileKey(path)) ?? []);
+      if (writers.length < authors.length) this.#after.set(variableTextKey(path), writers);
+    }
   }
 
   #addPayloads(): void {
@@ -302,14 +343,16 @@ class Attribution {
     this.#after.set(key, this.#isByAdministrator(key) ? [] : this.#user);
   }
 
-  /**
-   * Lists an input from the cluster for the authorization, and returns its authors. The caller replaces those authors
-   * whom they have chosen to trust.
-   */
+  /** Lists an input from the cluster for the authorization, and returns its authors. */
   #inherit(input: InheritedInput): readonly Author[] {
-    const authors = input.authors.flatMap((author) => (this.#trusted.has(author.Name) ? this.#user : author));
+    const authors = this.#withTrust(input.authors);
     this.#inherited.push({ ...input, authors });
     return authors;
+  }
+
+  /** Replaces the authors whom the caller has chosen to trust with the caller. */
+  #withTrust(authors: readonly Author[]): readonly Author[] {
+    return authors.flatMap((author) => (this.#trusted.has(author.Name) ? this.#user : author));
   }
 
   #authorsBefore(key: string): readonly Author[] {
