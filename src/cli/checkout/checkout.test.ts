@@ -829,6 +829,27 @@ test("a kept reference has the sender's shell value, and the cluster gets none t
   expect(await environmentFrom('ci')).toEqual(['A=a$b}', 'B=yes', 'C=a$b}', 'D=none']);
 });
 
+test('a plan warns if a kept or imported reference does not see the value that the caller has for it', async () => {
+  writeProject('env_file: web.env, environment: {KEY: $KEY, TAG: $TAG, LINK: $LINK}', {
+    '.env': `KEY=hunter2\nTAG=\${COMMIT:-latest}\${TESTED:+-debug}`,
+    'web.env': 'URL=db://$KEY@db',
+    'new.env': `LINK=\${DOMAIN:-example.com}\nUNUSED=\${OTHER:-none}`,
+  });
+  await env('import', join(root, 'laptop/new.env'));
+  for (const name of ['COMMIT', 'TESTED', 'OTHER']) vi.stubEnv(name, 'first');
+  const unseen = async (checkout: string) =>
+    /do not see your value of (.*?)\./.exec((await plan(checkout)).output)?.[1];
+  await deploy('laptop');
+  expect(await unseen('ci')).toBeUndefined();
+
+  vi.stubEnv('COMMIT', 'second');
+  expect([await unseen('laptop'), await unseen('ci')]).toEqual([undefined, 'COMMIT']);
+  write('ci', { '.env': 'KEY=swordfish\nTAG=v2\nDOMAIN=example.org' });
+  expect(await unseen('ci')).toBe('DOMAIN, KEY');
+  await env('set', 'KEY=swordfish', 'DOMAIN=example.org');
+  expect(await unseen('ci')).toBeUndefined();
+});
+
 test('an imported file keeps its references, and a value that was set is literal', async () => {
   writeProject('environment: {URL: $URL, PATHS: $PATHS, RAW: $RAW}', {
     'new.env': `NAME=shop\${RUCHE_PREVIEW:+-$RUCHE_PREVIEW}\nURL=db://$KEY@db/$NAME\nPATHS=$PATHS:b`,

@@ -65,6 +65,10 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
   keepReplacedDotenv(checkout, usage);
   compareSuppliedVariables(checkout, usage, shell);
   recordStoredVariables(checkout, usage);
+  if (usage.unseen.length > 0)
+    checkout.warnings.add(
+      `The references in deployed and imported files do not see your value of ${formatList(usage.unseen)}. To change it for them too, use "ruche env set".`,
+    );
   for (const name of usage.withValues) checkout.variablesWithValues.add(name);
 }
 

@@ -69,14 +69,24 @@ export class Reader {
     const isRead = (name: string) => lookups.has(name) || this.references.has(name);
     const isUsed = (name: string) => this.usesAllStored || (isRead(name) && !this.overridden.has(name));
     const found = [...lookups.keys()].filter((name) => lookups.get(name));
+    const stored = this.cluster.withReferenced([...this.stored.keys()].filter(isUsed));
+    const unseen = this.cluster.references(stored).filter(([name, value]) => this.differsLocally(name, value));
     return {
       files: this.variableFiles,
       lookups,
       usesProjectName,
       withValues: [...new Set([...this.substituted, ...found])].sort(),
-      stored: this.cluster.withReferenced([...this.stored.keys()].filter(isUsed)),
+      stored,
       overridden: [...this.overridden].filter(isRead),
+      unseen: [...new Set(unseen.map(([name]) => name))].sort(),
     };
+  }
+
+  /** Reports whether the project gets another value for a variable from the shell or from a local file. */
+  private differsLocally(name: string, value = ''): boolean {
+    const winner = this.layers.find(({ variables }) => variables.has(name));
+    const isLocal = winner?.source.kind === 'shell' || winner?.source.kind === 'file';
+    return isLocal && winner.variables.get(name)?.value !== value;
   }
 
   /** Returns the sources of each variable that the project has read so far, or that a file or the cluster has. */

@@ -16,6 +16,8 @@ import {
 
 /** A fallback with more entries is replaced by its value, because a template could otherwise double with each line of a file. */
 const MAX_FALLBACK_ENTRIES = 64;
+/** The fallback of a variable that a text only tests, if that variable had a value. */
+const ANY_VALUE = 'set';
 /** Limits a chain of references, which is resolved by recursion. */
 const MAX_CHAIN_LENGTH = 100;
 
@@ -52,9 +54,12 @@ function fallbackEntries({ value, template = {} }: Variable, needsValue: boolean
   const entries = Object.entries(template);
   if (entries.length > 0 && entries.length <= MAX_FALLBACK_ENTRIES) return entries;
   // A value that is only tested may be a credential, which must not leave this machine.
-  const literal = needsValue || value === '' ? value : 'set';
+  const literal = needsValue || value === '' ? value : ANY_VALUE;
   return [[TEMPLATE_TEXT, literal.split('$').join('$$')]];
 }
+
+/** The values that references have received, by the name that they refer to. */
+type References = Map<string, string | undefined>;
 
 /** Where some values from the cluster are kept. */
 interface Origin {
@@ -81,9 +86,9 @@ export class ClusterVariables {
   readonly #resolved = new Map<string, Variable>();
   /** The stored variables that are being resolved. Their references do not see them, so that `A=$A:b` gets its fallback. */
   readonly #pending = new Set<string>();
-  /** The names that each stored variable has referred to. */
-  readonly #storedReferences = new Map<string, ReadonlySet<string>>();
-  readonly #keptReferences = new Set<string>();
+  /** The references of each stored variable. */
+  readonly #storedReferences = new Map<string, References>();
+  readonly #keptReferences: References = new Map();
   #chainLength = 0;
 
   /** @param scope Supplies the budget and receives the notes. Its variables are not used. */
@@ -116,16 +121,25 @@ export class ClusterVariables {
 
   /** Returns the names of the stored variables that reach a project, given those that it has used directly. */
   withReferenced(usedNames: readonly string[]): string[] {
-    const names = new Set([...usedNames, ...this.#keptReferences]);
+    const names = new Set([...usedNames, ...this.#keptReferences.keys()]);
     // The loop also visits the names that it adds.
-    for (const name of names) for (const other of this.#storedReferences.get(name) ?? []) names.add(other);
+    for (const name of names) for (const other of this.#storedReferences.get(name)?.keys() ?? []) names.add(other);
     return [...this.#values.keys()].filter((name) => names.has(name));
+  }
+
+  /**
+   * Returns the references of the kept files and of some stored variables, with the values that they have received.
+   * A variable that was only tested is left out if it had a value, because that value was not kept.
+   */
+  references(storedNames: readonly string[]): Array<readonly [name: string, value: string | undefined]> {
+    const ofStored = storedNames.flatMap((name) => [...(this.#storedReferences.get(name) ?? [])]);
+    return [...this.#keptReferences, ...ofStored].filter(([, value]) => value !== ANY_VALUE);
   }
 
   #resolveStored(name: string, value: ClusterValue): Variable {
     const known = this.#resolved.get(name);
     if (known !== undefined) return known;
-    const references = new Set<string>();
+    const references: References = new Map();
     this.#pending.add(name);
     const variable = this.#resolve(name, value, STORED, references);
     this.#pending.delete(name);
@@ -134,8 +148,8 @@ export class ClusterVariables {
     return variable;
   }
 
-  /** @param references Collects the names that the value refers to. */
-  #resolve(name: string, kept: ClusterValue, origin: Origin, references: Set<string>): Variable {
+  /** @param references Collects the references of the value. */
+  #resolve(name: string, kept: ClusterValue, origin: Origin, references: References): Variable {
     const { template = {}, untrustedAuthors: authors } = kept;
     const { source } = origin;
     const at = { ...origin.at, key: name };
@@ -145,9 +159,11 @@ export class ClusterVariables {
       if (++this.#chainLength > MAX_CHAIN_LENGTH)
         fail(at, `more than ${MAX_CHAIN_LENGTH} variables refer to each other in a chain`, 'too-large');
       const lookup = cached((other) => {
-        references.add(other);
         const shared = this.#lookup(other);
-        return shared?.trustedValue === undefined ? withFallback(shared, evaluate(fallbackKey(key, other))) : shared;
+        const needsFallback = shared?.trustedValue === undefined;
+        const referenced = needsFallback ? withFallback(shared, evaluate(fallbackKey(key, other))) : shared;
+        references.set(other, referenced?.value);
+        return referenced;
       });
       const result = interpolate(text, lookup, at, this.#scope);
       this.#chainLength--;

@@ -67,6 +67,8 @@ export interface VariableUsage {
   readonly stored: readonly string[];
   /** The names of the stored variables for which the shell or a named file has another value. */
   readonly overridden: readonly string[];
+  /** The names for which the shell or a local file has another value than a kept or imported reference has received. */
+  readonly unseen: readonly string[];
 }
 
 /** The variables that one source offers for substitution. */
