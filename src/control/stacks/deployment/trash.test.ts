@@ -89,6 +89,24 @@ test('a new deployment neither uses nor replaces what the trash has', () => {
   expect(world.credentials).toEqual(['first', 'first key']);
 });
 
+test('a generated password does not replace one that the remaining volumes of a removed stack need', () => {
+  const world = new TrashWorld();
+  const Secrets = [{ Name: 'shop_key', Labels, Data: btoa('key') }];
+  world.deploy([database], { Secrets, Variables: { Generation: 0, Names: [], WithValues: ['FROM_FILE'] } });
+  const generate = (name: string) => {
+    const change = { values: new Map([[name, { Value: 'random' }]]), keepsExisting: true, author: undefined };
+    return decideVariableChange(world.view, 'shop', change, world.clock.now());
+  };
+  world.remove();
+  expect(generate('FROM_FILE')).toMatchObject({ changed: [], warnings: [expect.stringContaining('not stored')] });
+  expect(generate('NEW')).toMatchObject({ changed: ['NEW'], warnings: [] });
+
+  world.wait(TRASH_MS + 3_600_000);
+  expect(generate('FROM_FILE').warnings).toEqual([expect.stringContaining('may have a value for FROM_FILE')]);
+  world.removeWithVolumes();
+  expect(generate('FROM_FILE')).toMatchObject({ changed: ['FROM_FILE'], warnings: [] });
+});
+
 test('the seven days count from the removal of the volumes', () => {
   const world = new TrashWorld();
   world.deployWith('first');

@@ -21,6 +21,8 @@ import { recordedAuthors, variableKey } from './plan/input-authors.ts';
 import { currentVariables, DOTENV, isNewerThan } from './plan/kept-variables.ts';
 import { invalidStack } from './revisions/errors.ts';
 import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
+import { stackVolumeLocations } from './revisions/stack-volumes.ts';
+import { itemsOf, trashedStacks } from './revisions/trashed-stacks.ts';
 
 /** The names that a `.env` file can have. */
 const VARIABLE_NAME = /^[\p{L}\p{N}_.[\]-]{1,255}$/u;
@@ -91,11 +93,11 @@ export function decideVariableChange(view: View, stack: string, change: Variable
   }
   const warnings = onlyRunning.map(
     (name) =>
-      `${name} was not stored, because the running release has a value for it, such as a default or one from a shell; to store or replace that value, run "ruche env set ${name}"`,
+      `${name} was not stored, because ${running.release} has a value for it, such as a default or one from a shell; to store or replace that value, run "ruche env set ${name}"`,
   );
   if (change.keepsExisting && changed.length > 0 && !running.isComplete)
     warnings.push(
-      `the running release has no complete record of its variables, so it may have a value for ${formatList(changed)}; before you deploy, check with "ruche deploy --dry-run" that no password changes`,
+      `${running.release} has no complete record of its variables, so it may have a value for ${formatList(changed)}; before you deploy, check with "ruche deploy --dry-run" that no password changes`,
     );
   if (changed.length === 0) return { changed, warnings, transaction: { preconditions: [], changes: [] } };
 
@@ -123,16 +125,29 @@ export function decideVariableChange(view: View, stack: string, change: Variable
 /**
  * Returns the names for which the running release has a value. A release from version 0.5 or from `docker stack deploy` has not recorded
  * them all, so a default or a value from a shell is then found only if a service has it under the same name.
+ *
+ * If the stack has been removed and its volumes remain, they still need the passwords of its last release, which is in the trash.
  */
 function runningVariables(view: View, stack: string, base: RevisionContent | undefined) {
-  const services = [...servicesOfStack(view, stack).values()];
+  const live = [...servicesOfStack(view, stack).values()];
+  const hasOnlyVolumes = live.length === 0 && stackVolumeLocations(view, stack).length > 0;
+  const content = hasOnlyVolumes ? removedRevision(view, stack) : base;
+  const services = hasOnlyVolumes ? (content?.Services ?? []) : live;
   const assignments = services.flatMap(({ Spec }) => Spec.TaskTemplate?.ContainerSpec?.Env ?? []);
   const ofServices = assignments.flatMap((assignment) => /^([^=]+)=./s.exec(assignment)?.[1] ?? []);
-  const recorded = base?.Inputs?.VariablesWithValues;
+  const recorded = content?.Inputs?.VariablesWithValues;
   return {
-    names: new Set([...ofServices, ...(recorded ?? base?.Checkout?.SuppliedVariables ?? [])]),
-    isComplete: recorded !== undefined || services.length === 0,
+    release: hasOnlyVolumes ? "the release that last used the stack's volumes" : 'the running release',
+    names: new Set([...ofServices, ...(recorded ?? content?.Checkout?.SuppliedVariables ?? [])]),
+    isComplete: recorded !== undefined || (live.length === 0 && !hasOnlyVolumes),
   };
+}
+
+/** Returns the revision that ran before a stack was last removed, unless it has expired from the trash. */
+function removedRevision(view: View, stack: string): RevisionContent | undefined {
+  return trashedStacks(view, stack)
+    .flatMap((removal) => itemsOf(removal, 'revision'))
+    .at(-1)?.Content;
 }
 
 function checkVariable(name: string, { Value, Template }: NewValue, oldValue: string | undefined): void {
