@@ -111,12 +111,15 @@ export class Place {
 }
 
 /** Returns the message of a validation's error, without the gRPC prefix that Swarm's messages have. */
-export function failureOf(validate: () => void): string | undefined {
+export function failureOf(
+  validate: () => void,
+  describe: (error: RucheError) => string = plainMessageOf,
+): string | undefined {
   try {
     validate();
     return undefined;
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    return plainMessageOf(error);
+    return describe(error);
   }
 }

@@ -43,6 +43,16 @@ describe('every key', () => {
 
 describe('services', () => {
   test.each([
+    'labels: {ruche.hook.post-start: "login $OUTSIDE"}',
+    'deploy: {labels: {ruche.http.host: a.example, ruche.http.port: 80, ruche.http.basic-auth: "admin:$OUTSIDE"}}',
+    'deploy: {labels: [ruche.http.host=a.example, ruche.http.port=80, ruche.http.headers=Authorization $OUTSIDE]}',
+  ])('the error for %s names the variable instead of its value', (keys) => {
+    const [message] = problems(serviceCase(keys)).map(formatDiagnostic);
+    expect(message).toContain('not the value that it gets from OUTSIDE');
+    expect(message).not.toContain('outside');
+  });
+
+  test.each([
     ['tty: true', undefined],
     ['restart: no', { Condition: 'none' }],
     ['restart: unless-stopped', { Condition: 'any' }],

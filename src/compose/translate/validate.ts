@@ -1,3 +1,4 @@
+import { formatList, plainMessageOf, type RucheError } from '../../base/index.ts';
 import {
   acceptContainerLabels,
   acceptSpecBeforeImageVolumes,
@@ -45,15 +46,25 @@ const serviceKeys = {
 /** Runs the checks that the API would run on a spec, and reports a failure at the Compose key that caused it. */
 export function validateSpec(spec: ServiceSpec, place: Place): void {
   chargeValue(spec, place);
-  const failure = specFailure(spec);
+  const failure = specFailure(spec, place);
   if (failure === undefined) return;
   // The checks do not name a field, so this looks for the field that fails in the same way on its own.
-  const culprit = singleFieldSpecs(spec).find(([, part]) => specFailure(part) === failure);
+  const culprit = singleFieldSpecs(spec).find(([, part]) => specFailure(part, place) === failure);
   if (culprit === undefined) place.reject('invalid', failure);
   else place.key(...culprit[0].split('.')).reject('invalid', failure);
 }
 
-function specFailure(spec: ServiceSpec): string | undefined {
+/** Names the variables of an invalid label instead of its value, which may contain a password. Pipelines log their errors. */
+function describeError(error: RucheError, service: Place): string {
+  if (error.code !== 'label-value-invalid') return plainMessageOf(error);
+  const { label, expected } = error.params;
+  const places = [service.key('labels', String(label)), service.key('deploy', 'labels', String(label))];
+  const variables = new Set(places.flatMap(({ written }) => written?.at.variables ?? []));
+  if (variables.size === 0) return plainMessageOf(error);
+  return `label ${label} must be ${expected}, not the value that it gets from ${formatList([...variables])}`;
+}
+
+function specFailure(spec: ServiceSpec, place: Place): string | undefined {
   const container = spec.TaskTemplate?.ContainerSpec ?? {};
   // Secrets and configs get their IDs when the stack is deployed.
   const ContainerSpec = {
@@ -62,7 +73,8 @@ function specFailure(spec: ServiceSpec): string | undefined {
     Configs: container.Configs?.map((config) => ({ ...config, ConfigID: config.ConfigName ?? '' })) ?? [],
   };
   const complete = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
-  return failureOf(() => acceptContainerLabels(acceptSpecBeforeImageVolumes(complete)));
+  const validate = () => acceptContainerLabels(acceptSpecBeforeImageVolumes(complete));
+  return failureOf(validate, (error) => describeError(error, place));
 }
 
 /** Returns a minimal spec for each field of a spec, with the field's Compose key. */
