@@ -68,7 +68,9 @@ function setUp(...hosts: Host[]) {
   const resolve = (lastPin?: ImagePin) => resolvers[0]?.resolve({ ...query, lastPin }, signal) ?? expect.unreachable();
   const resolveIn = (stack: string | undefined) =>
     resolvers[0]?.resolve({ ...query, stack }, signal) ?? expect.unreachable();
-  return { resolve, resolveIn, registryRequests, world };
+  const resolveWithoutCredentials = () =>
+    resolvers[0]?.resolve({ ...query, credentials: undefined }, signal) ?? expect.unreachable();
+  return { resolve, resolveIn, resolveWithoutCredentials, registryRequests, world };
 }
 
 test.each<[string, Host[], string]>([
@@ -212,6 +214,14 @@ test('finds the newest lost build of a tag without reading all services', async 
   runBuild('newer', 'app:1', '5', 5);
   expect(pinDigest(await resolve())).toBe(digest('4'));
   expect(new Set(list.mock.calls.flat())).toEqual(new Set(['node']));
+});
+
+test("uses the cluster's login for a service without credentials", async () => {
+  const { resolveWithoutCredentials, world, registryRequests } = setUp({ auth: 'stored' });
+  const login = { Registry: 'docker.io', Username: 'ada' };
+  write(world.store, registryLoginCreation(world.store, login, { RegistryAuth: 'stored' }, 0).changes);
+  expect(pinDigest(await resolveWithoutCredentials())).toBe(digest('e'));
+  expect(registryRequests).toEqual([{ RegistryAuth: 'stored' }]);
 });
 
 test("tries the cluster's login after the service's own credentials have failed", async () => {

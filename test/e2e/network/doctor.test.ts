@@ -108,6 +108,16 @@ test.each([
   expect(await runDoctor()).toEqual({});
 });
 
+test('reports that tasks cannot reach a node that their host can reach', async () => {
+  await nodes.in(localHost, [
+    'nft',
+    `add table ip mute; add chain ip mute forward ${hook('forward').replace('accept', 'drop')}`,
+  ]);
+  const { outbound } = await runDoctor();
+  await nodes.in(localHost, ['nft', 'delete table ip mute']);
+  expect(outbound?.detail).toContain('but its tasks cannot');
+});
+
 test('reports no problems after all fixes are applied', async () => {
   expect(await runDoctor()).toEqual({});
 });
