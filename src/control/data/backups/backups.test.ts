@@ -208,9 +208,19 @@ describe('the status', () => {
     apply(verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } }));
     expect(() => verificationUpdate(world.view, { ID: 'w' })).toThrow('already being verified');
     record(job, '', { kind: 'succeeded', result: {} });
-    expect(problems()).toEqual([expect.stringContaining('a repair has deleted it')]);
+    expect(problems()).toEqual([expect.stringContaining('its snapshot was damaged')]);
     expect(lastBackupOf(world.view, home.ID, 'data')).toBeUndefined();
     expect(save(1)).toBe(0);
+  });
+
+  test('repeats a damaged backup after a refused repair, and does not claim that it was deleted', () => {
+    const { world, apply, record, save, problems } = begin();
+    const job = maintenanceJob({ maintain: noIo, verify: noIo });
+    save(1);
+    apply(verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } }));
+    record(job, '', { kind: 'failed', error: new Error('the repository is append-only'), failures: 1 });
+    expect(problems()).toContainEqual(expect.stringContaining('its snapshot was damaged'));
+    expect(problems().join()).not.toContain('deleted');
   });
 });
 

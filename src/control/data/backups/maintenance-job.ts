@@ -93,14 +93,17 @@ function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, n
   return allOf([putIfUnchanged('backupRepository', { ...repository, Internal }), ...corrections]);
 }
 
-/** Returns the transactions that mark backups as failed if a repair has deleted their snapshots, so that they are retried. */
+/**
+ * Returns the transactions that mark the backups with damaged snapshots as failed, so that they are retried. They also
+ * apply after a repair that has failed or was refused, which may or may not have deleted those snapshots.
+ */
 function withoutSnapshots(view: View, ids: readonly string[]): Transaction[] {
   const isDeleted = ({ ID }: SavedSnapshot) => ids.some((id) => id.startsWith(ID));
   const affected = [...view.list('backupRecord')].filter(({ Spec }) => Spec.Snapshots.some(isDeleted));
   const backups = affected.flatMap((record) => {
     const { SucceededAt: _succeeded, Attempt, Snapshots, ...kept } = record.Spec;
     if (Attempt === undefined) return [];
-    const failed = { ...Attempt, Error: 'its snapshot was damaged, and a repair has deleted it', Failures: 1 };
+    const failed = { ...Attempt, Error: 'its snapshot was damaged', Failures: 1 };
     const Spec = { ...kept, Attempt: failed, Snapshots: Snapshots.filter((snapshot) => !isDeleted(snapshot)) };
     return putIfUnchanged('backupRecord', { ...record, Spec });
   });
