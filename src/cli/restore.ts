@@ -36,6 +36,10 @@ async function restoreFromTrash(name: string, flags: RestoreFlags): Promise<void
   const daemon = await resolveDaemon(flags);
   const removals = (await fetchTrashedStacks(daemon)).filter(({ Name }) => Name === name);
   const removal = chooseByTime(removals, ({ RemovedAt }) => RemovedAt, flags.at);
+  if (flags.at === undefined && removals.length > 1)
+    printNote(
+      `The trash also has earlier removals of ${name}. To choose one, add --at with a time from: ruche volume ls --trash`,
+    );
   if (removal !== undefined) return await restoreStack(daemon, removal, flags);
 
   const { Snapshots, Missing } = await fetchTrash(daemon);

@@ -95,4 +95,19 @@ describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
     await follow(await ruche('stack rm shop --volumes --yes'), /To free the space now, run: (.*)/);
     await expect(ruche('restore shop --from-trash')).rejects.toThrow('the trash has no stack or volume shop');
   });
+
+  test('returns with a volume that was removed after it, and asks first if that was purged', async () => {
+    await deploy('third');
+    await inside(`psql -c 'create table orders as select generate_series(1, 10)'`);
+    await ruche('stack rm shop --yes');
+    await ruche('volume rm shop_data --yes');
+    await ruche('restore shop --from-trash');
+    expect(await inside(`psql -Atc 'select count(*) from orders'`)).toBe('10');
+
+    await ruche('stack rm shop --yes');
+    await ruche('volume rm shop_data --yes');
+    await ruche('volume rm --purge shop_data --yes');
+    expect(await ruche('restore shop --from-trash --dry-run')).toContain('so the stack starts empty');
+    await expect(ruche('restore shop --from-trash')).rejects.toThrow('--yes');
+  });
 });

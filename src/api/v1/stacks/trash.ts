@@ -3,14 +3,17 @@ import { compareText, formatTimestamp } from '../../../base/index.ts';
 import type { RequestOf, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
 import {
   allOf,
+  allTrashedStacks,
   controlError,
   hostnameOfData,
   isLeftBehind,
   itemsOf,
+  keptVolumeWarnings,
   nextRestoreWrite,
   timeOfDay,
   trashedRecordsOf,
   trashedStacks,
+  volumesRemovedLater,
   type Warning,
   warning,
 } from '../../../control/index.ts';
@@ -23,9 +26,7 @@ import { listLocalSnapshots } from '../volumes/local-snapshots.ts';
 import { warningFields } from '../warnings.ts';
 
 export function listTrashedStacks(view: View): TrashedStackInfo[] {
-  const names = new Set(Array.from(view.list('trashedObject'), ({ Spec }) => Spec.Stack));
-  const removals = [...names].flatMap((name) => trashedStacks(view, name));
-  return removals
+  return allTrashedStacks(view)
     .sort((a, b) => Date.parse(a.removedAt) - Date.parse(b.removedAt))
     .map((removal) => ({
       Name: removal.name,
@@ -89,14 +90,19 @@ export async function restoreStack(
     });
 
   const [revision] = itemsOf(removal, 'revision');
-  const Volumes = choices.flatMap(({ record, copy }) =>
-    copy === undefined ? [] : { Name: record.Name, NodeID: copy.NodeID, Hostname: copy.Hostname, Snapshot: copy.ID },
-  );
+  const copies = [...choices.flatMap(({ copy }) => copy ?? []), ...volumesRemovedLater(view, removal, Snapshots)];
+  const Volumes = copies.map(({ Volume = '', NodeID, Hostname, ID }) => ({
+    Name: Volume,
+    NodeID,
+    Hostname,
+    Snapshot: ID,
+  }));
+  const losses = choices.flatMap(({ record, copy }) => describeLoss(view, record, copy) ?? []);
   return {
     HasVariables: itemsOf(removal, 'stackVariables').length > 0,
     ...(revision && { Revision: revision.Record.Number }),
     Volumes: Volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Hostname, b.Hostname)),
-    ...warningFields(choices.flatMap(({ record, copy }) => describeLoss(view, record, copy) ?? [])),
+    ...warningFields([...losses, ...keptVolumeWarnings(view, removal, copies)]),
   };
 }
 
@@ -115,8 +121,13 @@ function isRemovedVolume({ NodeID }: VolumeRecord, copy: BackupSnapshot): boolea
 
 function describeLoss(view: View, record: VolumeRecord, copy: BackupSnapshot | undefined): Warning | undefined {
   if (copy !== undefined && isRemovedVolume(record, copy)) return undefined;
-  const absence = `the trash does not have volume ${record.Name} from ${hostnameOfData(view, record)}, because it was empty or has been deleted`;
-  const result =
-    copy === undefined ? 'it starts empty' : `it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`;
-  return warning('data-not-restored', record.Name, `${absence}; ${result}`);
+  const { Name, NodeID, LastBackup } = record;
+  const hasLostNode = view.get('node', NodeID) === undefined;
+  const cause = hasLostNode ? 'that node has been removed' : 'it was empty or has been deleted';
+  const parts = [`the trash does not have volume ${Name} from ${hostnameOfData(view, record)}, because ${cause}`];
+  if (copy !== undefined) parts.push(`it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`);
+  else parts.push('it starts empty');
+  if (copy === undefined && LastBackup !== undefined)
+    parts.push(`to find its backups, run "ruche volume snapshot ls ${Name}"`);
+  return warning('data-not-restored', Name, parts.join('; '));
 }

@@ -1,11 +1,16 @@
 /** Gives up one node that is down, for `ruche node replace`. */
 import type { Instant } from '../../../base/index.ts';
-import { type Node, nameOf, type Service } from '../../../model/index.ts';
+import { describeVolumes, type Node, nameOf, type Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { replicasOf } from '../../replicas/state/index.ts';
 import { type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
-import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
+import {
+  allTrashedStacks,
+  isOfGlobalService,
+  servicesOfRecord,
+  trashedRecordsOf,
+} from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
 import { isOnlyGlobalCopy } from './cluster-plan.ts';
 import { type DataPlan, dependentServices, type PlannedRecovery, planRecoveries } from './data-plan.ts';
@@ -29,7 +34,23 @@ export function planNodeRecovery(
     isOnlyGlobalCopy(view, record),
   );
   const outages = recoveries.flatMap((recovery) => outageWarnings(view, recovery));
-  return { promotions, recoveries, warnings: [...standbyWarnings, ...warnings, ...outages] };
+  return {
+    promotions,
+    recoveries,
+    warnings: [...standbyWarnings, ...warnings, ...outages, ...trashWarnings(view, node)],
+  };
+}
+
+/** Warns about the volumes of removed stacks that are lost with the trash of a node. */
+function trashWarnings(view: View, node: Node): Warning[] {
+  // A record that exists again has been restored, so the rest of the plan covers it.
+  const lost = allTrashedStacks(view)
+    .flatMap(trashedRecordsOf)
+    .filter(({ ID, NodeID }) => NodeID === node.ID && view.get('volumeRecord', ID) === undefined);
+  if (lost.length === 0) return [];
+  const volumes = describeVolumes([...new Set(lost.map(({ Name }) => Name))].sort());
+  const message = `the trash of ${nameOf('node', node)} is lost too, with ${volumes} of removed stacks; only backups and copies on other nodes remain`;
+  return [warning('data-left-behind', volumes, message)];
 }
 
 /** Warns if a recovery also stops the services that have survived the node. */

@@ -57,7 +57,6 @@ export {
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';
 export { stackVolumeLocations } from './revisions/stack-volumes.ts';
-export { itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { cancelDeployment, stopDeployment } from './rollout/fail-deployment.ts';
@@ -66,5 +65,5 @@ export { stackLoop } from './rollout/loop.ts';
 export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
-export { nextRestoreWrite, trashExpiryLoop, trashPurge } from './trash.ts';
+export { keptVolumeWarnings, nextRestoreWrite, trashExpiryLoop, trashPurge, volumesRemovedLater } from './trash.ts';
 export { decideVariableChange, variableSources, variableStatuses } from './variables.ts';

@@ -1,10 +1,16 @@
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { gateOnly } from '../../../../test/support/skip.ts';
-import { LEVEL_0_5, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
+import { type BackupSnapshot, LEVEL_0_5, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
 import { imageUses } from '../../cluster/image-catalog/uses.ts';
-import { type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
-import { nextRestoreWrite, trashPurge } from './trash.ts';
+import { planNodeRecovery } from '../../cluster/recovery/index.ts';
+import {
+  describeRecordProblem,
+  type TrashedStack,
+  trashedRecordsOf,
+  trashedStacks,
+} from '../../volumes/records/index.ts';
+import { keptVolumeWarnings, nextRestoreWrite, trashPurge, volumesRemovedLater } from './trash.ts';
 import { decideVariableChange } from './variables.ts';
 
 const database = service('db', 'db:1', {
@@ -49,6 +55,13 @@ class TrashWorld extends StackWorld {
     for (let write = next(); write !== undefined; write = next()) this.apply([write]);
   }
 
+  /** Does the rest of `ruche restore`: it brings the data back, and starts the revision. */
+  finishRestore() {
+    for (const { Problem: _restored, ...object } of [...this.view.list('volumeRecord')])
+      this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] }]);
+    return this.rollBack(1);
+  }
+
   wait(durationMs: number): void {
     this.clock.advance(durationMs);
     this.run(1);
@@ -72,10 +85,19 @@ test('a removed stack returns with its credentials, its records and its last rev
   const [record = expect.unreachable()] = world.view.list('volumeRecord');
   expect(record).toMatchObject({ Name: 'shop_data', Problem: 'missing', IsRequired: true });
 
-  const { Problem: _restored, ...object } = record;
-  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] }]);
-  expect(world.rollBack(1).State).toBe('succeeded');
+  expect(world.finishRestore().State).toBe('succeeded');
   expect(world.images).toMatchObject({ db: 'db:1', web: 'web:1' });
+});
+
+test('the status says how to finish an interrupted restore, instead of advising a reset', () => {
+  const world = removed();
+  world.restore();
+  const [record = expect.unreachable()] = world.view.list('volumeRecord');
+  const command = `ruche restore shop --from-trash --at ${world.removals[0]?.removedAt}`;
+  expect(describeRecordProblem(world.view, record)).toContain(command);
+
+  const lostAfterRestore = { ...record, Generation: record.Generation + 1 };
+  expect(describeRecordProblem(world.view, lostAfterRestore)).toContain('is missing');
 });
 
 test('a new deployment neither uses nor replaces what the trash has', () => {
@@ -105,6 +127,60 @@ test('a generated password does not replace one that the remaining volumes of a 
   expect(generate('FROM_FILE').warnings).toEqual([expect.stringContaining('may have a value for FROM_FILE')]);
   world.removeWithVolumes();
   expect(generate('FROM_FILE')).toMatchObject({ changed: ['FROM_FILE'], warnings: [] });
+});
+
+test('an earlier removal is not restored while its volumes have the data of a later run', () => {
+  const world = removed();
+  world.restore();
+  world.finishRestore();
+  world.remove();
+  expect(() => world.restore(world.removals[0])).toThrow('has other volumes now');
+
+  world.removeWithVolumes();
+  world.restore(world.removals[0]);
+  // An interrupted restore can still be repeated.
+  world.restore(world.removals[0]);
+  expect([...world.view.list('volumeRecord')]).toMatchObject([{ Problem: 'missing' }]);
+});
+
+test('a removal that has left the volumes in place gets a warning once the stack has run again', () => {
+  const world = new TrashWorld();
+  const warnings = () => world.removals.map((removal) => keptVolumeWarnings(world.view, removal, []).length);
+  world.deployWith('first');
+  world.remove();
+  expect(warnings()).toEqual([0]);
+  world.deployWith('first');
+  world.remove();
+  expect(warnings()).toEqual([1, 0]);
+});
+
+test('a volume that was removed after its stack is restored with that stack', () => {
+  const world = new TrashWorld();
+  world.deployWith('first');
+  world.remove();
+  const [removal = expect.unreachable()] = world.removals;
+  const copy = (ID: string, Volume: string, delayMs: number, fields: Partial<BackupSnapshot> = {}): BackupSnapshot => ({
+    ...{ ID, Volume, Stack: 'shop', Kind: 'files', ClusterID: '', NodeID: 'a', Hostname: 'a', Path: '', SizeBytes: 0 },
+    Time: new Date(Date.parse(removal.removedAt) + delayMs).toISOString(),
+    Local: { Reason: 'removed', UnchangedUntil: '', ExpiresAt: '' },
+    ...fields,
+  });
+  const copies = [
+    copy('removed before the stack', 'shop_old', -1_000),
+    copy('restored meanwhile', 'shop_files', 1_000),
+    copy('last', 'shop_files', 2_000),
+    copy('still has a record', 'shop_data', 3_000),
+    copy('of another stack', 'blog_files', 4_000, { Stack: 'blog' }),
+  ];
+  expect(volumesRemovedLater(world.view, removal, copies)).toMatchObject([{ ID: 'last' }]);
+});
+
+test('the plan to replace a node names the removed stacks in its trash', () => {
+  const world = removed();
+  const [record = expect.unreachable()] = world.removals.flatMap(trashedRecordsOf);
+  const node = world.view.get('node', record.NodeID) ?? expect.unreachable();
+  const { warnings } = planNodeRecovery(world.view, node, { snapshots: [], inventories: new Map() });
+  expect(warnings).toMatchObject([{ message: expect.stringContaining('is lost too, with volume shop_data') }]);
 });
 
 test('the seven days count from the removal of the volumes', () => {

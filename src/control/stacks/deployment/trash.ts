@@ -5,6 +5,7 @@
  */
 import { formatList } from '../../../base/index.ts';
 import {
+  type BackupSnapshot,
   equalCanonical,
   isHostPath,
   type RevisionRecord,
@@ -22,12 +23,20 @@ import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
-import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
+import { initialMeta, type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { describeVolumeRecord, findVolumeRecord, RecordWrites } from '../../volumes/records/index.ts';
+import {
+  allTrashedStacks,
+  describeVolumeRecord,
+  findVolumeRecord,
+  itemsOf,
+  RecordWrites,
+  type TrashedStack,
+  trashedRecordsOf,
+  trashedStacks,
+} from '../../volumes/records/index.ts';
 import { revisionCreation } from './plan/revision-history.ts';
 import { servicesOfStack } from './revisions/lookup.ts';
-import { itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './revisions/trashed-stacks.ts';
 import { DEFAULT_TIMEOUT_MS } from './rollout/progress.ts';
 
 /** How often an expired removal is examined again while it waits for a node that is down. */
@@ -73,9 +82,12 @@ function checkNoSuccessor(view: View, removal: TrashedStack): void {
     variables !== undefined &&
     trashedVariables !== undefined &&
     !equalCanonical(variables.Internal.Variables, trashedVariables.Object.Internal.Variables);
-  const hasOtherVolumes =
-    records.length > 0 &&
-    [...view.find('volumeRecord', 'stack', name)].some((record) => !isHostPath(record.Name) && !isRestored(record));
+  // A volume keeps its ID when it is restored. If the stack has run with it since, and a later removal has left it in
+  // place, it has newer data than the trash, although it looks like the result of an interrupted restore.
+  const lastRemoval = laterRemovals(view, removal).at(-1);
+  const hasNewerData = lastRemoval !== undefined && trashedRecordsOf(lastRemoval).length === 0;
+  const volumes = [...view.find('volumeRecord', 'stack', name)].filter((record) => !isHostPath(record.Name));
+  const hasOtherVolumes = records.length > 0 && volumes.some((record) => hasNewerData || !isRestored(record));
   const obstacles = [
     ...(isDeploying || servicesOfStack(view, name).size > 0 ? ['services'] : []),
     ...(hasOtherVariables ? ['other variables'] : []),
@@ -85,6 +97,54 @@ function checkNoSuccessor(view: View, removal: TrashedStack): void {
   const removalCommand = `ruche stack rm ${name}${records.length > 0 || hasOtherVariables ? ' --volumes' : ''}`;
   const reason = `stack ${name} has ${formatList(obstacles)} now; to replace it with the stack that was removed, move it to the trash first: ${removalCommand} && ruche restore ${name} --from-trash --at ${removedAt}`;
   throw controlError('stack-conflict', { reason });
+}
+
+/** Returns the later removals of the same stack before which it had been running again, oldest first. */
+function laterRemovals(view: View, { name, removedAt }: TrashedStack): TrashedStack[] {
+  return trashedStacks(view, name).filter(
+    (other) => Date.parse(other.removedAt) > Date.parse(removedAt) && itemsOf(other, 'revision').length > 0,
+  );
+}
+
+/**
+ * Returns the copies of the volumes that a removal has left in place, and that a user has then removed one by one. The
+ * removal has no records of them, but the stack would start empty without them.
+ *
+ * @param copies What the nodes have, oldest first.
+ */
+export function volumesRemovedLater(
+  view: View,
+  removal: TrashedStack,
+  copies: readonly BackupSnapshot[],
+): BackupSnapshot[] {
+  const [nextRemoval] = laterRemovals(view, removal);
+  const start = Date.parse(removal.removedAt);
+  const end = nextRemoval === undefined ? Number.POSITIVE_INFINITY : Date.parse(nextRemoval.removedAt);
+  const records = [...trashedRecordsOf(removal), ...view.find('volumeRecord', 'stack', removal.name)];
+  const recordedNames = new Set(records.map(({ Name }) => Name));
+  const removed = copies.filter(({ Stack, Volume = '', Local, Time }) => {
+    const isInPeriod = Date.parse(Time) >= start && Date.parse(Time) < end;
+    return Stack === removal.name && Local?.Reason === 'removed' && isInPeriod && !recordedNames.has(Volume);
+  });
+  // A volume may have been restored and removed again. The later entry wins.
+  return [...new Map(removed.map((copy) => [`${copy.NodeID} ${copy.Volume}`, copy])).values()];
+}
+
+/**
+ * Warns if a removal has left the volumes in place, and they no longer have the data of that time.
+ *
+ * @param restored The copies that the restore brings back.
+ */
+export function keptVolumeWarnings(view: View, removal: TrashedStack, restored: readonly BackupSnapshot[]): Warning[] {
+  const hasKeptVolumes = itemsOf(removal, 'revision').length > 0 && trashedRecordsOf(removal).length === 0;
+  if (!hasKeptVolumes) return [];
+  const warn = (reason: string) => [
+    warning('data-not-restored', removal.name, `that removal left the volumes in place, ${reason}`),
+  ];
+  if (laterRemovals(view, removal).length > 0)
+    return warn('and the stack has run since; a volume that is not restored keeps its newer data, or starts empty');
+  const hasData = restored.length > 0 || [...view.find('volumeRecord', 'stack', removal.name)].length > 0;
+  return hasData ? [] : warn('but they have been deleted since, so the stack starts empty');
 }
 
 function nextRecordWrite(view: View, records: readonly VolumeRecord[], context: WriteContext): Transaction | undefined {
@@ -162,9 +222,7 @@ function historyWrite(
  * no other volume. It scans the trash.
  */
 export function trashPurge(view: View, isPurged: (record: VolumeRecord) => boolean): Transaction {
-  const stacks = new Set(Array.from(view.list('trashedObject'), ({ Spec }) => Spec.Stack));
-  const removals = [...stacks].flatMap((name) => trashedStacks(view, name));
-  const purged = removals.flatMap((removal) => {
+  const purged = allTrashedStacks(view).flatMap((removal) => {
     const records = trashedRecordsOf(removal);
     if (records.length > 0 && records.every(isPurged)) return removal.objects;
     return removal.objects.filter(({ Internal: { Item } }) => Item.Kind === 'volumeRecord' && isPurged(Item.Object));

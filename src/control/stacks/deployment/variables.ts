@@ -17,12 +17,12 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
+import { itemsOf, trashedStacks } from '../../volumes/records/index.ts';
 import { recordedAuthors, variableKey } from './plan/input-authors.ts';
 import { currentVariables, DOTENV, isNewerThan } from './plan/kept-variables.ts';
 import { invalidStack } from './revisions/errors.ts';
 import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
 import { stackVolumeLocations } from './revisions/stack-volumes.ts';
-import { itemsOf, trashedStacks } from './revisions/trashed-stacks.ts';
 
 /** The names that a `.env` file can have. */
 const VARIABLE_NAME = /^[\p{L}\p{N}_.[\]-]{1,255}$/u;

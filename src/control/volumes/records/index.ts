@@ -93,3 +93,4 @@ export {
 } from './replicas.ts';
 export { canSnapshot, isBeingReplaced, type TakeSnapshots, writersOfRecord } from './snapshots.ts';
 export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';
+export { allTrashedStacks, itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './trashed-stacks.ts';

@@ -11,6 +11,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { canRebuild, replicatingService } from './rebuild.ts';
 import { hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
+import { trashedRecordsOf, trashedStacks } from './trashed-stacks.ts';
 
 /** Describes the data that is lost or was left behind, for `ruche status`. It scans the records. */
 export function volumeRecordProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
@@ -48,7 +49,21 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
     return `${volume} was on ${host}, which was removed; restore it, or continue without its data: ruche volume reset ${argument}`;
   const standby = holder ?? view.get('node', record.Standby?.NodeID ?? '');
   if (Problem === 'diverged') return describeDivergence(Name, host, standby && nameOf('node', standby));
+  const restore = Problem === 'missing' ? unfinishedRestoreCommand(view, record) : undefined;
+  if (restore !== undefined)
+    return `${volume} has not been restored from the trash yet; to finish that, run: ${restore}`;
   return Problem && describeVolumeProblem(Name, host, Problem);
+}
+
+/**
+ * Returns the command that finishes the restore of a removed stack, if a record has come back from the trash without
+ * its data. The restore of the data raises the generation, so an equal one shows that it has not happened.
+ */
+function unfinishedRestoreCommand(view: View, { ID, Stack, Generation }: VolumeRecord): string | undefined {
+  if (Stack === undefined) return undefined;
+  const isSameData = (trashed: VolumeRecord) => trashed.ID === ID && trashed.Generation === Generation;
+  const removal = trashedStacks(view, Stack).findLast((each) => trashedRecordsOf(each).some(isSameData));
+  return removal && `ruche restore ${formatShellArgument(Stack)} --from-trash --at ${removal.removedAt}`;
 }
 
 function describeDivergence(name: string, host: string, standby: string | undefined): string {

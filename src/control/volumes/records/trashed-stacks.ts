@@ -4,15 +4,15 @@
  * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Store time
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
-import type { Instant } from '../../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import {
   type Timestamp,
   TRASH_MS,
   type TrashedItem,
   type TrashedObject,
   type VolumeRecord,
-} from '../../../../model/index.ts';
-import type { View } from '../../../../store/index.ts';
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 
 /**
  * How much longer than seven days a removed stack stays in the trash. The seven days of its volumes start later, when
@@ -50,6 +50,12 @@ export function trashedStacks(view: View, name: string): TrashedStack[] {
     const trashedAt = Math.max(...objects.map(({ Spec }) => Spec.TrashedAt));
     return { name, removedAt, objects, expiresAt: trashedAt + TRASH_MS + EXPIRY_MARGIN_MS };
   });
+}
+
+/** Returns the removals of all stacks. It scans the trash. */
+export function allTrashedStacks(view: View): TrashedStack[] {
+  const names = new Set(Array.from(view.list('trashedObject'), ({ Spec }) => Spec.Stack));
+  return [...names].flatMap((name) => trashedStacks(view, name));
 }
 
 function hasKind(objects: readonly TrashedObject[], ...kinds: ReadonlyArray<TrashedItem['Kind']>): boolean {
