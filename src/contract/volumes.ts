@@ -1,6 +1,6 @@
 /** The requests and responses for volumes, their backups, restores and moves. */
 import * as Type from 'typebox';
-import { OPERATION_PHASES, SNAPSHOT_REASONS } from '../model/index.ts';
+import { MAX_OPERATION_VOLUMES, OPERATION_PHASES, SNAPSHOT_REASONS } from '../model/index.ts';
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { standbyStatusSchema } from './protection.ts';
@@ -9,7 +9,6 @@ import { warningProperties } from './warnings.ts';
 const MAX_SECRET_CHARACTERS = 16_384;
 const MAX_FILE_CHARACTERS = 50_000;
 const MAX_KEPT_SNAPSHOTS = 10_000;
-const MAX_RESTORED_VOLUMES = 32;
 
 const choice = <const T extends string>(values: readonly T[], description: string) =>
   Type.Unsafe<T>({ type: 'string', enum: [...values], description });
@@ -233,8 +232,8 @@ const restoreRequestSchema = Type.Object(
   {
     Snapshots: Type.Array(Type.String({ maxLength: 64, description: 'the ID of a snapshot, or a prefix of it' }), {
       minItems: 1,
-      maxItems: MAX_RESTORED_VOLUMES,
-      description: `1 to ${MAX_RESTORED_VOLUMES} snapshots of one replica`,
+      maxItems: MAX_OPERATION_VOLUMES,
+      description: `1 to ${MAX_OPERATION_VOLUMES} snapshots of one replica`,
     }),
     Node: Type.Optional(Type.String({ maxLength: 255, description: 'the name or ID of a node' })),
     Name: Type.Optional(Type.String({ maxLength: 255, description: 'another name for the volume' })),
@@ -246,7 +245,7 @@ const restoreRequestSchema = Type.Object(
     ),
     Volumes: Type.Optional(
       Type.Array(Type.String({ maxLength: 255, description: 'the name of a volume' }), {
-        maxItems: MAX_RESTORED_VOLUMES,
+        maxItems: MAX_OPERATION_VOLUMES,
         description: 'the volumes that a dump replaces, if its replica has several',
       }),
     ),

@@ -937,6 +937,7 @@ export {
   isReadingSnapshots,
   keptVolumeName,
   locksOf,
+  MAX_OPERATION_VOLUMES,
   nameOfOperation,
   nodesOfOperation,
   type OldCopy,

@@ -13,6 +13,12 @@ import type { ReplicaHostname } from './replica-hostname.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
 
+/**
+ * The most volumes in one move or restore. Their records all change in one transaction, and a transaction has a limited
+ * size.
+ */
+export const MAX_OPERATION_VOLUMES = 32;
+
 /** In these phases, a replica has data that may still be discarded, so it gets no traffic. */
 const DUMP_PHASES = ['initializing', 'loading', 'restarting', 'resuming', 'reverting'] as const;
 

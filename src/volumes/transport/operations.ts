@@ -226,7 +226,6 @@ const MAX_LISTED_VOLUMES = 20_000;
 export const MAX_LISTED_CONFLICTS = 20;
 const MAX_LISTED_SNAPSHOTS = 20_000;
 const MAX_ULIMITS = 32;
-const MAX_SWAPPED_VOLUMES = 32;
 
 /**
  * The schema of a name that a node reports. Volume plugins have their own rules for names, so only the length is
@@ -261,9 +260,13 @@ const syncResponseSchema = Type.Union([
 ]);
 export type SyncResponse = Type.Static<typeof syncResponseSchema>;
 
+/**
+ * The list may be longer than any plan allows. A node responds after it has replaced the data, so a rejected response
+ * would only make the leader repeat the swap forever, while the tasks stay stopped.
+ */
 const swapResponseSchema = Type.Union([
   Type.Object(
-    { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_SWAPPED_VOLUMES }) },
+    { keptVolumes: Type.Array(Type.String({ pattern: VOLUME_NAME.source }), { maxItems: MAX_LISTED_VOLUMES }) },
     { additionalProperties: false },
   ),
   Type.Object({ refusal: Type.String({ maxLength: 4_096 }) }, { additionalProperties: false }),

@@ -24,6 +24,8 @@ import {
   type VolumeOperation,
   volumeAffinityOf,
   volumesOfOperation,
+  MAX_OPERATION_VOLUMES,
+  isApiSocket,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isActive } from '../../placement/affinity/index.ts';
@@ -59,7 +61,6 @@ import type { OperationPlan } from './steps.ts';
  * transaction has a limited size.
  */
 const MAX_REPLICAS = 100;
-const MAX_VOLUMES = 32;
 
 export interface MoveRequest {
   readonly service: Service;
@@ -327,7 +328,7 @@ function sourceRejection(source: Node, { replicas }: Group): string | undefined 
 }
 
 function volumeRejection(mounts: ReadonlyMap<string, Mount>): string | undefined {
-  if (mounts.size > MAX_VOLUMES) return `a move can have at most ${MAX_VOLUMES} volumes`;
+  if (mounts.size > MAX_OPERATION_VOLUMES) return `a move can have at most ${MAX_OPERATION_VOLUMES} volumes`;
   for (const [name, mount] of mounts) {
     if (!VOLUME_NAME.test(name)) return `${JSON.stringify(name)} is not the name of a volume`;
     if (hasOptions(mount)) return `volume ${name} has driver options, and only plain local volumes can be moved`;

@@ -15,6 +15,7 @@ import {
   isJob,
   LEVEL_0_6,
   MAX_ADOPTED_GENERATION,
+  MAX_OPERATION_VOLUMES,
   type Mount,
   matchesConstraints,
   type Node,
@@ -289,6 +290,10 @@ function planSwap(
   const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
+  if (names.length > MAX_OPERATION_VOLUMES)
+    throw impossible(
+      `one restore can replace at most ${MAX_OPERATION_VOLUMES} volumes, and this one has ${names.length}; restore them in parts with "ruche volume restore --snapshot"`,
+    );
 
   const isRestored = ({ Source = '' }: Mount) => names.includes(Source);
   const local = replicas.filter(

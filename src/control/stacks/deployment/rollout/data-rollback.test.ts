@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest';
 import { operationJob } from '../../../../../test/support/control/operation-job.ts';
 import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
-import type { ServiceSpec } from '../../../../model/index.ts';
-import { snapshotHoldJob } from '../../../data/operations/index.ts';
+import { MAX_OPERATION_VOLUMES, type ServiceSpec } from '../../../../model/index.ts';
+import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { listOperations } from '../../../volumes/records/index.ts';
@@ -128,6 +128,23 @@ test.each([
   ).toContain(reason);
   expect(world.finish().State).toBe('failed');
   expect(world.restored).toEqual([]);
+});
+
+test('the plans say that a group has too many volumes for a rollback of its data', () => {
+  const Mounts = Array.from({ length: MAX_OPERATION_VOLUMES + 1 }, (_, at) => ({
+    ...container.Mounts[0],
+    Source: `shop_data${at}`,
+    Target: `/data${at}`,
+  }));
+  const large = (image: string) =>
+    service('db', image, { container: { Mounts }, Labels: { 'ruche.volume.snapshots': '1h' } });
+  const world = new DataWorld([large('db:1')]);
+  const notes = world.start([large('db:2')]).notes.map(({ message }) => message);
+  expect(notes).toContainEqual(expect.stringContaining('too large for "ruche stack rollback --data"'));
+  expect(notes).toContainEqual(expect.stringContaining('not rolled back automatically, because it has more than 32'));
+  world.finish();
+  const [snapshot = expect.unreachable()] = dataRollbackTarget(world.stack, undefined).snapshots;
+  expect(() => planDataRollback(world.view, 'shop', snapshot)).toThrow('at most 32 volumes');
 });
 
 test('a release without its snapshots continues, says so, and is not undone with older ones', () => {

@@ -22,6 +22,7 @@ import {
   updatePolicy,
   type VolumeRecord,
   volumeLock,
+  MAX_OPERATION_VOLUMES,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { isAssigned } from '../../../replicas/tasks/index.ts';
@@ -119,6 +120,7 @@ function findObstacle(
   if (isShared(view, live, snapshot) || others.some((other) => !writtenVolumes(other).isDisjointFrom(written)))
     return SHARED;
   if (written.size !== snapshot.Volumes.length) return 'some of its data has no snapshots';
+  if (written.size > MAX_OPERATION_VOLUMES) return `it has more than ${MAX_OPERATION_VOLUMES} volumes`;
   if (written.symmetricDifference(writtenVolumes(spec)).size > 0) return 'the release changes its volumes';
   const isRunning = [...view.tasksOfService(live.ID)].some(({ Status }) => Status.State === 'running');
   return isRunning ? undefined : 'it is not running now';

@@ -8,6 +8,7 @@
 import { messageOf, reachable } from '../../../../base/index.ts';
 import {
   describeVolumes,
+  MAX_OPERATION_VOLUMES,
   type ReleaseSnapshot,
   type RevisionRecord,
   rebuildsVolumes,
@@ -74,9 +75,11 @@ function haveCommonWriter(a: VolumeRecord, b: VolumeRecord): boolean {
 /** Returns the line of a plan about a snapshot. */
 export function describeSnapshot(snapshot: ReleaseSnapshot): string {
   const volumes = describeVolumes(volumesOfSnapshot(snapshot));
-  return snapshot.State === 'unusable'
-    ? `There is no snapshot of ${volumes} for "ruche stack rollback --data": ${snapshot.Reason}.`
-    : `A snapshot of ${volumes} is taken first, for "ruche stack rollback --data".`;
+  if (snapshot.State === 'unusable')
+    return `There is no snapshot of ${volumes} for "ruche stack rollback --data": ${snapshot.Reason}.`;
+  if (snapshot.Volumes.length > MAX_OPERATION_VOLUMES)
+    return `A snapshot of ${volumes} is taken first. It is too large for "ruche stack rollback --data", which restores at most ${MAX_OPERATION_VOLUMES} volumes of a group.`;
+  return `A snapshot of ${volumes} is taken first, for "ruche stack rollback --data".`;
 }
 
 /** Returns a snapshot that must be taken before the release writes any service. */
