@@ -9,6 +9,7 @@ const on = (...networks: string[]) => ({ ...app, networks });
 const web = { ...on('front'), depends_on: ['db'] };
 const db = on('back');
 const traefik = { ...app, image: 'traefik:3', volumes: [SOCKET] };
+const hostProxy = { ...traefik, network_mode: 'host' };
 const backend = { ...on('back'), labels: { 'traefik.enable': 'true' } };
 const hostPort = (port: number) => ({ ...app, ports: [{ target: port, published: `${port}`, mode: 'host' }] });
 const logsTo = (driver: string, address?: string) => ({
@@ -18,7 +19,11 @@ const logsTo = (driver: string, address?: string) => ({
 
 /** Returns the messages about settings and placement, and the groups that the plan forms. */
 function plan(services: object) {
-  const file = JSON.stringify({ services, networks: { front: {}, back: {} }, volumes: { sockets: {} } });
+  const file = JSON.stringify({
+    services,
+    networks: { front: {}, back: {}, inner: { internal: true } },
+    volumes: { sockets: {} },
+  });
   const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
   const { warnings, notes } = new RouteWorld().start(request.Services ?? [], request);
   const messagesOf = (findings: typeof warnings) =>
@@ -36,9 +41,23 @@ test.each([
   ['a dependency that an unrelated service reaches', { web, db, cache: on('front', 'back') }, 'web depends on db'],
   ['a proxy on another network', { traefik, backend }, 'backend announces itself to a proxy'],
   [
-    'a proxy on the host network',
-    { traefik: { ...traefik, network_mode: 'host' }, backend },
-    'host network does not reach',
+    'a backend whose image is named after the proxy',
+    { traefik, backend: { ...backend, image: 'traefik/whoami' } },
+    'shares no network with traefik;',
+  ],
+  [
+    'a proxy that reads the labels through a socket proxy',
+    {
+      traefik: { ...app, image: 'traefik:3', command: '--providers.docker.endpoint=tcp://socket:2375' },
+      socket: { ...app, volumes: [SOCKET] },
+      backend,
+    },
+    'backend announces itself to a proxy',
+  ],
+  [
+    'a proxy on the host network whose backend is on an internal network',
+    { traefik: hostProxy, backend: { ...backend, networks: ['inner'] } },
+    'does not reach an internal one',
   ],
   ['a log driver that names a service', { app: logsTo('fluentd', 'log:24224'), log: app }, 'app sends its logs to log'],
   [
@@ -65,6 +84,15 @@ test.each([
   ['uses the host network', { web, db: { ...app, network_mode: 'host' } }],
 ])('accepts a dependency that %s', (_case, services) => {
   expect(plan(services).warnings).toEqual([]);
+});
+
+test('keeps a proxy on the host network with its backends, which it reaches on its own node', () => {
+  expect(plan({ traefik: hostProxy, backend })).toEqual({ warnings: [], groups: ['backend, traefik'] });
+});
+
+test.each(['false', 'False'])('a service with traefik.enable=%s is no backend', (value) => {
+  const disabled = { ...backend, labels: { 'traefik.enable': value } };
+  expect(plan({ traefik, disabled }).warnings).toEqual([]);
 });
 
 test.each([

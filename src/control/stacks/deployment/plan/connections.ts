@@ -6,6 +6,7 @@
  */
 import {
   httpRoutes,
+  imageReferenceOf,
   isJob,
   isPredefinedNetwork,
   mountsApiSocket,
@@ -27,6 +28,9 @@ import { isProxy, isProxyBackend, listNames } from './single-host-needs.ts';
  * can have thousands of them.
  */
 const MAX_EXAMINED_DEPENDENCIES = 100;
+
+/** Matches the images that are named after a proxy but forward no requests, such as `traefik/whoami`. */
+const PROXY_HELPER = /whoami|companion|docker-gen/;
 
 export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevision {
   const { content, kept } = proposed;
@@ -94,28 +98,44 @@ function isUsedIndirectly(client: RevisionService, server: ServiceSpec, stack: r
 }
 
 /**
- * Warns about a reverse proxy on the host's network whose backends are on overlay networks. With Compose, it reaches
- * every container, but a node has no route into an overlay network.
+ * Warns about a service whose labels ask the project's reverse proxy for a route, although the proxy cannot reach it.
+ *
+ * A proxy on the host's network needs no common network. Its node has a route to its own tasks on every network that is
+ * not internal, and the plan keeps the backends on that node.
  */
 function proxyWarnings({ Services, Networks }: RevisionContent): Warning[] {
   const specs = Services.map(({ Spec }) => Spec);
-  const proxies = specs.filter(isProxy);
-  if (!proxies.some(mountsApiSocket)) return [];
+  const proxies = specs.filter((spec) => isProxy(spec) && !PROXY_HELPER.test(imageReferenceOf(spec)));
+  if (!proxies.some((proxy) => reachesApiSocket(proxy, specs))) return [];
   const external = Networks.filter(({ Spec }) => Spec === undefined).map(({ ID }) => ID);
+  const internal = Networks.filter(({ Spec }) => Spec?.Internal).map(({ ID }) => ID);
+  const hasHostProxy = proxies.some(usesHostNetwork);
   const isServed = (backend: ServiceSpec) => {
     const networks = networksOf(backend);
     // A proxy of another stack can be on an external network, and a label can give any address.
     const labels = Object.keys(backend.TaskTemplate?.ContainerSpec?.Labels ?? {});
     const mayBeElsewhere = networks.some((id) => external.includes(id)) || labels.some((key) => key.endsWith('.url'));
-    return networks.length === 0 || mayBeElsewhere || proxies.some((proxy) => shareNetwork(proxy, backend));
+    if (networks.length === 0 || mayBeElsewhere) return true;
+    if (hasHostProxy && networks.some((id) => !internal.includes(id))) return true;
+    return proxies.some((proxy) => shareNetwork(proxy, backend));
   };
-  const cause = proxies.some(usesHostNetwork) ? ', and the host network does not reach those of a stack' : '';
+  const advice = hasHostProxy
+    ? ", and the host's network does not reach an internal one; add it to a network that is not internal"
+    : '; put both on one network';
   return specs
     .filter((spec) => isProxyBackend(spec) && !isServed(spec))
     .map((backend) => {
-      const message = `${backend.Name} announces itself to a proxy, but shares no network with ${listNames(proxies)}${cause}; put both on one network`;
+      const message = `${backend.Name} announces itself to a proxy, but shares no network with ${listNames(proxies)}${advice}`;
       return warning('setting', nameOfSpec(backend), message);
     });
+}
+
+/** Reports whether a service mounts the API socket, or has the address of a service that passes on requests to it. */
+function reachesApiSocket(spec: ServiceSpec, stack: readonly ServiceSpec[]): boolean {
+  if (mountsApiSocket(spec)) return true;
+  const settings = settingsOf(spec);
+  const relayNames = stack.filter(mountsApiSocket).flatMap(dnsNamesOf);
+  return relayNames.some((name) => settings.includes(`tcp://${name}:`));
 }
 
 function logAddressWarnings({ Services }: RevisionContent): Warning[] {

@@ -102,7 +102,8 @@ export function isProxyBackend(spec: ServiceSpec): boolean {
 }
 
 function hasProxyLabels(labels: Readonly<Record<string, string>> = {}): boolean {
-  return labels['traefik.enable'] !== 'false' && Object.keys(labels).some((label) => PROXY_LABEL.test(label));
+  const isDisabled = labels['traefik.enable']?.toLowerCase() === 'false';
+  return !isDisabled && Object.keys(labels).some((label) => PROXY_LABEL.test(label));
 }
 
 /**
