@@ -64,7 +64,7 @@ export function planPromotions(view: View, node: Node, sources: RecoverySources)
       continue;
     }
     promotions.push(choice);
-    const missingData = findMissingData(copy.group, copy.holder);
+    const missingData = findMissingData(view, copy.group, copy.holder);
     if (missingData !== undefined) warnings.push(warning('data-left-behind', volumes, missingData));
   }
   return { promotions, warnings };

@@ -31,6 +31,7 @@ import {
 } from '../../volumes/records/index.ts';
 import { budgetGuard, budgetRejection } from './move-budget.ts';
 import { labelsOf } from './move-plan.ts';
+import { directReaders } from './readers.ts';
 import type { OperationPlan, Verdict } from './steps.ts';
 
 type Spec = VolumeOperation['Spec'];
@@ -146,5 +147,6 @@ export function handOver(view: View, { Spec }: VolumeOperation, context: WriteCo
     volume: Volume,
     record: findVolumeRecord(view, nodeId, Volume.Name),
   }));
-  return { state: 'settled', writes: [dataRelocation(view, { nodeId, relocated, slots: [] }, context)] };
+  const relocation = dataRelocation(view, { nodeId, relocated, slots: [] }, context);
+  return { state: 'settled', writes: [relocation, ...directReaders(view, Spec)] };
 }

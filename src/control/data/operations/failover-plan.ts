@@ -57,15 +57,22 @@ function replicasOfGroup({ services, records }: FailoverGroup) {
 }
 
 /** Returns why some of a group's data would be missing on its standby, or `undefined` if all of it is synced there. */
-export function findMissingData(group: FailoverGroup, standby: Node): string | undefined {
+export function findMissingData(view: View, group: FailoverGroup, standby: Node): string | undefined {
   const shared = group.records.find(({ Claims }) => Claims.some(({ Slot }) => Slot === undefined));
   if (shared !== undefined) return `a global service also writes to volume ${shared.Name}, and it cannot move`;
   for (const replica of replicasOfGroup(group)) {
     const { service } = replica;
     const mounts = localMountsOn(replica, standby).filter((mount) => !isIgnoredMount(service.Spec, mount));
     const missing = mounts.find(({ Source }) => !group.records.some(({ Name }) => Name === Source));
-    if (missing !== undefined)
-      return `${nameOf('service', service)} would lack the data at ${missing.Target}, because the standby has no copy of volume ${missing.Source}; mount it writable to give it one, or, if it needs none, list that path in the label ruche.volume.ignore`;
+    if (missing === undefined) continue;
+    const name = nameOf('service', service);
+    const problem = `${name} would lack the data at ${missing.Target}, because the standby has no copy of volume ${missing.Source}`;
+    const claimed = [...view.find('volumeRecord', 'service', service.ID)].filter(({ Name }) => Name === missing.Source);
+    const primary = view.get('node', group.nodeId);
+    const isElsewhere = claimed.length > 0 && claimed.every(({ NodeID }) => NodeID !== group.nodeId);
+    if (isElsewhere && primary !== undefined)
+      return `${problem}, which is on another node; run: ruche volume move ${name} ${nameOf('node', primary)}`;
+    return `${problem}; mount it writable to give it one, or, if it needs none, list that path in the label ruche.volume.ignore`;
   }
   return undefined;
 }
@@ -79,7 +86,7 @@ export function findFailoverObstacle(view: View, group: FailoverGroup): string |
   // Jobs are exempt, because they cannot have a lease. What a job writes on a lost node is lost like any other write
   // that has not been synced.
   const unleased = group.services.filter((service) => !isJob(service.Spec) && !hasLeases(view, service, group));
-  if (unleased.length === 0) return findMissingData(group, standby) ?? describeUnboundMember(view, group);
+  if (unleased.length === 0) return findMissingData(view, group, standby) ?? describeUnboundMember(view, group);
   const names = formatList(unleased.map((service) => nameOf('service', service)));
   return `nothing stops ${names} on a node that is cut off, which needs the label ruche.unreachable.action=stop`;
 }
@@ -225,7 +232,7 @@ export function planManualFailover(
   const plan = planFailover(view, group, target);
   if (!isPrimaryLost(view, group))
     return { ...plan, rejection: `the node with the data of ${name} is not down; move it without --accept-data-loss` };
-  const warnings = [findMissingData(group, target), describeUnstoppedTask(view, group, now)].flatMap((message) =>
+  const warnings = [findMissingData(view, group, target), describeUnstoppedTask(view, group, now)].flatMap((message) =>
     message === undefined ? [] : warning('data-left-behind', name, message),
   );
   return { ...plan, warnings };

@@ -8,9 +8,11 @@ import {
   dataNameOf,
   describeVolumes,
   hasStandby,
+  isApiSocket,
   isHostPath,
   isJob,
   isShuttingDown,
+  MAX_OPERATION_VOLUMES,
   type Mount,
   type Node,
   type NodeId,
@@ -24,8 +26,6 @@ import {
   type VolumeOperation,
   volumeAffinityOf,
   volumesOfOperation,
-  MAX_OPERATION_VOLUMES,
-  isApiSocket,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isActive } from '../../placement/affinity/index.ts';
@@ -168,7 +168,8 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     );
   for (const replica of group.replicas) {
     const own = replica.service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
-    const paths = own.filter(({ Type = 'bind', ReadOnly }) => Type === 'bind' && !ReadOnly).map(sourceOf);
+    const writable = own.filter(({ Type = 'bind', ReadOnly }) => Type === 'bind' && !ReadOnly).map(sourceOf);
+    const paths = writable.filter((path) => !isApiSocket(path));
     if (paths.length > 0)
       warnings.push(
         warning(

@@ -25,11 +25,10 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { VOLUME_WAIT_MS } from '../../placement/scheduler/index.ts';
-import { isAssigned, isLive, replaceTask, specUnchanged } from '../../replicas/tasks/index.ts';
+import { specUnchanged } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import {
-  dataMountsOn,
   dataRelocation,
   findVolumeLocations,
   findVolumeRecord,
@@ -39,6 +38,7 @@ import {
 } from '../../volumes/records/index.ts';
 import { budgetGuard, budgetRejection } from './move-budget.ts';
 import { type MovePlan, planMove } from './move-plan.ts';
+import { directReaders } from './readers.ts';
 import * as start from './start.ts';
 import type { Verdict } from './steps.ts';
 
@@ -102,21 +102,15 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
   const source = sourceAs('node', move);
   const ranOnSource = (task: Task) => task.NodeID === source.NodeID && start.isSinceStop(task, move);
   const writes: Transaction[] = [{ preconditions: [unchanged('node', target)], changes: [] }];
-  for (const replica of plan.replicas) {
-    const { service, slot = 0 } = replica;
+  for (const { service } of plan.replicas) {
     // A move does not stop jobs, so one may have written to the source after the copy was verified.
     if (isJob(service.Spec) && [...view.tasksOfService(service.ID)].some(ranOnSource))
       return failed(`the job ${nameOf('service', service)} has run in the meantime`);
     writes.push({ preconditions: [specUnchanged(service)], changes: [] });
-    if (dataMountsOn(replica, target).length > 0) continue;
-    // A replica that only reads is not tied to any node, so its waiting task is sent to the target.
-    for (const task of view.tasksOfSlot(service.ID, slot))
-      if (isLive(task) && !isAssigned(task))
-        writes.push(replaceTask(task, { ...task, Internal: { ...task.Internal, MoveTo: target.ID } }));
   }
   const relocated = arrivalsFrom(view, source.NodeID, move);
   const arrival = { nodeId: target.ID, relocated, slots: spec.MovedSlots, isPromotion: isPromotion(source) };
-  writes.push(dataRelocation(view, arrival, context));
+  writes.push(...directReaders(view, spec), dataRelocation(view, arrival, context));
   const OldCopies = volumesOfOperation(move).map((Name) => {
     const record = relocated.find(({ volume }) => volume.Name === Name)?.record;
     return record === undefined ? { Name, Hostname: source.Hostname } : oldCopyOf(view, record);

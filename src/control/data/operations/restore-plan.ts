@@ -43,6 +43,7 @@ import {
   findVolumeLocations,
   hostnameOfData,
   isLeftBehind,
+  localMountsOn,
   mountsOfReplica,
   nameOfReplica,
   placeOf,
@@ -97,7 +98,7 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
  * Decides where snapshots are restored, and which tasks that affects. It does not authorize.
  *
  * Every task that mounts a volume on the node stops for the swap. The replica that writes to the restored volume follows its data to the node,
- * and so do the replicas that share the volume with it.
+ * and so do the replicas that share the volume with it, even if they only read it.
  *
  * @throws {RucheError} `volume-operation-impossible`
  */
@@ -304,10 +305,12 @@ function planSwap(
   const isElsewhere = sourceId !== undefined && sourceId !== node.ID;
   const sharesData = (replica: Replica) => isElsewhere && nodeOfData(view, replica, names) === sourceId;
   const mustMove = origin !== undefined && origin.nodeId !== node.ID && writes(origin);
-  const moved = mustMove
+  const writers = mustMove
     ? replicas.filter((replica) => replica === origin || (sharesData(replica) && writes(replica)))
     : [];
-  for (const replica of moved) checkMove(replica, node, local);
+  for (const replica of writers) checkMove(replica, node, local);
+  const readers = mustMove ? replicas.filter((replica) => sharesData(replica) && readsOnly(view, replica, names)) : [];
+  const moved = [...writers, ...readers.filter((reader) => canFollow(view, reader, node))];
   const movedKeys = moved.map(({ key }) => key);
   const obstacle = arrivalObstacle(view, node, movedKeys);
   if (obstacle !== undefined) throw impossible(`${obstacle}; choose another node with --node`);
@@ -342,9 +345,38 @@ function planSwap(
     moved: moved.map(nameOfReplica),
     warnings: [
       ...users.filter(writes).flatMap((replica) => warningsFor(replica, node, names, source)),
+      ...readers.filter((reader) => !moved.includes(reader)).map((reader) => staleReaderWarning(view, reader)),
       ...separationWarnings(view, moved, node),
     ],
   };
+}
+
+/** Reports whether a replica has a running task that mounts some of these volumes, and writes to none of them. */
+function readsOnly(view: View, replica: Replica, names: readonly string[]): boolean {
+  const node = view.get('node', replica.runningTask?.NodeID ?? '');
+  if (node === undefined || isJob(replica.service.Spec)) return false;
+  const isNamed = ({ Source = '' }: Mount) => names.includes(Source);
+  return localMountsOn(replica, node).some(isNamed) && !dataMountsOn(replica, node).some(isNamed);
+}
+
+/**
+ * Reports whether a restore can take along a replica that only reads the volume. One that cannot follow does not
+ * prevent the restore, because the data of the writers matters more.
+ */
+function canFollow(view: View, reader: Replica, node: Node): boolean {
+  const hasOwnData = dataMountsOn(reader, node).length > 0;
+  if (reader.slot === undefined || hasOwnData) return false;
+  return (
+    matchesConstraints(constraintsOf(reader.service.Spec.TaskTemplate), node) &&
+    arrivalObstacle(view, node, [reader.key]) === undefined
+  );
+}
+
+function staleReaderWarning(view: View, reader: Replica): Warning {
+  const node = view.get('node', reader.nodeId ?? '');
+  const place = node === undefined ? 'its node' : nameOf('node', node);
+  const message = `${nameOfReplica(reader)} cannot follow the data, and keeps reading the old copy on ${place}`;
+  return warning('data-left-behind', nameOf('service', reader.service), message);
 }
 
 /**

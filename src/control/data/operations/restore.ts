@@ -17,6 +17,7 @@ import {
   oldCopyOf,
   recordsOfSlot,
 } from '../../volumes/records/index.ts';
+import { directReaders } from './readers.ts';
 import { findOriginal } from './restore-plan.ts';
 import type { Verdict } from './steps.ts';
 
@@ -56,7 +57,7 @@ export function handOver(view: View, { Spec }: VolumeOperation, context: WriteCo
     .flatMap(({ record }) => record ?? [])
     .filter(({ NodeID }) => NodeID !== Spec.Target.NodeID && view.get('node', NodeID) !== undefined)
     .map((record) => oldCopyOf(view, record));
-  return { state: 'settled', status: { FormerRecords, OldCopies }, writes: [relocation] };
+  return { state: 'settled', status: { FormerRecords, OldCopies }, writes: [relocation, ...directReaders(view, Spec)] };
 }
 
 /** Returns the record whose data a restored volume replaces: that of its replicas, or else the one that a later deployment would use. */

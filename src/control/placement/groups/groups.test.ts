@@ -6,7 +6,7 @@ import { OperationWorld } from '../../../../test/support/control/operation-world
 import { stackRequestOf } from '../../../compose/index.ts';
 import { hasStandby, isExclusive, type Service, volumesOfSnapshot } from '../../../model/index.ts';
 import { findFailoverObstacle, planFailover } from '../../data/operations/failover-plan.ts';
-import { planDeparture, planMove, planRestore } from '../../data/operations/index.ts';
+import { operationCreation, planDeparture, planMove, planRestore } from '../../data/operations/index.ts';
 import { planDataRollback } from '../../data/operations/rollback-plan.ts';
 import { snapshotJob } from '../../data/snapshots/snapshot-job.ts';
 import { findStandbyGroup, planSync } from '../../data/standby/index.ts';
@@ -231,6 +231,73 @@ test.each(['db:prefer', 'db@zone:prefer'])('the rule %s is no tie', (rule) => {
   const world = new GroupWorld({ db: stateful('db', SNAPSHOTS), app: stateful('app', { [WITH]: rule }) });
   for (const name of ['the plan of a deployment', 'a scheduled snapshot', 'a move'])
     expect(operations[name]?.run(world, 'db'), name).toEqual(['db']);
+});
+
+describe('a restore on another node', () => {
+  const planElsewhere = (world: GroupWorld) => {
+    const snapshots = [{ ...world.snapshot('db', 'files'), Volume: 'shop_db' }];
+    return planRestore(world.view, { snapshots, node: world.addNode(), name: undefined });
+  };
+  const reader = { volumes: ['db:/db:ro'] };
+
+  test.each([
+    ['that follows by its rule', {}],
+    [
+      'whose group stays behind',
+      { app: stateful('app', { [WITH]: 'db,reader' }), proxy: stateful('other', {}, SOCKET) },
+    ],
+  ])('takes along a reader %s', (_case, others) => {
+    const world = new GroupWorld({ db: stateful('db'), reader, ...others });
+    const plan = planElsewhere(world);
+    expect(plan.moved).toEqual(['shop_db.1', 'shop_reader.1']);
+    world.commit(operationCreation(world.view, 'op', plan, world.now));
+    world.work(90);
+    expect(world.operation.Phase).toBe('complete');
+    expect(world.running(world.named('reader').ID)).toMatchObject([{ NodeID: plan.node.ID }]);
+  });
+
+  test('says how to reunite a group that it has split, which cannot fail over until then', () => {
+    const leased = { 'ruche.unreachable.action': 'stop' };
+    const world = new GroupWorld({
+      db: stateful('db', { ...STANDBY, ...leased }),
+      app: stateful('app', { ...leased, [WITH]: 'db' }),
+    });
+    world.commit(operationCreation(world.view, 'op', planElsewhere(world), world.now));
+    world.work(90);
+    expect(findFailoverObstacle(world.view, world.standbyGroup('app'))).toMatch(/ruche volume move shop_db \w+$/);
+  });
+
+  test('names a reader that stays with its own data', () => {
+    const world = new GroupWorld({ db: stateful('db'), app: stateful('app', {}, 'db:/db:ro') });
+    const { moved, warnings } = planElsewhere(world);
+    expect(moved).toEqual(['shop_db.1']);
+    expect(warnings).toContainEqual(
+      expect.objectContaining({ subject: 'shop_app', message: expect.stringContaining('keeps reading the old copy') }),
+    );
+  });
+});
+
+test.each([
+  ['in place', (world: GroupWorld) => world.source],
+  ['on another node', (world: GroupWorld) => world.addNode()],
+])('a restore %s keeps a reader without a rule with the data', (_case, chooseNode) => {
+  const world = new GroupWorld({ db: stateful('db', SNAPSHOTS) });
+  const Mounts = [{ Type: 'volume', Source: 'shop_db', Target: '/db', ReadOnly: true }] as const;
+  const { ID } = world.createService({ Name: 'reader', TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts } } });
+  world.run(10);
+  // The scheduler would prefer one of these empty nodes.
+  world.addNodes(3);
+  const node = chooseNode(world);
+  const snapshots = [{ ...world.snapshot('db', 'files'), Volume: 'shop_db' }];
+  const plan = planRestore(world.view, { snapshots, node, name: undefined });
+  world.commit(operationCreation(world.view, 'op', plan, world.now));
+  world.work(90);
+  expect(world.running(ID)).toMatchObject([{ NodeID: node.ID }]);
+});
+
+test('a move does not mistake the API socket for data that stays behind', () => {
+  const world = new GroupWorld({ db: stateful('db', {}, SOCKET) });
+  expect(world.planMove('db').warnings).toEqual([]);
 });
 
 describe('the exceptions', () => {

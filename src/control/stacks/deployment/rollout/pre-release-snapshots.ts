@@ -11,6 +11,7 @@ import {
   isJob,
   isOfRelease,
   isTerminal,
+  MAX_OPERATION_VOLUMES,
   type NodeId,
   type PreReleaseSnapshot,
   type ReleaseSnapshot,
@@ -22,7 +23,6 @@ import {
   updatePolicy,
   type VolumeRecord,
   volumeLock,
-  MAX_OPERATION_VOLUMES,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { isAssigned } from '../../../replicas/tasks/index.ts';
