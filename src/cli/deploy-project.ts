@@ -20,7 +20,7 @@ import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceMode
 import { Checkout, type CheckoutFlags, NOTHING_DEPLOYED } from './checkout/checkout.ts';
 import { checkInheritedDirectories } from './checkout/directory.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
-import { compareVariables, keptVariableFiles, storedVariables } from './checkout/variables.ts';
+import { compareVariables, keptVariableFiles, removedVariables, storedVariables } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
@@ -132,6 +132,7 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     name: location.name,
     keptVariableFiles: keptVariableFiles(checkout),
     storedVariables: storedVariables(checkout),
+    removedVariables: removedVariables(checkout),
     skipsBuilds: flags.build === false,
     sendsRegistryLogins: flags.withRegistryAuth === true,
   };

@@ -30,6 +30,11 @@ export interface UntrustedValue {
   /** Follows the name in a message, such as `in the deployed .env`. */
   readonly origin: string;
   readonly authors: readonly string[];
+  /**
+   * Marks a change with `ruche env`, which may have replaced a trusted value. That value is lost, so no comparison can show that the
+   * change is harmless, and it counts for every text that reads the variable.
+   */
+  readonly change?: 'set' | 'removed';
 }
 
 export type ProblemCause =

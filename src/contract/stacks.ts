@@ -285,7 +285,7 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
       { Variables: authorsSchema, Files: authorsSchema, Directories: authorsSchema },
       {
         description:
-          'The users who have supplied each stored variable, file of variables and mounted directory, except for the caller and administrators.',
+          'The users who have supplied or removed each stored variable, and supplied each file of variables and mounted directory, except for the caller and administrators.',
       },
     ),
   ),

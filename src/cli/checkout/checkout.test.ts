@@ -714,6 +714,45 @@ test.each([
   expect((await plan('ci', ...rita)).Unchanged).toBe(true);
 });
 
+test("an operator's removal widens an upload only with --trust, also after their own deployment", async () => {
+  const olga = await asOperator('olga');
+  const compose = STAGED.replace(':-bin', '');
+  for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': compose, '.env': '' });
+  await env('set', 'STAGE=bin');
+  await deploy('ci', '--yes');
+  await env('rm', 'STAGE', ...olga);
+  write('ci', { 'conf/private': 'marker' });
+  const stop = 'olga removed the variable STAGE with "ruche env"';
+  await expect(run('ci', '--yes')).rejects.toThrow(stop);
+
+  await deploy('laptop', '--yes', ...olga);
+  const uploadsBefore = blobs.size;
+  await expect(run('ci', '--yes')).rejects.toThrow(stop);
+  expect(blobs.size).toBe(uploadsBefore);
+
+  await deploy('ci', '--yes', '--trust', 'olga');
+  expect((await plan('ci')).Unchanged).toBe(true);
+});
+
+test('an operator cannot hide a removal behind many others, and an administrator can confirm it', async () => {
+  const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
+  const change = (names: string[], Value: string | null) =>
+    api.send(olga, 'POST', `${STACK}/variables`, { Variables: names.map((Name) => ({ Name, Value })) });
+  const others = Array.from({ length: 499 }, (_, index) => `V${index}`);
+  for (const names of [['STAGE'], others]) for (const value of ['a', null]) await change(names, value);
+  await change(['LAST'], 'a');
+  expect((await change(['LAST'], null)).status).toBe(400);
+  const authors = async () => {
+    const { OtherAuthors }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
+    return OtherAuthors?.Variables;
+  };
+  expect(await authors()).toHaveProperty('STAGE', ['olga']);
+
+  await env('rm', 'STAGE');
+  expect(await authors()).not.toHaveProperty('STAGE');
+  expect((await change(['LAST'], null)).status).toBe(200);
+});
+
 test("an operator's deployed .env cannot ask for the other variables in a local one", async () => {
   const Checkout = { VariableFiles: { '.env': { PERSONAL: 'guess' } } };
   const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });

@@ -28,6 +28,13 @@ export function storedVariables(checkout: Checkout): ReadonlyMap<string, Cluster
   return variables;
 }
 
+/** Returns the variables that a user other than an administrator has removed, each with its untrusted authors. */
+export function removedVariables(checkout: Checkout): ReadonlyMap<string, readonly string[]> {
+  const { OtherAuthors, Variables } = checkout.deployed;
+  const names = Object.keys(OtherAuthors?.Variables ?? {}).filter((name) => !Object.hasOwn(Variables.Values, name));
+  return new Map(names.map((name) => [name, checkout.untrustedAuthors('Variables', name)]));
+}
+
 /**
  * Records the variables that a project has taken from files, and finds the changes that need confirmation.
  *
@@ -102,6 +109,8 @@ function withoutStored(checkout: Checkout, lines: Lines, stored: Lines): Lines {
 
 function recordStoredVariables(checkout: Checkout, { stored, overridden }: VariableUsage): void {
   for (const name of stored) checkout.usedVariables.add(name);
+  // The revision records who has accepted a removal, as it does for a value, so that `--trust` is needed only once.
+  for (const [name, authors] of removedVariables(checkout)) if (authors.length === 0) checkout.usedVariables.add(name);
   if (stored.length > 0) checkout.notes.add(`Variables from "ruche env": ${formatList(stored)}.`);
   if (overridden.length > 0)
     checkout.warnings.add(`The shell or --env-file overrides values from "ruche env": ${formatList(overridden)}.`);

@@ -1,11 +1,11 @@
 import { MAX_DEPTH } from '../budget.ts';
-import { fail, type Location } from '../diagnostics.ts';
+import { fail, type Location, type UntrustedValue } from '../diagnostics.ts';
 import { changedAt, charge, type Scope, type Tree } from './tree.ts';
 import { requireTrusted } from './trust.ts';
-import { type Lookup, PREVIEW_VARIABLE, type Variable } from './variables.ts';
+import { type Lookup, PREVIEW_VARIABLE, storedChanges, type Variable } from './variables.ts';
 
-/** Stands for a required variable that only an untrusted value sets. No path and no stored value has a null byte. */
-const REQUIRED_PLACEHOLDER = '\0';
+/** Stands for a value that is not known, such as that of a required variable that only an untrusted value sets. No path and no stored value has a null byte. */
+const UNKNOWN_VALUE = '\0';
 
 /** Supplies the values for one substitution. */
 interface Resolver {
@@ -49,11 +49,13 @@ export function interpolateTree(tree: Tree, scope: Scope): Tree {
  */
 export function interpolate(text: string, lookup: Lookup, at: Location, scope: Scope): Omit<Variable, 'source'> {
   const used = new Map<string, Variable>();
+  const causes = new Set<UntrustedValue>();
   const insertedDirectly = new Set<string>();
   const value = substitute(text, at, scope, {
     value(name) {
       const variable = lookup(name);
       if (variable !== undefined) used.set(name, variable);
+      for (const cause of scope.causesOf(name, variable)) causes.add(cause);
       return variable?.value;
     },
     unset: (name, isNested) => unsetVariable(name, isNested, at, scope),
@@ -64,22 +66,32 @@ export function interpolate(text: string, lookup: Lookup, at: Location, scope: S
   const insertedIndirectly = [...insertedDirectly].flatMap((name) => used.get(name)?.inserted ?? []);
   scope.budget.spend('values', insertedIndirectly.length, at);
   const inserted = [...new Set([...insertedDirectly, ...insertedIndirectly])];
-  const changedBy = [...new Set([...used.values()].flatMap((variable) => variable.changedBy))];
+  const changedBy = [...causes];
   if (changedBy.length === 0) return { value, trustedValue: value, changedBy, inserted };
 
   scope.budget.spend('values', changedBy.length, at);
-  const usedAnyway = new Set<string>();
-  const trustedValue = substitute(text, at, scope, {
-    value(name) {
-      usedAnyway.add(name);
-      return lookup(name)?.trustedValue;
-    },
-    unset: () => '',
-    required: () => REQUIRED_PLACEHOLDER,
-  });
-  const readsShell = [...used].some(([name, { source }]) => source.kind === 'shell' && !usedAnyway.has(name));
-  if (readsShell) requireTrusted(changedBy, at, 'a variable of your environment');
-  return { value, trustedValue, changedBy: trustedValue === value ? [] : changedBy, inserted };
+  /** Substitutes the text with other values, and stops if it then does without a variable of the shell that it has read. */
+  const substituteWith = (otherValue: (name: string) => string | undefined): string => {
+    const usedAnyway = new Set<string>();
+    const result = substitute(text, at, scope, {
+      value(name) {
+        usedAnyway.add(name);
+        return otherValue(name);
+      },
+      unset: () => '',
+      required: () => UNKNOWN_VALUE,
+    });
+    const readsShell = [...used].some(([name, { source }]) => source.kind === 'shell' && !usedAnyway.has(name));
+    if (readsShell) requireTrusted(changedBy, at, 'a variable of your environment');
+    return result;
+  };
+  const trustedValue = substituteWith((name) => lookup(name)?.trustedValue);
+  const changes = storedChanges(changedBy);
+  const isChanged = (name: string) => storedChanges(scope.causesOf(name, lookup(name))).length > 0;
+  // The value that a change has replaced is lost. A form such as `:-` only tests whether it was empty, so try both cases.
+  for (const lostValue of changes.length > 0 ? ['', UNKNOWN_VALUE] : [])
+    substituteWith((name) => (isChanged(name) ? lostValue : lookup(name)?.trustedValue));
+  return { value, trustedValue, changedBy: trustedValue === value ? changes : changedBy, inserted };
 }
 
 function substitute(text: string, at: Location, scope: Scope, resolver: Resolver, depth = 0): string {

@@ -19,6 +19,7 @@ import {
   ObservedVariables,
   PREVIEW_VARIABLE,
   shellVariables,
+  storedChanges,
   trustedVariable,
   type VariableMap,
   type VariableTrace,
@@ -52,6 +53,8 @@ export interface ProjectRequest extends ClientOptions {
   readonly keptVariableFiles?: KeptVariableFiles;
   /** The variables of `ruche env`. They take precedence over `.env`, but not over `variables` and `envFiles`. */
   readonly storedVariables?: ReadonlyMap<string, ClusterValue>;
+  /** The variables that have been removed with `ruche env`, each with the untrusted users who have removed it. */
+  readonly removedVariables?: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface Project {
@@ -192,6 +195,7 @@ function openProject(request: ProjectRequest) {
     request.keptVariableFiles,
     request.storedVariables,
     request.variables.get(PREVIEW_VARIABLE),
+    request.removedVariables,
   );
   const { paths, directory, variables } = findInputs(reader, request);
   const name = projectName(reader, request, paths, reader.scope(directory, variables));
@@ -214,7 +218,7 @@ function findInputs(reader: Reader, request: ProjectRequest) {
   const shell = reader.readShell(request.variables);
   const given = reader.withEnvFiles(shell, namedEnvFiles.map(resolve), undefined, 'option');
   const early = reader.withEnvFiles(reader.withStoredVariables(given), defaultEnvFiles(start));
-  const fromVariable = filesFromVariable(early);
+  const fromVariable = filesFromVariable(reader, early);
   if (composeFiles.length === 0) requireTrusted(fromVariable.changedBy, reader.locationOf(start), 'the Compose files');
   const namedFiles = composeFiles.length > 0 ? composeFiles : fromVariable.paths;
   const paths = namedFiles.length > 0 ? namedFiles.map(resolve) : findDefaultFiles(reader, start);
@@ -223,13 +227,16 @@ function findInputs(reader: Reader, request: ProjectRequest) {
   return { paths, directory, variables };
 }
 
-function filesFromVariable(variables: VariableMap) {
+function filesFromVariable(reader: Reader, variables: VariableMap) {
   const list = variables.get('COMPOSE_FILE');
   const separator = variables.get('COMPOSE_PATH_SEPARATOR');
   const paths = splitList(list?.value, separator?.value || ':');
   const trustedPaths = splitList(list?.trustedValue, separator?.trustedValue || ':');
-  const causes = [list, separator].flatMap((variable) => variable?.changedBy ?? []);
-  return { paths, changedBy: equalCanonical(paths, trustedPaths) ? [] : causes };
+  const causes = [
+    ...reader.causesOf('COMPOSE_FILE', list),
+    ...(list ? reader.causesOf('COMPOSE_PATH_SEPARATOR', separator) : []),
+  ];
+  return { paths, changedBy: equalCanonical(paths, trustedPaths) ? storedChanges(causes) : causes };
 }
 
 function findDefaultFiles(reader: Reader, start: string): readonly string[] {

@@ -1,9 +1,9 @@
 import { TEMPLATE_TEXT } from '../../model/index.ts';
 import { Budget, MAX_TEXT_FILE_BYTES } from '../budget.ts';
-import { fail, type Location, located, type Note } from '../diagnostics.ts';
+import { fail, type Location, located, type Note, type UntrustedValue } from '../diagnostics.ts';
 import { type ProjectFiles, relativePath, resolvePath } from '../files.ts';
 import { parseDotenv, type TextFile } from './dotenv.ts';
-import { ClusterVariables } from './templates.ts';
+import { ClusterVariables, STORED } from './templates.ts';
 import { isNull, type Scope, type Tree } from './tree.ts';
 import {
   type ClusterValue,
@@ -42,6 +42,8 @@ export class Reader {
   private readonly substituted = new Set<string>();
   /** The sources of the project's variables, in the order of their precedence. */
   private readonly layers: VariableLayer[] = [];
+  /** The stored variables that an untrusted user has set or removed, by name. */
+  private readonly untrustedChanges = new Map<string, UntrustedValue>();
   private usesAllStored = false;
 
   constructor(
@@ -50,7 +52,13 @@ export class Reader {
     keptFiles: KeptVariableFiles = new Map(),
     stored: ReadonlyMap<string, ClusterValue> = new Map(),
     preview?: string,
+    removed: ReadonlyMap<string, readonly string[]> = new Map(),
   ) {
+    const addChange = (name: string, authors: readonly string[], change: 'set' | 'removed') => {
+      if (authors.length > 0) this.untrustedChanges.set(name, { name, origin: STORED.phrase, authors, change });
+    };
+    for (const [name, { untrustedAuthors }] of stored) addChange(name, untrustedAuthors, 'set');
+    for (const [name, authors] of removed) addChange(name, authors, 'removed');
     this.cluster = new ClusterVariables(stored, preview, this.scope('/', new Map()));
     this.stored = this.cluster.stored();
     this.keptFiles = keptFiles;
@@ -144,8 +152,22 @@ export class Reader {
     if (this.notesByText.size > MAX_NOTES) fail(at, `the files have more than ${MAX_NOTES} warnings`, 'too-large');
   };
 
+  /** Implements `Scope.causesOf`. A change with `ruche env` does not matter if the value comes from a source that overrides it. */
+  readonly causesOf = (name: string, found: Variable | undefined): readonly UntrustedValue[] => {
+    const causes = found?.changedBy ?? [];
+    const change = this.untrustedChanges.get(name);
+    const isOverridden = found !== undefined && this.overridesStored(found.source);
+    return change === undefined || isOverridden ? causes : [...causes, change];
+  };
+
+  private overridesStored(source: VariableSource): boolean {
+    if (source.kind === 'file') return this.variableFiles.get(source.path)?.kind === 'option';
+    return source.kind === 'shell' || source.kind === 'project';
+  }
+
   scope(directory: string, variables: VariableMap): Scope {
-    return { directory, variables, substituted: this.substituted, budget: this.budget, note: this.note };
+    const { substituted, budget, note, causesOf } = this;
+    return { directory, variables, substituted, budget, note, causesOf };
   }
 
   /** Returns the location of a whole file. */

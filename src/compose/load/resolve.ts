@@ -8,7 +8,14 @@ import { expandPath } from './scalars.ts';
 import type { ComposeDependency, ComposeFile, ComposeModel, ComposeService, ComposeVolume } from './schema.ts';
 import { childOf, type KeyPath, locate, type Scope, scalarTree, type Tree, textOf } from './tree.ts';
 import { requireTrusted, requireTrustedTree } from './trust.ts';
-import { ObservedVariables, trustedVariable, type Variable, valuesOf, withFallback } from './variables.ts';
+import {
+  ObservedVariables,
+  storedChanges,
+  trustedVariable,
+  type Variable,
+  valuesOf,
+  withFallback,
+} from './variables.ts';
 
 export interface Resolution {
   readonly reader: Reader;
@@ -36,6 +43,9 @@ export function resolveModel(resolution: Resolution): ComposeModel {
     const isEnabled = enables(selection.profiles, service);
     if (isEnabled !== enables(selection.trustedProfiles, service))
       requireTrusted(selection.changedBy, written?.at ?? source.at, 'the profiles');
+    // The profiles that a change with `ruche env` has replaced are not known, and they may have left this service out.
+    if (isEnabled && service.profiles?.length)
+      requireTrusted(storedChanges(selection.changedBy), written?.at ?? source.at, 'the profiles');
     if (!isEnabled) note(['services', key, 'profiles'], 'The service is left out. To enable it, add --profile.');
     return isEnabled;
   });
@@ -71,7 +81,7 @@ function selectProfiles({ profiles, scope }: Resolution) {
   return {
     profiles: parse(variable?.value),
     trustedProfiles: parse(variable?.trustedValue),
-    changedBy: variable?.changedBy,
+    changedBy: profiles.length > 0 ? [] : scope.causesOf('COMPOSE_PROFILES', variable),
   };
 }
 

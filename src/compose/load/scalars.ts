@@ -147,7 +147,7 @@ export function expandPath(tree: Tree, scope: Scope): Tree {
   const home = scope.variables.get('HOME');
   if (!home?.value) fail(tree.at, '"~" needs the variable HOME; write an absolute path', 'missing-variable');
   scope.budget.spend('bytes', home.value.length, tree.at);
-  const at = changedAt(tree.at, home.changedBy);
+  const at = changedAt(tree.at, scope.causesOf('HOME', home));
   return { ...scalarTree(at, resolvePath(home.value, `./${text.slice(1)}`)), relativeTo: 'home' };
 }
 

@@ -92,7 +92,8 @@ const environment: Field<Readonly<Record<string, string | null>>> = {
       // In a list, the name itself can be the result of a substitution.
       requireTrustedTree(value, 'a variable of your environment');
       const outside = scope.variables.get(name);
-      return [name, outside ? scalarTree(changedAt(value.at, outside.changedBy), outside.value) : value] as const;
+      const at = changedAt(value.at, scope.causesOf(name, outside));
+      return [name, outside ? scalarTree(at, outside.value) : { ...value, at }] as const;
     });
     return mappingTree(tree.at, entries);
   },

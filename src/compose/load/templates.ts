@@ -62,14 +62,14 @@ function fallbackEntries({ value, template = {} }: Variable, needsValue: boolean
 type References = Map<string, string | undefined>;
 
 /** Where some values from the cluster are kept. */
-interface Origin {
+export interface Origin {
   readonly source: VariableSource;
   /** Names the source in an error, after the name of a variable. */
   readonly phrase: string;
   readonly at: Location;
 }
 
-const STORED: Origin = {
+export const STORED: Origin = {
   source: { kind: 'stored' },
   phrase: 'with "ruche env"',
   at: { file: 'ruche env', line: 0, key: '' },

@@ -1,6 +1,6 @@
 import type { Budget } from '../budget.ts';
 import type { Location, Note, UntrustedValue } from '../diagnostics.ts';
-import type { VariableMap } from './variables.ts';
+import type { Variable, VariableMap } from './variables.ts';
 
 /** A value of a Compose file that remembers where it was written, also after files are merged. */
 export type Tree = ScalarTree | ListTree | MappingTree;
@@ -38,6 +38,8 @@ export type KeyPath = readonly (string | number)[];
 
 /** What the values of one file are interpreted against. */
 export interface Scope {
+  /** Returns the untrusted values on which the result of a lookup depends. A variable that is not set can depend on a removal. */
+  readonly causesOf: (name: string, found: Variable | undefined) => readonly UntrustedValue[];
   /** The base of relative paths. */
   readonly directory: string;
   readonly variables: VariableMap;

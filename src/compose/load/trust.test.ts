@@ -273,6 +273,44 @@ test.each<[string, string, Record<string, string>, Situation?]>([
   expectStop(compose, values, { ...situation, source: 'kept' });
 });
 
+const removalOf = (name: string): Situation => ({ removedVariables: new Map([[name, ['eve']]]) });
+const STOP = [{ cause: 'untrusted-value', message: expect.stringMatching(/^eve .*--trust eve/) }];
+
+test.each(Object.entries(clientKeys))('a removal cannot make a fallback choose %s', (_key, [compose, X]) => {
+  const withDefault = compose.replace('$X', '$COPY');
+  const local = { localFiles: { '.env': `X=${X}` } };
+  expect(attempt(compose, {}, { ...removalOf('X'), ...local }).problems).toMatchObject(STOP);
+  expect(
+    attempt(withDefault, {}, { ...removalOf('X'), localFiles: { '.env': `COPY=\${X-${X}}` } }).problems,
+  ).toMatchObject(STOP);
+  // Storing the fallback has the same effect as a removal.
+  expectStop(compose, { X }, local);
+});
+
+test.each<[string, string, string, Situation?]>([
+  ['a parent directory', service(`volumes: ["./private/\${X}:/a:ro"]`), 'X'],
+  ['a variable of the shell', service(`command: "\${X:-$TOKEN}"`), 'X'],
+  ['the default of a build argument', build('args: [X]'), 'X'],
+  ['the default Compose files', service(''), 'COMPOSE_FILE'],
+  [
+    'the profiles in .env',
+    'services: {web: {image: app}, debug: {image: app, profiles: [debug]}}',
+    'COMPOSE_PROFILES',
+    { localFiles: { '.env': 'COMPOSE_PROFILES=debug' } },
+  ],
+])('removing or emptying a variable cannot choose %s', (_title, compose, name, situation) => {
+  expect(attempt(compose, {}, { ...removalOf(name), ...situation }).problems).toMatchObject(STOP);
+  if (situation === undefined) expectStop(compose, { [name]: '' });
+  const variables = new Map([[name, name === 'COMPOSE_FILE' ? 'compose.yaml' : 'key']]);
+  expect(attempt(compose, {}, { ...removalOf(name), ...situation, variables }).problems).toEqual([]);
+});
+
+test('a removal needs no trust if it concerns only the cluster', () => {
+  expect(attempt(service(`command: "\${X:-a} $TOKEN"`), {}, removalOf('X')).problems).toEqual([]);
+  const inheriting = 'services: {a: {image: app, environment: [X]}, b: {extends: a, environment: [X]}}';
+  expect(attempt(inheriting, {}, removalOf('X')).problems).toEqual([]);
+});
+
 test('a stored variable that overrides the local .env cannot choose a path', () => {
   expectStop(payload('secrets', 'file: $X'), { X: 'private/key' }, { localFiles: { '.env': 'X=base.yaml' } });
 });
@@ -283,12 +321,17 @@ test.each<[string, string, Record<string, string>, Situation?]>([
   ['is an image and a port', 'services: {web: {image: $X, ports: ["$PORT:80"]}}', { X: 'app', PORT: '80' }],
   ['is a path on the nodes', service(`volumes: ["\${X:-./private}:/a"]`), { X: '/mnt/photos' }],
   ['names an external secret', payload('secrets', 'external: true, name: $X'), { X: 'key_v2' }],
-  ['equals the default', payload('secrets', `file: "\${X:-base.yaml}"`), { X: 'base.yaml' }],
   [
-    'equals the local value',
-    payload('secrets', 'file: $X'),
+    'is in the deployed .env and equals the default',
+    payload('secrets', `file: "\${X:-base.yaml}"`),
     { X: 'base.yaml' },
-    { localFiles: { '.env': 'X=base.yaml' } },
+    { source: 'kept' },
+  ],
+  [
+    'loses to --env-file',
+    payload('secrets', 'file: $X'),
+    { X: 'private/key' },
+    { envFiles: ['once.env'], localFiles: { 'once.env': 'X=base.yaml' } },
   ],
   [
     'loses to the shell',

@@ -16,11 +16,14 @@ import { entriesOf, itemsOf, type Tree } from './tree.ts';
 export function requireTrusted(changedBy: readonly UntrustedValue[] | undefined, at: Location, choice: string): void {
   if (changedBy === undefined || changedBy.length === 0) return;
   const authors = [...new Set(changedBy.flatMap((value) => value.authors))];
-  const variables = formatList(changedBy.map(({ name, origin }) => `${name} ${origin}`));
+  const variables = formatList([...new Set(changedBy.map(({ name, origin }) => `${name} ${origin}`))]);
+  const removals = changedBy.filter(({ change }) => change === 'removed');
+  const isRemoval = removals.length === changedBy.length;
+  const action = isRemoval ? 'removed' : removals.length > 0 ? 'changed' : 'supplied';
   const options = authors.map((author) => `--trust ${formatShellArgument(author)}`).join(' ');
   fail(
     at,
-    `${formatList(authors)} supplied the variable ${variables}, which would choose ${choice}; set it in your shell, or accept that value with "${options}"`,
+    `${formatList(authors)} ${action} the variable ${variables}, which would choose ${choice}; set it in your shell, or accept that ${isRemoval ? 'removal' : 'value'} with "${options}"`,
     'untrusted-value',
   );
 }

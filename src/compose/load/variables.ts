@@ -32,7 +32,7 @@ interface ComparedValue {
   readonly value: string;
   /** It is `undefined` for a variable that would not be set. */
   readonly trustedValue: string | undefined;
-  /** The untrusted values that cause the difference. The list is empty if and only if the two values are equal. */
+  /** The untrusted values that cause the difference. If the two values are equal, it has only changes with `ruche env`. */
   readonly changedBy: readonly UntrustedValue[];
 }
 
@@ -105,7 +105,16 @@ export function withFallback(preferred: Variable | undefined, fallback: Variable
   if (preferred === undefined) return fallback;
   if (preferred.trustedValue !== undefined || fallback === undefined) return preferred;
   const { trustedValue } = fallback;
-  return { ...preferred, trustedValue, changedBy: trustedValue === preferred.value ? [] : preferred.changedBy };
+  return {
+    ...preferred,
+    trustedValue,
+    changedBy: trustedValue === preferred.value ? storedChanges(preferred.changedBy) : preferred.changedBy,
+  };
+}
+
+/** Returns the causes that count even if a text is the same without them. See `UntrustedValue.change`. */
+export function storedChanges(causes: readonly UntrustedValue[]): UntrustedValue[] {
+  return causes.filter(({ change }) => change !== undefined);
 }
 
 /** Applies `withFallback` to all variables of two sources. */

@@ -67,10 +67,13 @@ export function decideVariableChange(view: View, stack: string, change: Variable
   const before = new Map<string, string | undefined>(deployedDotenv(base));
   for (const { Name, Value } of currentVariables(stored, base)) before.set(Name, Value);
   const running = runningVariables(view, stack, base);
+  // An administrator can repeat another user's removal, and thereby confirms it.
+  const isRemovable = (name: string) =>
+    before.get(name) !== undefined || (change.author === undefined && Boolean(variables.get(name)?.Authors.length));
   const changed: string[] = [];
   const onlyRunning: string[] = [];
   for (const [Name, content] of change.values) {
-    checkVariable(Name, content, before.get(Name));
+    checkVariable(Name, content, isRemovable(Name));
     if (change.keepsExisting && before.get(Name)) continue;
     if (change.keepsExisting && running.names.has(Name)) {
       onlyRunning.push(Name);
@@ -150,7 +153,7 @@ function removedRevision(view: View, stack: string): RevisionContent | undefined
     .at(-1)?.Content;
 }
 
-function checkVariable(name: string, { Value, Template }: NewValue, oldValue: string | undefined): void {
+function checkVariable(name: string, { Value, Template }: NewValue, isRemovable: boolean): void {
   // An invalid name may be a misplaced password, so the message does not repeat it.
   if (!VARIABLE_NAME.test(name))
     throw invalidStack('the name of a variable has up to 255 letters, digits, "_", "." and "-"');
@@ -158,11 +161,13 @@ function checkVariable(name: string, { Value, Template }: NewValue, oldValue: st
     throw invalidStack(`the value of ${name} has a null byte; use a secret for binary data`);
   if (Template !== undefined && (Value === null || Template[TEMPLATE_TEXT] === undefined))
     throw invalidStack(`the template of ${name} needs a text and a value`);
-  if (Value === null && oldValue === undefined)
-    throw invalidStack(`the stack has no variable ${name}; see "ruche env ls"`);
+  if (Value === null && !isRemovable) throw invalidStack(`the stack has no variable ${name}; see "ruche env ls"`);
 }
 
-/** Sorts the variables, and forgets the oldest removals. */
+/**
+ * Sorts the variables, and forgets the oldest removals by administrators. The others stay, because clients must know their authors,
+ * and a user could otherwise hide one removal behind many more.
+ */
 function withinLimits(variables: readonly StackVariable[]): StackVariable[] {
   const present = variables.filter(({ Value }) => Value !== undefined);
   const bytes = new TextEncoder().encode(JSON.stringify(present)).length;
@@ -171,7 +176,13 @@ function withinLimits(variables: readonly StackVariable[]): StackVariable[] {
       `a stack may have ${MAX_VARIABLES} variables with ${formatBytes(MAX_VARIABLES_BYTES)} in total; move large values into secrets`,
     );
   const removals = variables.filter(({ Value }) => Value === undefined).sort((a, b) => b.Generation - a.Generation);
-  const remembered = removals.slice(0, MAX_VARIABLES).map((removal) => ({ ...removal, Authors: [] }));
+  const ofUsers = removals.filter(({ Authors }) => Authors.length > 0);
+  if (ofUsers.length > MAX_VARIABLES)
+    throw invalidStack(
+      `operators may remove ${MAX_VARIABLES} variables of a stack; ask an administrator to remove this one, or to repeat earlier removals such as "ruche env rm ${ofUsers.at(-1)?.Name}"`,
+    );
+  const ofAdministrators = removals.filter(({ Authors }) => Authors.length === 0);
+  const remembered = [...ofUsers, ...ofAdministrators.slice(0, MAX_VARIABLES)];
   return [...present, ...remembered].sort((a, b) => compareText(a.Name, b.Name));
 }
 

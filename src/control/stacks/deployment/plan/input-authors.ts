@@ -65,6 +65,8 @@ export function inputAuthors(view: View, stack: string) {
   const base = inputRevision(view, stack)?.content;
   const recorded = recordedAuthors(base);
   const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)))?.Internal.Variables ?? [];
+  // An administrator's removal needs nobody's trust.
+  const variables = stored.filter(({ Value, Authors }) => Value !== undefined || Authors.length > 0);
   const paths = Object.keys(base?.Checkout?.VariableFiles ?? {});
   const authorsOf = (key: string) => recorded.get(key) ?? UNKNOWN_AUTHORS;
   const directories = Array.from(
@@ -73,7 +75,7 @@ export function inputAuthors(view: View, stack: string) {
   );
   return {
     // Prefer the authors in the revision, which name a user who has accepted the variable with `--trust`.
-    variables: new Map(stored.map((each) => [each.Name, recorded.get(variableKey(each)) ?? each.Authors])),
+    variables: new Map(variables.map((each) => [each.Name, recorded.get(variableKey(each)) ?? each.Authors])),
     files: new Map(paths.map((path) => [path, writersOf(recorded, path)])),
     directories: new Map(directories),
   };
