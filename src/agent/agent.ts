@@ -35,8 +35,8 @@ import {
   type FetchImage,
   type FindCredentials,
   ImagePuller,
-  type MakeRoomAfter,
   type OnImagePulled,
+  type ReclaimSpaceAfter,
 } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { type ProbeCounts, TaskProbes } from './probes/task-probes.ts';
@@ -88,7 +88,7 @@ export interface AgentOptions {
   readonly fetchImage?: FetchImage;
   readonly findCredentials?: FindCredentials;
   readonly onImagePulled?: OnImagePulled;
-  readonly makeRoomAfter?: MakeRoomAfter | undefined;
+  readonly reclaimSpaceAfter?: ReclaimSpaceAfter | undefined;
   /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onSession?: (managers: readonly RemoteManager[] | undefined) => void;
   /**
@@ -201,7 +201,7 @@ class NodeAgent implements Agent {
       fetch,
       onPulled,
       findCredentials,
-      makeRoomAfter: options.makeRoomAfter,
+      reclaimSpaceAfter: options.reclaimSpaceAfter,
     });
     const payloads = new PayloadCache();
     this.#runner = new StepRunner({

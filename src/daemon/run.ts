@@ -107,10 +107,10 @@ async function start(
     new ContainerApiSocket({ ...context, groupId, caller, upstream: listenerFor(caller).path });
   const [apiSocket, viewerSocket] = [socketFor('mounted'), socketFor('viewer')];
   const space = new SpaceRequests(configuration.stateDirectory);
-  const pool = await openVolumePool(context, space.makeRoom);
+  const pool = await openVolumePool(context, space.reclaimSpace);
   shutdown.add('volume pool', () => pool.close());
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
-  const engineContext = { ...context, pool, makeRoom: space.makeRoom };
+  const engineContext = { ...context, pool, reclaimSpace: space.reclaimSpace };
   const node = await openEngine(engineContext, (source) =>
     apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),
   );

@@ -5,7 +5,7 @@ import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
 import { isStandbyHolder, type Node, VOLUME_NAME } from '../model/index.ts';
-import type { MakeRoom } from '../os/index.ts';
+import type { ReclaimSpace } from '../os/index.ts';
 import { isHostRunning } from '../rpc/index.ts';
 import {
   BackupRunner,
@@ -63,8 +63,11 @@ export interface NodeVolumes {
 }
 
 /** Call it before the engine opens, because that restarts containers, which may have volumes in the pool. */
-export function openVolumePool(context: EngineContext & NodeEnvironment, makeRoom: MakeRoom): Promise<VolumePool> {
-  return VolumePool.open({ ...context, makeRoom });
+export function openVolumePool(
+  context: EngineContext & NodeEnvironment,
+  reclaimSpace: ReclaimSpace,
+): Promise<VolumePool> {
+  return VolumePool.open({ ...context, reclaimSpace });
 }
 
 export async function openNodeVolumes(

@@ -1,4 +1,4 @@
-import { isDiskFull, type MakeRoom, makeRoomForRetry, measureDisk } from '../os/index.ts';
+import { isDiskFull, measureDisk, type ReclaimSpace, reclaimSpaceForRetry } from '../os/index.ts';
 
 /**
  * Lets the parts of a daemon that run out of disk space ask for more. The builder and the volume pool open before the node joins
@@ -6,23 +6,23 @@ import { isDiskFull, type MakeRoom, makeRoomForRetry, measureDisk } from '../os/
  */
 export class SpaceRequests {
   readonly #stateDirectory: string;
-  #handler: MakeRoom | undefined;
+  #handler: ReclaimSpace | undefined;
 
   constructor(stateDirectory: string) {
     this.#stateDirectory = stateDirectory;
   }
 
   /** Sets the function that frees space, or `undefined` outside a swarm. */
-  handleWith(handler: MakeRoom | undefined): void {
+  handleWith(handler: ReclaimSpace | undefined): void {
     this.#handler = handler;
   }
 
-  readonly makeRoom: MakeRoom = async (directory, freeBytes) => await this.#handler?.(directory, freeBytes);
+  readonly reclaimSpace: ReclaimSpace = async (directory, freeBytes) => await this.#handler?.(directory, freeBytes);
 
   /** Frees space in the state directory if `error` is due to a full disk, and returns whether there is more now. */
-  readonly makeRoomAfter = async (error: unknown): Promise<boolean> => {
+  readonly reclaimSpaceAfter = async (error: unknown): Promise<boolean> => {
     if (!isDiskFull(error)) return false;
     const { freeBytes } = await measureDisk(this.#stateDirectory);
-    return await makeRoomForRetry(this.makeRoom, this.#stateDirectory, freeBytes);
+    return await reclaimSpaceForRetry(this.reclaimSpace, this.#stateDirectory, freeBytes);
   };
 }

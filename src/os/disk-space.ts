@@ -50,7 +50,7 @@ export async function measureDisk(path: string): Promise<DiskUsage> {
  * Asks the node to delete what it can do without, such as caches, until the file system of `directory` has `freeBytes` free.
  * The node may free less, so the caller measures again. It never deletes data or logs for this, and it never rejects.
  */
-export type MakeRoom = (directory: string, freeBytes: number) => Promise<void>;
+export type ReclaimSpace = (directory: string, freeBytes: number) => Promise<void>;
 
 /** Logs and records change the free space all the time, so a smaller gain does not show that anything was deleted. */
 const MIN_GAIN_BYTES = 1024 ** 2;
@@ -62,8 +62,12 @@ const RETRY_GROWTH = 0.25;
  *
  * @param hadBytes The free space with which the failed attempt started.
  */
-export async function makeRoomForRetry(makeRoom: MakeRoom, directory: string, hadBytes: number): Promise<boolean> {
-  await makeRoom(directory, hadBytes * (1 + RETRY_GROWTH) + MIN_GAIN_BYTES);
+export async function reclaimSpaceForRetry(
+  reclaimSpace: ReclaimSpace,
+  directory: string,
+  hadBytes: number,
+): Promise<boolean> {
+  await reclaimSpace(directory, hadBytes * (1 + RETRY_GROWTH) + MIN_GAIN_BYTES);
   return (await measureDisk(directory)).freeBytes >= hadBytes + MIN_GAIN_BYTES;
 }
 

@@ -11,9 +11,9 @@ export {
   type DiskUsage,
   findShortage,
   isDiskFull,
-  type MakeRoom,
-  makeRoomForRetry,
   measureDisk,
+  type ReclaimSpace,
+  reclaimSpaceForRetry,
   spareBytes,
 } from './disk-space.ts';
 export { type Distribution, packageCommand, parseDistribution, readDistribution } from './distribution.ts';

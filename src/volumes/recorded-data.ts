@@ -1,6 +1,6 @@
 /**
  * Guards backups and moves against reading the wrong data. A volume record is the entry in the cluster's store that
- * says which node has the current data of a volume.
+ * tracks which node has the current data of a volume.
  */
 import { type Clock, withTimeout } from '../base/index.ts';
 import { findVolumeRecord, hostnameOfData } from '../control/index.ts';

@@ -48,11 +48,11 @@ export interface ImagePullerOptions {
   readonly fetch?: FetchImage | undefined;
   readonly onPulled?: OnImagePulled | undefined;
   readonly findCredentials?: FindCredentials | undefined;
-  readonly makeRoomAfter?: MakeRoomAfter | undefined;
+  readonly reclaimSpaceAfter?: ReclaimSpaceAfter | undefined;
 }
 
 /** Frees disk space if a pull has failed for lack of it. Resolves to true if another attempt would have more space. */
-export type MakeRoomAfter = (error: unknown) => Promise<boolean>;
+export type ReclaimSpaceAfter = (error: unknown) => Promise<boolean>;
 
 /** Returns the cluster's login for the registry of a task's image, if it has one. */
 export type FindCredentials = (taskId: TaskId, signal: AbortSignal) => Promise<PullCredentials | undefined>;
@@ -310,9 +310,9 @@ export class ImagePuller {
       try {
         return await this.#pullWithStallTimeout(reference, credentials, onFirstResponse);
       } catch (error) {
-        const { makeRoomAfter } = this.#options;
-        if (makeRoomAfter === undefined || attempt === MAX_PULLS_ON_FULL_DISK) throw error;
-        if (!(await makeRoomAfter(error))) throw error;
+        const { reclaimSpaceAfter } = this.#options;
+        if (reclaimSpaceAfter === undefined || attempt === MAX_PULLS_ON_FULL_DISK) throw error;
+        if (!(await reclaimSpaceAfter(error))) throw error;
       }
     }
   }

@@ -1,7 +1,7 @@
 import { type Cancel, wallTime } from '../../base/index.ts';
 import type { Images, ResolvedImage } from '../../images/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
-import type { MakeRoom } from '../../os/index.ts';
+import type { ReclaimSpace } from '../../os/index.ts';
 import { abortable } from '../abortable.ts';
 import type { BuildLimits } from '../build-limits.ts';
 import { engineError } from '../errors.ts';
@@ -93,7 +93,7 @@ export interface EmbeddedEngine extends LocalEngine {
    */
   checkRuntime(timeoutMs: number): Promise<void>;
   /** Opens the image builder, whose files are in `directory`. Close it before the engine. */
-  openBuilder(images: Images, directory: string, limits: BuildLimits, makeRoom: MakeRoom): Promise<Builder>;
+  openBuilder(images: Images, directory: string, limits: BuildLimits, reclaimSpace: ReclaimSpace): Promise<Builder>;
   /** Creates an image in `images` from a container, and returns its ID. */
   commitContainer(images: Images, id: ContainerId, request: CommitRequest): Promise<string>;
   /** The live counters of the log drivers that have a collector. */
@@ -413,8 +413,13 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     await this.#context.startProbe.check(this.#context);
   }
 
-  async openBuilder(images: Images, directory: string, limits: BuildLimits, makeRoom: MakeRoom): Promise<Builder> {
-    const builder = new Builder(this.#context, images, directory, limits, makeRoom);
+  async openBuilder(
+    images: Images,
+    directory: string,
+    limits: BuildLimits,
+    reclaimSpace: ReclaimSpace,
+  ): Promise<Builder> {
+    const builder = new Builder(this.#context, images, directory, limits, reclaimSpace);
     await builder.recover();
     return builder;
   }

@@ -65,7 +65,7 @@ test('a full disk gives up its trash last, and only until it has space again', a
 
 test('a request for space never costs logs or the trash', async () => {
   const { context, steps, reclaimer } = await fullNode();
-  await reclaimer.makeRoom(context.configuration.stateDirectory, Number.MAX_SAFE_INTEGER, signal);
+  await reclaimer.reclaimSpace(context.configuration.stateDirectory, Number.MAX_SAFE_INTEGER, signal);
   expect(steps).toEqual(GARBAGE);
 });
 

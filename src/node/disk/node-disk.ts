@@ -52,7 +52,7 @@ export async function startNodeDisk(
   });
   await monitor.start();
   const stopping = new AbortController();
-  space?.handleWith((directory, freeBytes) => reclaimer.makeRoom(directory, freeBytes, stopping.signal));
+  space?.handleWith((directory, freeBytes) => reclaimer.reclaimSpace(directory, freeBytes, stopping.signal));
   return {
     monitor,
     pulledImages,

@@ -73,13 +73,13 @@ export class Reclaimer {
     };
   }
 
-  /** Implements `MakeRoom`. */
-  async makeRoom(directory: string, freeBytes: number, signal: AbortSignal): Promise<void> {
+  /** Implements `ReclaimSpace`. */
+  async reclaimSpace(directory: string, freeBytes: number, signal: AbortSignal): Promise<void> {
     const findShortage = async () => ((await measureDisk(directory)).freeBytes < freeBytes ? directory : undefined);
     await this.#collectGarbage(findShortage, signal);
   }
 
-  /** Frees space under disk pressure. Unlike `makeRoom`, it goes on to logs and to the trash. It never rejects. */
+  /** Frees space under disk pressure. Unlike `reclaimSpace`, it goes on to logs and to the trash. It never rejects. */
   async relieve(findShortage: FindShortage, signal: AbortSignal): Promise<void> {
     const isGarbageGone = await this.#collectGarbage(findShortage, signal);
     // A build deletes its temporary files when it ends, which may be enough.

@@ -257,7 +257,7 @@ export class ActiveMember {
         checkVolume: active.#volumeCheck(),
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
-        makeRoomAfter: context.space?.makeRoomAfter,
+        reclaimSpaceAfter: context.space?.reclaimSpaceAfter,
         fetchImage: async (reference, signal, onProgress) => {
           const fetched = await active.#images.fetch(reference, signal, onProgress);
           if (fetched.id !== undefined) disk.pulledImages?.recordCopy(reference, fetched.id);

@@ -218,7 +218,7 @@ export class MemberImages implements ImagesPort {
       if (isMiss(error)) return { isAvailable: false };
       log.warn({ image: id, manager, reason: messageOf(error) }, 'failed to fetch image from a manager');
       // The agent repeats a failed transfer.
-      await context.space?.makeRoomAfter(error);
+      await context.space?.reclaimSpaceAfter(error);
       if (error instanceof Error && code === 'image-transfer-failed') return { isAvailable: false, failure: error };
       return transferFailure({ from: manager, to: nodeId }, error);
     }
@@ -245,7 +245,7 @@ export class MemberImages implements ImagesPort {
     const usage = await measureDisk(directory);
     if (isEnough(usage)) return true;
     const reservedBytes = usage.freeBytes - spareBytes(usage, context.configuration);
-    await context.space?.makeRoom(directory, Math.max(MIN_FREE_BYTES, reservedBytes));
+    await context.space?.reclaimSpace(directory, Math.max(MIN_FREE_BYTES, reservedBytes));
     return isEnough(await measureDisk(directory));
   }
 

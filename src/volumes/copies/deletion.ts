@@ -2,7 +2,7 @@
  * Decides whether data may be deleted. Every deletion of a volume or a snapshot passes through `decideDeletion`, which
  * `test/tidy/deletions.test.ts` enforces. See docs/design/copies.md.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Its
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Its
  * generation is a number that rises whenever that data is moved or replaced.
  *
  * A group is a set of services that must run on one node, with their volumes there. Store time is the clock that the

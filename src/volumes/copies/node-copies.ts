@@ -1,7 +1,7 @@
 /**
  * Manages the snapshots and the trash of one node.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. In a
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. In a
  * review, the managers tell the node which records still exist, and whether their data is reachable. A hold on a
  * snapshot keeps it from being deleted.
  *

@@ -1,5 +1,5 @@
 /**
- * Lets the leader expire the trash of a node. A volume record is the entry in the cluster's store that says which node
+ * Lets the leader expire the trash of a node. A volume record is the entry in the cluster's store that tracks which node
  * has the current data of a volume.
  */
 import { planCopyReview } from '../../control/index.ts';

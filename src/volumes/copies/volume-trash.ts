@@ -1,7 +1,7 @@
 /**
  * Moves removed and replaced volumes to a node's trash, where they stay for seven days.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. A mark is
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. A mark is
  * a small file in which a node notes the record and the generation of one of its volumes. A swap is the step of a
  * restore or a move that puts new data in the place of a volume's old data.
  */
@@ -117,7 +117,7 @@ export class VolumeTrash {
       if (!found?.hasData) return await this.#marks.forget(name, never);
 
       // Keep the entry of an interrupted attempt. That attempt may have removed the volume's mark already, so only its
-      // entry still says which record the data belongs to.
+      // entry still identifies which record the data belongs to.
       const details = { IsReplaced: true, ...(heldBy !== undefined && { HeldBy: heldBy }) } as const;
       const mark = this.#findByName(keptName) ?? (await this.#createEntry(name, keptName, found, entry, details));
       try {

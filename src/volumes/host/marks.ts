@@ -1,7 +1,7 @@
 /**
  * Checks that a volume on this node really has the data that the managers expect there.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Its
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Its
  * generation is a number that rises whenever that data is moved or replaced. A mark is a small file in which a node
  * notes the record and the generation of one of its volumes. Data is "required" if its services must never start
  * without it, which is the default for a deployed stack. A volume is "superseded" once a later generation is on another

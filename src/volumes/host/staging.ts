@@ -118,7 +118,7 @@ export async function stageClone(
   snapshot: string,
   signal: AbortSignal,
 ): Promise<string> {
-  // Check now that the swap would accept the volume, so that no task is stopped in vain.
+  // Check now that the swap would accept the volume, so that no task is stopped needlessly.
   await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await disposeOf('incomplete', () => engines.volumes.remove(staged.Name));
@@ -132,7 +132,7 @@ async function createStaged(
   staging: Staging & { readonly sizeBytes: number },
   signal: AbortSignal,
 ): Promise<string> {
-  // Check now that the swap would accept the volume, so that the data is not transferred in vain.
+  // Check now that the swap would accept the volume, so that the data is not transferred needlessly.
   await findTarget(engines, staging.volume, signal);
   const staged = stagedVolume(staging);
   await disposeOf('incomplete', () => engines.volumes.remove(staged.Name));

@@ -2,7 +2,7 @@
  * Decides which local snapshots a history no longer needs. Whether they may be deleted is up to `decideDeletion`. All
  * times are wall times in milliseconds.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Store time
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Store time
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type AncestryPosition, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Clock, formatBytes, type Log, messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
-import { type DiskThresholds, type DiskUsage, type MakeRoom, measureDisk, spareBytes } from '../../os/index.ts';
+import { type DiskThresholds, type DiskUsage, measureDisk, type ReclaimSpace, spareBytes } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
   deleteSubvolume,
@@ -51,7 +51,7 @@ export interface VolumePoolOptions {
   readonly random: Random;
   readonly log: Pick<Log, 'info' | 'warn'>;
   /** Frees space on the disk that has the pool's file. */
-  readonly makeRoom?: MakeRoom;
+  readonly reclaimSpace?: ReclaimSpace;
   /** Overrides `HEADROOM_BYTES`, for tests. */
   readonly headroomBytes?: number;
 }
@@ -386,7 +386,7 @@ export class VolumePool {
       (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
       this.#cleaner?.canFreeSpace('pool') === true;
     // Caches and stopped containers are deleted before snapshots.
-    if (await mustFree()) await this.#makeRoomOnHost();
+    if (await mustFree()) await this.#reclaimSpaceOnHost();
     // Wait for the space of earlier deletions first, because that may be enough.
     if (await mustFree()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
     while (await mustFree()) {
@@ -396,12 +396,12 @@ export class VolumePool {
   }
 
   /** Asks the node for the space that the file needs to grow, on top of the host's reserve. */
-  async #makeRoomOnHost(): Promise<void> {
+  async #reclaimSpaceOnHost(): Promise<void> {
     if (this.#file === undefined) return;
-    const { configuration, makeRoom } = this.#options;
+    const { configuration, reclaimSpace } = this.#options;
     const usage = await measureDisk(configuration.stateDirectory);
     const reservedBytes = usage.freeBytes - spareAboveReserve(usage, configuration, HOST_RESERVE_SHARE);
-    await makeRoom?.(configuration.stateDirectory, reservedBytes + roundUp(await this.#missingBytes(0)));
+    await reclaimSpace?.(configuration.stateDirectory, reservedBytes + roundUp(await this.#missingBytes(0)));
   }
 
   /**

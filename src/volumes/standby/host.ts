@@ -2,7 +2,7 @@
  * Sends and receives syncs. A sync copies new snapshots of some volumes from the node that uses them, their primary, to
  * their standby. A hold on a snapshot keeps it from being deleted.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import { addAbortListener } from 'node:events';
 import { lstat } from 'node:fs/promises';

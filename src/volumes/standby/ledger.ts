@@ -2,7 +2,7 @@
  * Keeps track of which received snapshots form a standby's complete copy.
  *
  * A sync copies new snapshots of some volumes from the node that uses them, their primary, to their standby. A volume
- * record is the entry in the cluster's store that says which node has the current data of a volume. Its generation is a
+ * record is the entry in the cluster's store that tracks which node has the current data of a volume. Its generation is a
  * number that rises whenever that data is moved or replaced. A mark is a small file in which a node notes the record
  * and the generation of one of its volumes. A hold on a snapshot keeps it from being deleted.
  */

@@ -13,7 +13,7 @@
  * To add an operation, extend `VolumeRequest` and `resultSchemas`, implement it in `VolumeHost`, and add a method here.
  *
  * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
- * cluster's store that says which node has the current data of a volume. Its generation is a number that rises whenever
+ * cluster's store that tracks which node has the current data of a volume. Its generation is a number that rises whenever
  * that data is moved or replaced. A mark is a small file in which a node notes the record and the generation of one of
  * its volumes.
  */
@@ -112,7 +112,7 @@ export class VolumeTransport {
   }
 
   /**
-   * Returns, for each expected volume in order, whether the node has that data, lacks it, or has another generation.
+   * Returns, for each expected volume in order, whether the node has that data, is missing it, or has another generation.
    */
   async check(nodeId: NodeId, expectedVolumes: readonly ExpectedVolume[], signal: AbortSignal): Promise<VolumeCheck[]> {
     const checks: VolumeCheck[] = [];
@@ -361,7 +361,7 @@ export class VolumeTransport {
     await resultOf(this.#call(nodeId, { operation: 'revert', ...request }, signal));
   }
 
-  /** Unpacks an archive beside a volume, which need not exist and may be in use. The node refuses if it lacks `sizeBytes` of space. */
+  /** Unpacks an archive beside a volume, which need not exist and may be in use. The node refuses if it has less than `sizeBytes` of space. */
   async stage(nodeId: NodeId, staging: Staging, sizeBytes: number, archive: Bytes, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'stage', sizeBytes, ...staging }, signal, archive));
   }

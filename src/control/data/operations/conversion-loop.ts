@@ -1,6 +1,6 @@
 /**
  * Starts the conversions of volumes between plain directories and their node's btrfs pool. A volume record is the entry
- * in the cluster's store that says which node has the current data of a volume.
+ * in the cluster's store that tracks which node has the current data of a volume.
  */
 import { RucheError } from '../../../base/index.ts';
 import { newId } from '../../../model/index.ts';

@@ -3,9 +3,9 @@
  * docs/design/standby.md.
  *
  * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
- * its node hears from the managers.
+ * its node is connected to the managers.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {

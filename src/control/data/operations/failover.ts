@@ -6,7 +6,7 @@
  * token: no node accepts a task or a sync with the primary's old generation.
  *
  * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
- * cluster's store that says which node has the current data of a volume. Its generation is a number that rises whenever
+ * cluster's store that tracks which node has the current data of a volume. Its generation is a number that rises whenever
  * that data is moved or replaced. Store time is the clock that the managers share through Raft, in milliseconds. Unlike
  * a wall clock, it never jumps.
  */

@@ -1,5 +1,5 @@
 /**
- * Plans `ruche volume import`. A volume record is the entry in the cluster's store that says which node has the current
+ * Plans `ruche volume import`. A volume record is the entry in the cluster's store that tracks which node has the current
  * data of a volume.
  */
 import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';

@@ -3,7 +3,7 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import { hasSnapshots, type NodeId, type SnapshotGroup, type VolumeRecord } from '../../../model/index.ts';
 import { describeSnapshots, nodesAffectedBy, pooledRecordsOfGroup } from '../../placement/groups/index.ts';

@@ -4,7 +4,7 @@
  * A group is a set of services that must run on one node, with their volumes there. A sync copies these volumes to the
  * group's standby, which is another node.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Store time
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Store time
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import type { Instant } from '../../../base/index.ts';

@@ -2,7 +2,7 @@
  * Chooses the standby of each group, and stores it in the group's volume records.
  *
  * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
- * cluster's store that says which node has the current data of a volume.
+ * cluster's store that tracks which node has the current data of a volume.
  */
 import {
   copyHolderOf,

@@ -1,7 +1,7 @@
 /**
  * Restores a removed stack from the trash, and deletes it from there when it expires. See docs/design/copies.md.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import { formatList } from '../../../base/index.ts';
 import {

@@ -2,7 +2,7 @@
  * Removes previews with everything that they own. The next step follows from the stored state alone, so a new leader
  * continues where the previous one has stopped. See docs/design/previews.md.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. A mark is
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. A mark is
  * a small file in which a node notes the record and the generation of one of its volumes.
  */
 import { formatList, type Instant, messageOf, Semaphore, sanitizeLine } from '../../../base/index.ts';

@@ -1,7 +1,7 @@
 /**
  * Reads what the trash has of removed stacks. See docs/design/copies.md.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume. Store time
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Store time
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import type { Instant } from '../../../base/index.ts';

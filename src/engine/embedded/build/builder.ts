@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { Images } from '../../../images/index.ts';
 import { type Digest, pruneCutoff, shortId } from '../../../images/index.ts';
-import { isDiskFull, type MakeRoom, makeRoomForRetry, measureDisk, removeTree } from '../../../os/index.ts';
+import { isDiskFull, measureDisk, type ReclaimSpace, reclaimSpaceForRetry, removeTree } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
 import type { BuildLimits } from '../../build-limits.ts';
 import { engineError } from '../../errors.ts';
@@ -51,11 +51,17 @@ export class Builder {
   readonly #mountLocks = new Map<string, Semaphore>();
   readonly #closing = new AbortController();
   readonly #requests = new Set<Promise<void>>();
-  readonly #makeRoom: MakeRoom;
+  readonly #reclaimSpace: ReclaimSpace;
   readonly #retries: SpaceRetries;
   #running = 0;
 
-  constructor(context: EngineContext, images: Images, directory: string, limits: BuildLimits, makeRoom: MakeRoom) {
+  constructor(
+    context: EngineContext,
+    images: Images,
+    directory: string,
+    limits: BuildLimits,
+    reclaimSpace: ReclaimSpace,
+  ) {
     this.#context = context;
     this.#images = images;
     this.#cache = new BuildCache(join(directory, 'cache'), (path) => this.#measure(path));
@@ -63,11 +69,11 @@ export class Builder {
     this.#work = join(directory, 'work');
     this.#stateDirectory = dirname(directory);
     // A node outside a swarm has nothing else to delete than the cache.
-    this.#makeRoom = async (path, freeBytes) => {
-      await makeRoom(path, freeBytes);
+    this.#reclaimSpace = async (path, freeBytes) => {
+      await reclaimSpace(path, freeBytes);
       if ((await measureDisk(path)).freeBytes < freeBytes) await this.evictCache();
     };
-    this.#retries = new SpaceRetries({ directory: this.#work, clock: context.clock, makeRoom: this.#makeRoom });
+    this.#retries = new SpaceRetries({ directory: this.#work, clock: context.clock, reclaimSpace: this.#reclaimSpace });
   }
 
   /** Whether a build is running. */
@@ -226,7 +232,7 @@ export class Builder {
       } catch (error) {
         if (!isDiskFull(error)) throw error;
         const { freeBytes } = await measureDisk(this.#stateDirectory);
-        if (!(await makeRoomForRetry(this.#makeRoom, this.#stateDirectory, freeBytes))) throw error;
+        if (!(await reclaimSpaceForRetry(this.#reclaimSpace, this.#stateDirectory, freeBytes))) throw error;
       }
     }
   }

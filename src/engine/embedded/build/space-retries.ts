@@ -1,6 +1,6 @@
 import { type Clock, Semaphore, sleep } from '../../../base/index.ts';
 import { buildError } from '../../../images/index.ts';
-import { findShortage, isDiskFull, type MakeRoom, makeRoomForRetry, measureDisk } from '../../../os/index.ts';
+import { findShortage, isDiskFull, measureDisk, type ReclaimSpace, reclaimSpaceForRetry } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
 
 const MAX_ATTEMPTS = 6;
@@ -12,7 +12,7 @@ export interface SpaceRetriesOptions {
   /** A directory on the file system to which builds write. */
   readonly directory: string;
   readonly clock: Clock;
-  readonly makeRoom: MakeRoom;
+  readonly reclaimSpace: ReclaimSpace;
 }
 
 /** Work that can be repeated. It must delete its temporary files before it settles. */
@@ -56,14 +56,14 @@ export class SpaceRetries {
   }
 
   async #repeat<T>(attempt: Attempt<T>, hadBytes: number): Promise<T> {
-    const { makeRoom, directory } = this.#options;
+    const { reclaimSpace, directory } = this.#options;
     await abortable(Promise.allSettled(this.#firstAttempts), attempt.signal);
     // The second attempt runs even if nothing was freed, because it no longer competes with other builds.
-    await makeRoomForRetry(makeRoom, directory, hadBytes);
+    await reclaimSpaceForRetry(reclaimSpace, directory, hadBytes);
     for (let count = 2; ; count++) {
       const outcome = await this.#try(attempt);
       if (outcome.kind === 'done') return outcome.value;
-      const hasMore = count < MAX_ATTEMPTS && (await makeRoomForRetry(makeRoom, directory, outcome.hadBytes));
+      const hasMore = count < MAX_ATTEMPTS && (await reclaimSpaceForRetry(reclaimSpace, directory, outcome.hadBytes));
       if (!hasMore) throw buildError('build-out-of-space', { freeBytes: outcome.hadBytes, cause: outcome.error });
       attempt.print('The disk is full again. The node has freed more space, and the build starts again.');
     }

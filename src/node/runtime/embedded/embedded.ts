@@ -12,7 +12,7 @@ import {
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
-import { type MakeRoom, readBoot } from '../../../os/index.ts';
+import { type ReclaimSpace, readBoot } from '../../../os/index.ts';
 import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
@@ -28,7 +28,7 @@ import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(
-  context: EngineContext & { readonly pool: VolumePool; readonly makeRoom: MakeRoom },
+  context: EngineContext & { readonly pool: VolumePool; readonly reclaimSpace: ReclaimSpace },
   resolveBindSource: ResolveBindSource,
 ): Promise<HostEngine> {
   const { configuration, clock, random, log } = context;
@@ -85,7 +85,7 @@ export async function openEmbedded(
     images,
     join(stateDirectory, 'build'),
     await buildLimits(configuration),
-    context.makeRoom,
+    context.reclaimSpace,
   );
   const { network, containers, configNetworks } = await networking.promise;
   return {

@@ -1,6 +1,6 @@
 /**
  * Describes for a plan what a deployment does to tasks and to data, and what was changed outside deployments. A volume
- * record is the entry in the cluster's store that says which node has the current data of a volume.
+ * record is the entry in the cluster's store that tracks which node has the current data of a volume.
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */

@@ -1,7 +1,7 @@
 /**
  * What a deployment does about data that is already on the nodes.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 
 import { formatList } from '../../../../base/index.ts';

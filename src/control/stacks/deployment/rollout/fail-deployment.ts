@@ -1,4 +1,4 @@
-/** Decides what follows when a deployment fails or is canceled: a rollback, or a stop with a note that says why. */
+/** Decides what follows when a deployment fails or is canceled: a rollback, or a stop with a note that explains why. */
 import { formatList, type Instant } from '../../../../base/index.ts';
 import {
   type DataRollback,

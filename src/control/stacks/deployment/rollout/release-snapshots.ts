@@ -2,7 +2,7 @@
  * Takes the snapshots of a release, and finds them for a rollback. See docs/design/snapshots.md.
  *
  * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
- * cluster's store that says which node has the current data of a volume.
+ * cluster's store that tracks which node has the current data of a volume.
  */
 
 import { messageOf, reachable } from '../../../../base/index.ts';

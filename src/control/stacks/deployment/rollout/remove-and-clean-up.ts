@@ -1,6 +1,6 @@
 /**
  * The last two phases of a deployment: removing the services that its revision lacks, and then the unused objects. A
- * volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
 import {

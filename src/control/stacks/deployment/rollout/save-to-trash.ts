@@ -1,7 +1,7 @@
 /**
  * Keeps what a removed stack needs in order to use its data again. See docs/design/copies.md.
  *
- * A volume record is the entry in the cluster's store that says which node has the current data of a volume.
+ * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import type { Instant } from '../../../../base/index.ts';
 import {

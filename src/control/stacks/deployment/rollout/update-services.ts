@@ -55,7 +55,7 @@ const RELEASE_WAIT_MS = 5_000;
  * `gates.ts`.
  */
 export class RolloutStep {
-  /** The number of tasks and nodes that the step has read. The more it is, the later the next step runs. */
+  /** The number of tasks and nodes that the step has read. A higher count delays the next step. */
   scanned = 0;
   readonly #state: MutableRolloutState;
   readonly #batch: Batch;
