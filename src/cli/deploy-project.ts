@@ -20,7 +20,13 @@ import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceMode
 import { Checkout, type CheckoutFlags, NOTHING_DEPLOYED } from './checkout/checkout.ts';
 import { checkInheritedDirectories } from './checkout/directory.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
-import { compareVariables, keptVariableFiles, removedVariables, storedVariables } from './checkout/variables.ts';
+import {
+  compareVariables,
+  keptVariableFiles,
+  removedVariables,
+  replacedDotenvLines,
+  storedVariables,
+} from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
@@ -133,6 +139,7 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     keptVariableFiles: keptVariableFiles(checkout),
     storedVariables: storedVariables(checkout),
     removedVariables: removedVariables(checkout),
+    replacedLines: replacedDotenvLines(checkout),
     skipsBuilds: flags.build === false,
     sendsRegistryLogins: flags.withRegistryAuth === true,
   };

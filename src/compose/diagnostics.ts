@@ -31,8 +31,8 @@ export interface UntrustedValue {
   readonly origin: string;
   readonly authors: readonly string[];
   /**
-   * Marks a change with `ruche env`, which may have replaced a trusted value. That value is lost, so no comparison can show that the
-   * change is harmless, and it counts for every text that reads the variable.
+   * Marks a change with `ruche env` or to the deployed `.env`, which may have replaced a trusted value. That value is lost, so no
+   * comparison can show that the change is harmless, and it counts for every text that reads the variable.
    */
   readonly change?: 'set' | 'removed';
 }

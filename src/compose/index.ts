@@ -5,7 +5,15 @@
  * - The package is pure and treats its input as untrusted. Files and variables are arguments, and its work is bounded.
  */
 
-export { fail, formatDiagnostic, type Location, type Note, type Problem, problemsOf } from './diagnostics.ts';
+export {
+  fail,
+  formatDiagnostic,
+  type Location,
+  type Note,
+  type Problem,
+  problemsOf,
+  type UntrustedValue,
+} from './diagnostics.ts';
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
 export {
   identifyProject,

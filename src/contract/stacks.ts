@@ -282,10 +282,10 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
   ),
   OtherAuthors: Type.Optional(
     Type.Object(
-      { Variables: authorsSchema, Files: authorsSchema, Directories: authorsSchema },
+      { Variables: authorsSchema, ReplacedLines: authorsSchema, Files: authorsSchema, Directories: authorsSchema },
       {
         description:
-          'The users who have supplied or removed each stored variable, and supplied each file of variables and mounted directory, except for the caller and administrators.',
+          'The users who have supplied or removed each stored variable, changed or removed each line of the deployed .env, and supplied each file of variables and mounted directory, except for the caller and administrators.',
       },
     ),
   ),

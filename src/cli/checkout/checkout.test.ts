@@ -734,6 +734,34 @@ test("an operator's removal widens an upload only with --trust, also after their
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
+test.each([
+  ['removes its line', 'OTHER=2', 'removed'],
+  ['empties the file', '', 'removed'],
+  ['sets it to the default', 'OTHER=2\nSTAGE=.', 'supplied'],
+])('an operator who %s in the deployed .env widens an upload only with --trust', async (_title, dotenv, action) => {
+  const [olga, rita] = [await asOperator('olga'), await asOperator('rita')];
+  const compose = STAGED.replace(':-bin', ':-.').replace('busybox', `busybox, command: "\${OTHER:-}"`);
+  for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': compose });
+  write('laptop', { '.env': 'STAGE=bin\nOTHER=1' });
+  await deploy('laptop', '--yes');
+  write('laptop', { '.env': dotenv });
+  await deploy('laptop', '--yes', ...olga);
+  // A later revision must not erase the record.
+  write('laptop', { 'compose.yaml': compose.replace('busybox', 'busybox, user: nobody') });
+  await deploy('laptop', '--yes', ...olga);
+
+  write('ci', { 'conf/private': 'marker' });
+  const uploadsBefore = blobs.size;
+  for (const flags of [[], rita])
+    await expect(run('ci', '--yes', ...flags)).rejects.toThrow(
+      `olga ${action} the variable STAGE in the deployed .env`,
+    );
+  expect(blobs.size).toBe(uploadsBefore);
+
+  await deploy('ci', '--yes', '--trust', 'olga');
+  expect((await plan('ci', ...rita)).Unchanged).toBe(true);
+});
+
 test('an operator cannot hide a removal behind many others, and an administrator can confirm it', async () => {
   const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
   const change = (names: string[], Value: string | null) =>

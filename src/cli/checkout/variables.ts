@@ -1,5 +1,5 @@
 import { formatList } from '../../base/index.ts';
-import type { ClusterValue, KeptVariableFiles, VariableUsage } from '../../compose/index.ts';
+import type { ClusterValue, KeptVariableFiles, UntrustedValue, VariableUsage } from '../../compose/index.ts';
 import { equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
 import type { Checkout } from './checkout.ts';
 
@@ -33,6 +33,22 @@ export function removedVariables(checkout: Checkout): ReadonlyMap<string, readon
   const { OtherAuthors, Variables } = checkout.deployed;
   const names = Object.keys(OtherAuthors?.Variables ?? {}).filter((name) => !Object.hasOwn(Variables.Values, name));
   return new Map(names.map((name) => [name, checkout.untrustedAuthors('Variables', name)]));
+}
+
+/** Returns the lines of the deployed `.env` that untrusted users have changed or removed, if the checkout relies on that file. */
+export function replacedDotenvLines(checkout: Checkout): UntrustedValue[] {
+  if (!checkout.usesDeployed('.env')) return [];
+  const { OtherAuthors, Variables } = checkout.deployed;
+  const lines = deployedFiles(checkout).get('.env');
+  return Object.keys(OtherAuthors?.ReplacedLines ?? {})
+    .filter((name) => !Object.hasOwn(Variables.Values, name))
+    .map<UntrustedValue>((name) => ({
+      name,
+      origin: 'in the deployed .env',
+      authors: checkout.untrustedAuthors('ReplacedLines', name),
+      change: lines?.has(name) ? 'set' : 'removed',
+    }))
+    .filter(({ authors }) => authors.length > 0);
 }
 
 /**

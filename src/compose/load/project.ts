@@ -1,5 +1,5 @@
 import { equalCanonical, STACK_NAME, withoutFallbacks } from '../../model/index.ts';
-import { fail, type Note, type Problem, problemsOf, quote } from '../diagnostics.ts';
+import { fail, type Note, type Problem, problemsOf, quote, type UntrustedValue } from '../diagnostics.ts';
 import { stackError } from '../errors.ts';
 import { baseName, type ProjectFiles, parentOf, resolvePath } from '../files.ts';
 import { type ClientOptions, checkClientInputs } from './client-inputs.ts';
@@ -55,6 +55,8 @@ export interface ProjectRequest extends ClientOptions {
   readonly storedVariables?: ReadonlyMap<string, ClusterValue>;
   /** The variables that have been removed with `ruche env`, each with the untrusted users who have removed it. */
   readonly removedVariables?: ReadonlyMap<string, readonly string[]>;
+  /** The lines of the deployed `.env` that untrusted users have changed or removed. */
+  readonly replacedLines?: readonly UntrustedValue[];
 }
 
 export interface Project {
@@ -196,6 +198,7 @@ function openProject(request: ProjectRequest) {
     request.storedVariables,
     request.variables.get(PREVIEW_VARIABLE),
     request.removedVariables,
+    request.replacedLines,
   );
   const { paths, directory, variables } = findInputs(reader, request);
   const name = projectName(reader, request, paths, reader.scope(directory, variables));

@@ -42,7 +42,7 @@ export class Reader {
   private readonly substituted = new Set<string>();
   /** The sources of the project's variables, in the order of their precedence. */
   private readonly layers: VariableLayer[] = [];
-  /** The stored variables that an untrusted user has set or removed, by name. */
+  /** The stored variables and the lines of the deployed `.env` that an untrusted user has changed or removed, by name. */
   private readonly untrustedChanges = new Map<string, UntrustedValue>();
   private usesAllStored = false;
 
@@ -53,7 +53,9 @@ export class Reader {
     stored: ReadonlyMap<string, ClusterValue> = new Map(),
     preview?: string,
     removed: ReadonlyMap<string, readonly string[]> = new Map(),
+    replacedLines: readonly UntrustedValue[] = [],
   ) {
+    for (const line of replacedLines) this.untrustedChanges.set(line.name, line);
     const addChange = (name: string, authors: readonly string[], change: 'set' | 'removed') => {
       if (authors.length > 0) this.untrustedChanges.set(name, { name, origin: STORED.phrase, authors, change });
     };

@@ -32,7 +32,7 @@ interface ComparedValue {
   readonly value: string;
   /** It is `undefined` for a variable that would not be set. */
   readonly trustedValue: string | undefined;
-  /** The untrusted values that cause the difference. If the two values are equal, it has only changes with `ruche env`. */
+  /** The untrusted values that cause the difference. If the two values are equal, it has only those that have replaced an earlier value. */
   readonly changedBy: readonly UntrustedValue[];
 }
 

@@ -89,8 +89,13 @@ function otherAuthors(view: View, stack: string, caller: Author | undefined) {
     [...new Set(authors.map(({ Name }) => Name))].filter((name) => name !== caller?.Name);
   const describe = (inputs: ReadonlyMap<string, readonly Author[]>) =>
     Object.fromEntries(Array.from(inputs, ([key, authors]) => [key, namesOf(authors)]));
-  const { variables, files, directories } = inputAuthors(view, stack);
-  return { Variables: describe(variables), Files: describe(files), Directories: describe(directories) };
+  const { variables, replacedLines, files, directories } = inputAuthors(view, stack);
+  return {
+    Variables: describe(variables),
+    ReplacedLines: describe(replacedLines),
+    Files: describe(files),
+    Directories: describe(directories),
+  };
 }
 
 /** The records cover a stack that was removed, and the live services one that `docker stack deploy` has created. */

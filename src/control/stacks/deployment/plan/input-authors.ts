@@ -30,6 +30,7 @@ import { payloadsOf } from '../../../services/rotated/index.ts';
 import { invalidStack } from '../revisions/errors.ts';
 import { baseRevision, nameOfSpec } from '../revisions/lookup.ts';
 import { seriesName } from '../revisions/payload-versions.ts';
+import { currentVariables, DOTENV } from './kept-variables.ts';
 import { buildKey, findKeptPayload, inputRevision, inputStackOf } from './previews.ts';
 import type { InheritedInput, ProposedRevision } from './proposed-revision.ts';
 
@@ -43,6 +44,9 @@ export const variableFileKey = (path: string): string => `file ${path}`;
  * who also include the authors of the stored variables in its recorded values.
  */
 const variableTextKey = (path: string) => `text ${path}`;
+/** Starts the key for those who have changed or removed a line of the deployed `.env`. The name of the variable follows. */
+const REPLACED_LINE_PREFIX = 'line ';
+const MAX_REPLACED_LINES = 1000;
 const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Path} ${Image}`;
 
 /** Returns the authors of a revision's inputs by their keys. */
@@ -53,6 +57,12 @@ export function recordedAuthors(content: RevisionContent | undefined): ReadonlyM
 /** Returns the users who wrote a kept file of variables. They have chosen its references, but not the values of stored variables. */
 function writersOf(recorded: ReadonlyMap<string, readonly Author[]>, path: string): readonly Author[] {
   return recorded.get(variableTextKey(path)) ?? recorded.get(variableFileKey(path)) ?? UNKNOWN_AUTHORS;
+}
+
+/** Returns the users who have changed or removed lines of the deployed `.env`, by the name of the variable. */
+function replacedLines(recorded: ReadonlyMap<string, readonly Author[]>): Map<string, readonly Author[]> {
+  const entries = [...recorded].filter(([key]) => key.startsWith(REPLACED_LINE_PREFIX));
+  return new Map(entries.map(([key, authors]) => [key.slice(REPLACED_LINE_PREFIX.length), authors]));
 }
 
 /** Reports whether any variable of `ruche env` has reached a revision. */
@@ -76,6 +86,7 @@ export function inputAuthors(view: View, stack: string) {
   return {
     // Prefer the authors in the revision, which name a user who has accepted the variable with `--trust`.
     variables: new Map(variables.map((each) => [each.Name, recorded.get(variableKey(each)) ?? each.Authors])),
+    replacedLines: replacedLines(recorded),
     files: new Map(paths.map((path) => [path, writersOf(recorded, path)])),
     directories: new Map(directories),
   };
@@ -167,6 +178,7 @@ class Attribution {
     this.#addStoredVariables();
     this.#addVariableFiles();
     this.#addVariableTexts();
+    this.#addReplacedLines();
     this.#addPayloads();
     this.#addDirectories();
     this.#addBuilds();
@@ -244,6 +256,38 @@ class Attribution {
       const authors = distinct(this.#after.get(variableFileKey(path)) ?? []);
       if (writers.length < authors.length) this.#after.set(variableTextKey(path), writers);
     }
+  }
+
+  /**
+   * Records who has changed or removed lines of the deployed `.env`. A client without that file cannot compare such a line
+   * with its earlier value, which may have kept a default from choosing private files.
+   *
+   * The record passes from one revision to the next, until an administrator sends a `.env` or trusts the author.
+   */
+  #addReplacedLines(): void {
+    const { view, stack, content } = this.#proposed;
+    const record = content.Checkout ?? {};
+    const earlier = this.#base?.Checkout ?? {};
+    const sendsDotenv = this.#request.Checkout?.VariableFiles?.[DOTENV] !== undefined && !this.#keptPaths.has(DOTENV);
+
+    const lines = new Map<string, readonly Author[]>();
+    for (const [name, authors] of replacedLines(this.#before))
+      lines.set(name, sendsDotenv ? this.#user : this.#withTrust(authors));
+    for (const name of Object.keys(earlier.VariableFiles?.[DOTENV] ?? {})) {
+      const isUnchanged = hasLineOf(earlier, record, DOTENV, name) && hasLineOf(record, earlier, DOTENV, name);
+      if (!isUnchanged) lines.set(name, [...(lines.get(name) ?? []), ...this.#user]);
+    }
+    // A change with `ruche env` takes the place of the line, and has authors of its own.
+    const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)));
+    for (const { Name } of currentVariables(stored, this.#base)) lines.delete(Name);
+
+    const ofUsers = [...lines].filter(([, authors]) => authors.length > 0);
+    // Forgetting the oldest ones instead would let a user hide one line behind many others.
+    if (ofUsers.length > MAX_REPLACED_LINES)
+      throw invalidStack(
+        `operators may change or remove ${MAX_REPLACED_LINES} lines of ${DOTENV}; ask an administrator to deploy that file once`,
+      );
+    for (const [name, authors] of ofUsers) this.#after.set(`${REPLACED_LINE_PREFIX}${name}`, authors);
   }
 
   #addPayloads(): void {
@@ -368,14 +412,15 @@ class Attribution {
 
 /** Reports whether all values and references of a file of variables are in the earlier record too. */
 function addsNothing(record: CheckoutRecord, earlier: CheckoutRecord, path: string): boolean {
-  return Object.entries(record.VariableFiles?.[path] ?? {}).every(([name, value]) => {
-    const template = record.VariableTemplates?.[path]?.[name] ?? {};
-    const earlierTemplate = earlier.VariableTemplates?.[path]?.[name] ?? {};
-    const keys = [TEMPLATE_TEXT, ...Object.keys(template)];
-    return (
-      earlier.VariableFiles?.[path]?.[name] === value && keys.every((key) => template[key] === earlierTemplate[key])
-    );
-  });
+  return Object.keys(record.VariableFiles?.[path] ?? {}).every((name) => hasLineOf(record, earlier, path, name));
+}
+
+/** Reports whether the record `other` has the value and all references that `record` has for one variable of a file. */
+function hasLineOf(record: CheckoutRecord, other: CheckoutRecord, path: string, name: string): boolean {
+  const template = record.VariableTemplates?.[path]?.[name] ?? {};
+  const otherTemplate = other.VariableTemplates?.[path]?.[name] ?? {};
+  const hasValue = other.VariableFiles?.[path]?.[name] === record.VariableFiles?.[path]?.[name];
+  return hasValue && [TEMPLATE_TEXT, ...Object.keys(template)].every((key) => template[key] === otherTemplate[key]);
 }
 
 const specsOf = (content: RevisionContent | undefined) => content?.Services.map(({ Spec }) => Spec) ?? [];
