@@ -78,6 +78,7 @@ export function imageWarnings(
 ): { problems: ClusterProblem[]; warnings: Warnings } {
   const problems: ClusterProblem[] = [];
   const singles: CatalogImage[] = [];
+  const failedCopies: CatalogImage[] = [];
   const missingEarlier: CatalogImage[] = [];
   let current: ReadonlyMap<string, string> | undefined;
   for (const image of catalogImages(view, permissions)) {
@@ -86,31 +87,64 @@ export function imageWarnings(
     if (isPreview(view, Stack)) continue;
     // An image without an entry is being copied for the first time.
     if (Services.length === 0 || Copies.length > 1 || view.get('replicatedImage', ID) === undefined) continue;
-    const [failure] = Failures;
-    const cause = failure === undefined ? '' : ` (${failure.Node}: ${failure.Reason})`;
-    const identity = { Key: `image/${Stack ?? ''}/${ID}`, ...(Stack !== undefined && { Stack }) };
-    if (Copies.length === 0) {
-      current ??= currentImages(view);
-      if (!current.has(ID)) {
-        missingEarlier.push(image);
-        continue;
-      }
-      const advice = 'bring back a node that has it, or build or upload it again and update the service with --force';
-      const Message = `image ${Name} of ${formatList(Services)} has no copy on an available manager${cause}: ${advice}`;
-      problems.push({ Message, ...identity });
-    } else if (failure !== undefined) {
-      problems.push({ Message: `image ${Name} has only one copy, on ${Copies[0]}${cause}`, ...identity });
-    } else singles.push(image);
+    if (Copies.length === 1) {
+      (Failures.length > 0 ? failedCopies : singles).push(image);
+      continue;
+    }
+    current ??= currentImages(view);
+    if (!current.has(ID)) {
+      missingEarlier.push(image);
+      continue;
+    }
+    const advice = 'bring back a node that has it, or build or upload it again and update the service with --force';
+    const Message = `image ${Name} of ${formatList(Services)} has no copy on an available manager${causeOf(image)}: ${advice}`;
+    problems.push({ Message, Key: `image/${Stack ?? ''}/${ID}`, ...(Stack !== undefined && { Stack }) });
   }
-  const advice = availableManagers(view).length === 1 ? 'add managers, or use a registry' : 'see "ruche image ls"';
-  const groups = Map.groupBy(singles, ({ Stack, Copies }) => `${Stack} ${Copies[0]}`).values();
-  const warnings = Array.from(groups, (images) => {
-    const { Stack, Copies = [] } = images[0] ?? {};
-    const names = [...new Set(images.map(({ Name }) => Name))];
-    const subject = names.length === 1 ? `image ${names[0]} has` : `images ${formatList(names)} have`;
-    return { Message: `${subject} only one copy, on ${Copies[0]}: ${advice}`, ...(Stack && { Stack }) };
+  return {
+    problems: [...problems, ...failedCopyProblems(failedCopies)],
+    warnings: [...singleCopyWarnings(view, singles, permissions), ...rollbackWarnings(missingEarlier)],
+  };
+}
+
+/** Returns why a manager has no copy of an image, in parentheses, or an empty string if none has failed. */
+function causeOf({ Failures: [failure] }: CatalogImage): string {
+  return failure === undefined ? '' : ` (${failure.Node}: ${failure.Reason})`;
+}
+
+/** Describes images that have one copy each. */
+function describeSingleCopies(images: readonly CatalogImage[]): string {
+  const names = [...new Set(images.map(({ Name }) => Name))];
+  const holders = [...new Set(images.flatMap(({ Copies }) => Copies))].sort();
+  const subject = names.length === 1 ? `image ${names[0]} has` : `images ${formatList(names)} have`;
+  return `${subject} only one copy, on ${holders.join(' or ')}`;
+}
+
+/** Returns one problem for each stack. A full disk affects the images of all its revisions, and should cause one notification. */
+function failedCopyProblems(failed: readonly CatalogImage[]): ClusterProblem[] {
+  const byStack = Map.groupBy(failed, ({ Stack }) => Stack);
+  return Array.from(byStack, ([Stack, images]) => {
+    const [cause] = images.map(causeOf);
+    const Message = `${describeSingleCopies(images)}${cause}`;
+    return { Message, Key: `image/${Stack ?? ''}/copies`, ...(Stack !== undefined && { Stack }) };
   });
-  return { problems, warnings: [...warnings, ...rollbackWarnings(missingEarlier)] };
+}
+
+/**
+ * Returns one warning for all stacks, because every image has one copy in a cluster with one manager. A user who may read only some
+ * stacks gets one for each, because the API withholds warnings without a stack from that user.
+ */
+function singleCopyWarnings(
+  view: View,
+  singles: readonly CatalogImage[],
+  permissions: Permissions | undefined,
+): Warnings {
+  const advice = availableManagers(view).length === 1 ? 'add managers, or use a registry' : 'see "ruche image ls"';
+  const isMerged = permissions?.viewsAllStacks !== false && singles.some(({ Stack }) => Stack !== singles[0]?.Stack);
+  const groups = Map.groupBy(singles, ({ Stack }) => (isMerged ? undefined : Stack));
+  return Array.from(groups, ([Stack, images]) => ({
+    Message: `${describeSingleCopies(images)}: ${advice}`,
+    ...(Stack && { Stack }),
+  }));
 }
 
 /** Returns one warning for each stack. */

@@ -146,6 +146,27 @@ test('the status reports a needed image with fewer than two copies on available 
   expect(messages()).toEqual([[], []]);
 });
 
+test('the status has one line for the images with one copy, or one for each stack if copies have failed', () => {
+  const store = new Store();
+  const managers = ['m1', 'm2'].map((id) => nodeObject({ id, role: 'manager' }));
+  const ManagerStatus = { Reachability: 'reachable', Addr: '' } as const;
+  write(store, [put('cluster', clusterObject()), ...managers.map((node) => put('node', { ...node, ManagerStatus }))]);
+  const ids = ['shop', 'shop', 'blog'].map((stack, index) => {
+    const id = `sha256:${String(index).repeat(64)}`;
+    const service = serviceObject({ id: `service${index}`, image: id });
+    write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels: inStack(stack) } })]);
+    write(store, recordCopy(store, id, 'm1' as NodeId, { kind: 'stored', image }, 0)?.changes ?? []);
+    return id;
+  });
+  expect(imageWarnings(store).warnings).toEqual([{ Message: expect.stringContaining('have only one copy, on m1') }]);
+  const failure = { kind: 'failed', reason: 'the disk is full' } as const;
+  for (const id of ids) write(store, recordCopy(store, id, 'm2' as NodeId, failure, 0)?.changes ?? []);
+  expect(imageWarnings(store).problems).toMatchObject([
+    { Stack: 'blog', Message: expect.stringContaining('has only one copy, on m1 (m2: the disk is full)') },
+    { Stack: 'shop', Message: expect.stringContaining('have only one copy, on m1 (m2: the disk is full)') },
+  ]);
+});
+
 test('the status does not report the images of previews', () => {
   const store = new Store();
   const Name = 'shop--preview-a';
