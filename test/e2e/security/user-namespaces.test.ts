@@ -8,6 +8,7 @@ import { createUserNamespace, ID_MAPPING } from '../../../src/os/index.ts';
 import { commandsOn } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { skipUnless } from '../../support/skip.ts';
 
 const CREATE = 'service create -qd --no-resolve-image --stop-signal KILL --restart-condition none';
@@ -52,7 +53,8 @@ async function start(name: string, flags: string, script = 'exec sleep 999'): Pr
 }
 
 beforeAll(async () => {
-  fixture = await createDaemonFixture('embedded');
+  // Only one daemon can connect tasks in a network namespace, and other test files run at the same time.
+  fixture = await createDaemonFixture('embedded', { network: await NetworkNamespace.create() });
   directory = await mkdtemp(join(tmpdir(), 'ruche-userns-'));
   await mkdir(join(directory, 'bound'), { mode: 0o700 });
   await fixture.daemon.initSwarm();
