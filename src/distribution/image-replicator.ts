@@ -117,7 +117,7 @@ export class ImageReplicator {
     await this.#freeCopies(manager, [], signal);
     while (await needsSpace()) {
       const node = manager.view().get('node', nodeId);
-      const expiry = node && expireOldestRevision(manager.view(), node);
+      const expiry = node && expireOldestRevision(manager.view(), node, manager.storeNow());
       if (expiry === undefined) return;
       const { stack, revision, transaction } = expiry;
       log.warn({ stack, revision }, 'removing an old revision from the history to free disk space');

@@ -50,7 +50,7 @@ import { imageProblems } from './services/image-problems.ts';
 import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { splitDataWarnings } from './split-data.ts';
-import { previewWarnings, stackProblems, variableWarnings } from './stacks.ts';
+import { previewWarnings, shortenedHistoryWarnings, stackProblems, variableWarnings } from './stacks.ts';
 import { assessStandbys, standbyWarnings } from './standbys.ts';
 import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
@@ -130,6 +130,7 @@ export function* assessCluster(
       ...withCode('rebalance', rebalanceWarnings(view, permissions, manager.storeNow())),
       ...withCode('stack', stacks),
       ...withCode('stack', previewWarnings(view, permissions)),
+      ...withCode('history', shortenedHistoryWarnings(view, permissions, manager.storeNow())),
       ...withCode('variables', variableWarnings(view, permissions)),
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
       ...withCode('data', changedFileWarnings(view, permissions)),

@@ -1,7 +1,9 @@
-import { formatList } from '../base/index.ts';
+import { formatList, type Instant } from '../base/index.ts';
 import { latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
 import type { ClusterProblem, Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+
+const SHORTENED_HISTORY_WARNING_MS = 24 * 60 * 60_000;
 
 /** Returns a warning for each visible stack that a failed deployment has left between two revisions. Previews are expected to fail. */
 export function stackProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
@@ -35,6 +37,27 @@ export function variableWarnings(
       Message: `stack ${Stack} has changes of variables that are not deployed (${names}): run "ruche deploy"`,
       Stack,
     };
+  });
+}
+
+/**
+ * Returns a warning for each visible stack that has lost old revisions to a full disk within the last day. Its operators may have
+ * done nothing, because another stack can have filled the disk. The warning does not affect the health.
+ *
+ * @param now The store time.
+ */
+export function shortenedHistoryWarnings(
+  view: View,
+  permissions: Permissions | undefined,
+  now: Instant,
+): Array<{ Message: string; Stack: string }> {
+  return Array.from(view.list('stack')).flatMap(({ Spec: { Name }, History, HistoryShortened, Preview }) => {
+    if (HistoryShortened === undefined || now - HistoryShortened.At > SHORTENED_HISTORY_WARNING_MS) return [];
+    if (Preview !== undefined || permissions?.views(Name) === false) return [];
+    const cause = `${HistoryShortened.Manager} was low on disk space`;
+    const advice = 'to keep more, free up space or enlarge the disk';
+    const Message = `stack ${Name} has lost old revisions and keeps ${History.length}, because ${cause}: ${advice}`;
+    return { Message, Stack: Name };
   });
 }
 

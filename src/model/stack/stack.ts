@@ -150,6 +150,8 @@ export interface StoredStack extends Meta {
   readonly Current?: number;
   /** The kept revisions, oldest first. It is never empty. */
   readonly History: readonly RevisionRecord[];
+  /** The store time at which a manager last removed a revision early to free disk space, and the name of that manager. */
+  readonly HistoryShortened?: { readonly At: Instant; readonly Manager: string };
   /** The deployment of the last entry of `History`. */
   readonly Deployment: Deployment;
   /**

@@ -75,6 +75,7 @@ test('twenty releases with a build succeed in a row, and cost neither logs nor t
     await expect.poll(runningVersion).toBe(String(version));
   }
   expect(await ruche('volume ls --trash')).toContain('old_data');
+  expect((await tryRuche('status')).stdout).toContain('stack shop has lost old revisions');
   expect(daemon.output).not.toContain('failed to get a copy of an image');
   expect(daemon.output).not.toContain('deleted logs of past tasks');
   expect((await ruche('logs shop_web')).split('\n')).toHaveLength(RELEASES);

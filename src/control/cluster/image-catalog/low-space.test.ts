@@ -1,8 +1,13 @@
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { buildTagOf, type Node } from '../../../model/index.ts';
-import { essentialImageUses, expireOldestRevision, expireUploadedBuilds } from './low-space.ts';
+import { buildTagOf, type Node, nameOf, STACK_LABEL } from '../../../model/index.ts';
+import { runToCompletion } from '../../runtime/steps.ts';
+import { acceptStackRequest } from '../../stacks/deployment/index.ts';
+import { recordCopy } from './copies.ts';
+import { type EarlyExpiry, essentialImageUses, expireOldestRevision, expireUploadedBuilds } from './low-space.ts';
 import { uploadCreation } from './uploads.ts';
+
+const MIB = 1024 ** 2;
 
 const idOf = (image: string) => `sha256:${Buffer.from(image).toString('hex').padEnd(64, '0')}`;
 const firstNode = (world: StackWorld): Node => [...world.view.list('node')][0] ?? expect.unreachable();
@@ -16,26 +21,62 @@ function release(world: StackWorld, ...images: string[]): void {
   }
 }
 
-/** Removes revisions for as long as that frees space, and returns their numbers. */
-function expireAll(world: StackWorld): number[] {
-  const expired: number[] = [];
+/** Removes revisions for as long as that frees space, and returns the removals. */
+function expireAll(world: StackWorld): EarlyExpiry[] {
+  const expired: EarlyExpiry[] = [];
   for (;;) {
-    const expiry = expireOldestRevision(world.view, firstNode(world));
+    const expiry = expireOldestRevision(world.view, firstNode(world), world.clock.now());
     if (expiry === undefined) return expired;
     world.apply([expiry.transaction]);
-    expired.push(expiry.revision);
+    expired.push(expiry);
   }
 }
 
-test('the oldest revisions expire first, with a note, and a rollback still works', () => {
+test('the oldest revisions expire first, and a rollback still works', () => {
   const world = new StackWorld();
   release(world, 'web:1', 'web:2', 'web:3', 'web:4');
   const essential = new Set(Array.from(essentialImageUses(world.view), ({ reference }) => reference));
   expect(essential).toEqual(new Set(['web:3', 'web:4']));
-  expect(expireAll(world)).toEqual([1, 2]);
-  expect(world.record.Notes).toEqual([expect.stringContaining('low on disk space')]);
+  expect(expireAll(world)).toMatchObject([{ revision: 1 }, { revision: 2 }]);
   expect(world.rollBack().State).toBe('succeeded');
   expect(world.images).toEqual({ web: 'web:3' });
+});
+
+/** Deploys four releases of a stack, and reports the manager's copy of each image. */
+function releaseFour(world: StackWorld, stack: string, SizeBytes: number): void {
+  for (const version of [1, 2, 3, 4]) {
+    const Image = `${stack}:${version}`;
+    const ID = idOf(Image);
+    const Spec = { Name: `${stack}_web`, Labels: { [STACK_LABEL]: stack }, TaskTemplate: { ContainerSpec: { Image } } };
+    const sent = { Services: [{ Spec }] };
+    const accepted = runToCompletion(acceptStackRequest(stack, sent));
+    const services = accepted.services.map((each) => ({
+      ...each,
+      Pin: { Source: 'cluster', Images: [{ ID }] } as const,
+    }));
+    world.submit({ kind: 'deploy', accepted: { ...accepted, services }, sent });
+    world.run(60);
+    const report = { kind: 'stored', image: { ID, Platform: 'linux/amd64', SizeBytes } } as const;
+    world.apply([recordCopy(world.view, ID, firstNode(world).ID, report, world.clock.now()) ?? expect.unreachable()]);
+  }
+}
+
+test('the stack with the largest history loses revisions first, and a small history stays', () => {
+  const world = new StackWorld();
+  releaseFour(world, 'tiny', 0.1 * MIB);
+  releaseFour(world, 'quiet', 50 * MIB);
+  releaseFour(world, 'busy', 500 * MIB);
+  const expired = expireAll(world).map(({ stack, revision }) => `${stack} ${revision}`);
+  expect(expired).toEqual(['busy 1', 'busy 2', 'quiet 1', 'quiet 2']);
+});
+
+test('a stack remembers that its history was shortened, also after its next release', () => {
+  const world = new StackWorld();
+  release(world, 'web:1', 'web:2', 'web:3');
+  const At = world.clock.now();
+  expireAll(world);
+  release(world, 'web:4');
+  expect(world.stack.HistoryShortened).toEqual({ At, Manager: nameOf('node', firstNode(world)) });
 });
 
 test('failed releases do not displace the last two that succeeded', () => {
@@ -43,7 +84,7 @@ test('failed releases do not displace the last two that succeeded', () => {
   world.agents.setBehavior(idOf('crash:1'), { exitsAfterMs: 1_000, exitCode: 1 });
   release(world, 'web:1', 'web:2', 'web:3', 'crash:1');
   expect(world.images).toEqual({ web: 'web:3' });
-  expect(expireAll(world)).toEqual([1]);
+  expect(expireAll(world)).toMatchObject([{ revision: 1 }]);
   world.rollBack();
   expect(world.images).toEqual({ web: 'web:2' });
 });

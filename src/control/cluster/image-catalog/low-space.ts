@@ -5,7 +5,7 @@
  * node may therefore delete its engine's copy of an older revision's image only if it can get the image again, and a manager deletes
  * its own copy only after it has removed those revisions from the history.
  */
-import { compareText } from '../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import {
   hasBuildTag,
   type Node,
@@ -18,10 +18,13 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { contentOf, defaultRollbackTarget, latestRecord, withLatestRecord } from '../../stacks/deployment/index.ts';
+import { contentOf, defaultRollbackTarget, latestRecord } from '../../stacks/deployment/index.ts';
 import { type ImageUse, imageUses, neededImages, usesOfRevision } from './uses.ts';
 
-/** Returns the revisions of a stack that neither a deployment nor a rollback without `--to` needs, oldest first. */
+/** A history that takes less space than this is worth more than the space, as when only uploaded configuration files have changed. */
+const MIN_RECLAIMABLE_BYTES = 16 * 1024 ** 2;
+
+/** Returns the revisions of a stack that neither a deployment nor a rollback to the default target needs, oldest first. */
 function olderRevisions(view: View, stack: StoredStack): RevisionRecord[] {
   const { History, Current } = stack;
   const latest = latestRecord(stack);
@@ -62,26 +65,44 @@ export interface EarlyExpiry {
 }
 
 /**
- * Returns the removal of the oldest revision that brings a manager closer to deleting an image. It returns undefined if the older
- * revisions take no space there, as with images from a registry. An image counts even if the manager had no room for its copy,
- * because the engine that has built it must then keep it.
+ * Returns the size of the images that only the older revisions of a stack need. Images from a registry take no space on a manager.
+ * An image of which no manager has a copy still counts, because the engine that has built it must then keep it.
  */
-export function expireOldestRevision(view: View, manager: Node): EarlyExpiry | undefined {
-  const essential = new Set([...essentialImageUses(view)].flatMap(({ ids }) => ids));
-  const takesSpace = (id: string) => !essential.has(id);
-  const candidates = [...view.list('stack')].flatMap((stack) => {
-    const older = olderRevisions(view, stack);
-    const uses = older.flatMap((record) => [...usesOfRevision(contentOf(view, stack, record.Number))]);
-    const [record] = older;
-    return record !== undefined && uses.some(({ ids }) => ids.some(takesSpace)) ? [{ stack, record }] : [];
-  });
-  const [oldest] = candidates.sort((a, b) => compareText(a.record.CreatedAt, b.record.CreatedAt));
-  if (oldest === undefined) return undefined;
+function reclaimableBytes(view: View, stack: StoredStack, essential: ReadonlySet<string>): number {
+  const uses = olderRevisions(view, stack).flatMap((record) => [
+    ...usesOfRevision(contentOf(view, stack, record.Number)),
+  ]);
+  const images = new Set(uses.flatMap(({ ids }) => ids)).difference(essential);
+  const sizeOf = (id: string) => view.get('replicatedImage', id)?.Spec.SizeBytes ?? MIN_RECLAIMABLE_BYTES;
+  return [...images].reduce((sum, id) => sum + sizeOf(id), 0);
+}
 
-  const { stack, record } = oldest;
-  const note = `Older revisions were removed from the history early, because ${nameOf('node', manager)} was low on disk space.`;
-  const Notes = [...new Set([...(latestRecord(stack).Notes ?? []), note])];
-  const shortened = withLatestRecord({ ...stack, History: stack.History.filter((kept) => kept !== record) }, { Notes });
+/**
+ * Returns the removal of one revision that brings a manager closer to deleting an image, or undefined if none is worth removing.
+ *
+ * It is the oldest revision of the stack whose history takes the most space. A stack with large or frequent releases therefore loses
+ * its own history first, and not that of a quiet stack, whose revisions are older.
+ *
+ * @param now The store time.
+ */
+export function expireOldestRevision(view: View, manager: Node, now: Instant): EarlyExpiry | undefined {
+  const essential = new Set([...essentialImageUses(view)].flatMap(({ ids }) => ids));
+  const [largest] = Array.from(view.list('stack'), (stack) => ({
+    stack,
+    bytes: reclaimableBytes(view, stack, essential),
+  }))
+    .filter(({ bytes }) => bytes >= MIN_RECLAIMABLE_BYTES)
+    .sort((a, b) => b.bytes - a.bytes);
+  if (largest === undefined) return undefined;
+  const { stack } = largest;
+  const [record] = olderRevisions(view, stack);
+  if (record === undefined) return undefined;
+
+  const shortened: StoredStack = {
+    ...stack,
+    History: stack.History.filter((kept) => kept !== record),
+    HistoryShortened: { At: now, Manager: nameOf('node', manager) || manager.ID },
+  };
   const transaction: Transaction = {
     preconditions: [unchanged('stack', stack)],
     changes: [

@@ -52,7 +52,6 @@ export {
   requireStack,
   servicesOfStack,
   sourceOf,
-  withLatestRecord,
 } from './revisions/lookup.ts';
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';

@@ -138,6 +138,7 @@ export function decideSubmission(
     Spec: { Name: name },
     ...(runningRevision !== undefined && { Current: runningRevision }),
     History: records.filter((kept) => !dropped.includes(kept)),
+    ...(stored?.HistoryShortened && { HistoryShortened: stored.HistoryShortened }),
     Deployment: {
       Phase: 'rollout',
       Services: changes.map((change) => ({
