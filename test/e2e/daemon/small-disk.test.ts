@@ -17,7 +17,7 @@ const DISK_MIB = 3 * 3 * LAYER_MIB + 64 + 72;
 const RELEASES = 20;
 
 let directory: string;
-let network: NetworkNamespace;
+let networks: readonly NetworkNamespace[] = [];
 let daemon: Daemon;
 const { ruche, tryRuche, docker } = commandsOn(() => daemon.socket);
 /** Rejects while the task of the previous release is still stopping. */
@@ -43,7 +43,8 @@ beforeAll(async () => {
   await mkdir(state);
   await succeed('mkfs.ext4', ['-q', '-m', '0', '-b', '4096', disk, `${DISK_MIB}M`]);
   await succeed('mount', ['-o', 'loop', disk, state]);
-  [network = expect.unreachable()] = await NetworkNamespace.createBridged(1);
+  networks = await NetworkNamespace.createBridged(1);
+  const [network = expect.unreachable()] = networks;
   daemon = await Daemon.start({ engine: 'embedded', directory, network });
   await importBusybox(daemon);
   await daemon.initSwarm();
@@ -54,7 +55,7 @@ afterAll(async () => {
   await daemon?.stop();
   await succeed('umount', [join(directory, 'state')]);
   await daemon?.dispose();
-  await network?.dispose();
+  for (const network of networks) await network.dispose();
   await rm(directory, { recursive: true, force: true });
 });
 

@@ -190,6 +190,10 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     await runTool('mount', ['-o', 'remount,ro', file.mountPoint]);
     expect(await problemOf(pool)).toContain('read-only');
     await runTool('umount', [file.mountPoint]);
+    // A mount namespace that another test has just created can keep the file system mounted. The kernel would then reuse it from
+    // memory and not notice the damage, so a copy of the file is damaged instead.
+    await runTool('cp', ['--sparse=always', file.path, `${file.path}.copy`]);
+    await rename(`${file.path}.copy`, file.path);
     await writeFile(file.path, Buffer.alloc(MIB), { flag: 'r+', flush: true });
     const damaged = await open();
     expect(damaged.problem).toMatch(/move it away and restore its volumes.*bad superblock/s);
