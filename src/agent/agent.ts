@@ -8,7 +8,9 @@ import {
   type NodeDescription,
   type NodeId,
   type ServiceId,
+  type TaskExamination,
   type TaskId,
+  type TaskQuery,
   type TaskSpec,
   type TaskStatus,
   taskDisplayName,
@@ -39,6 +41,7 @@ import {
   type ReclaimSpaceAfter,
 } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
+import { examineTask } from './probes/release-check.ts';
 import { type ProbeCounts, TaskProbes } from './probes/task-probes.ts';
 import { PayloadCache } from './session/payload-cache.ts';
 import type { SessionClusterInfo } from './session/session.ts';
@@ -120,6 +123,8 @@ export interface Agent {
   pullAhead(image: TaskImage, signal: AbortSignal): Promise<void>;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
+  /** Probes a running task once. Resolves with a reason if that is impossible. It never rejects. */
+  examine(query: TaskQuery, timeoutMs: number): Promise<TaskExamination | string>;
   /** The reason that the node has no session with a manager, or `undefined` if it has one. */
   readonly sessionProblem: string | undefined;
   /** Sends a changed node description before the next poll. Call it when the result of `extendDescription` changes. */
@@ -333,6 +338,13 @@ class NodeAgent implements Agent {
 
   pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {
     return this.#runner.pullAhead(image, signal);
+  }
+
+  async examine(query: TaskQuery, timeoutMs: number): Promise<TaskExamination | string> {
+    const { taskId } = query;
+    const { container, policy } = this.#taskManager.tasks.get(taskId)?.machine ?? {};
+    if (container?.phase !== 'running' || policy === undefined) return 'its container is not running';
+    return await examineTask(this.#options.prober ?? noProber, { taskId, container, policy }, query, timeoutMs);
   }
 
   longestStopGraceMs(): number {

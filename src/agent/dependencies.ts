@@ -12,6 +12,7 @@ import type {
   PortProber,
   ProbeOrigin,
   ProbeTarget,
+  RouteRequest,
   TaskId,
   TunnelKey,
   UnreachablePeers,
@@ -177,9 +178,16 @@ export interface ProbeRequest {
   readonly taskId: TaskId;
   /** Undefined if the engine reports no network namespace. */
   readonly sandbox: ContainerSandbox | undefined;
-  readonly target: ProbeTarget | { readonly protocol: 'h2c'; readonly port: number };
+  readonly target:
+    | ProbeTarget
+    | { readonly protocol: 'h2c'; readonly port: number }
+    /**
+     * Succeeds if the task listens on one of these TCP ports, or on any if there is no list. The loopback address does
+     * not count. It opens no connection, which some databases would count as a failed login.
+     */
+    | { readonly protocol: 'listener'; readonly ports?: readonly number[] | undefined };
   /** Makes an HTTP probe look like a request from the proxy. Without it, the host name is `localhost`. */
-  readonly origin?: ProbeOrigin | undefined;
+  readonly origin?: (ProbeOrigin & Pick<RouteRequest, 'Prefix'>) | undefined;
   /** Makes a TCP probe that cannot connect name the addresses on which the task listens. */
   readonly namesListeners?: true;
   readonly timeoutMs: number;
@@ -190,6 +198,8 @@ export interface ProbeResult {
   readonly outcome: 'success' | 'failure' | 'error';
   /** Describes the result for users. Equal results have equal messages, so it contains no counts or latencies. */
   readonly message: string;
+  /** The status of the response to an HTTP probe, if there was one. */
+  readonly status?: number;
 }
 
 /** Runs HTTP and TCP probes against the node's tasks. */

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { UploadProgress } from '../contract/index.ts';
-import type { AccountKey, ImageResolver, SendDelivery } from '../control/index.ts';
+import type { AccountKey, ExamineNode, ImageResolver, SendDelivery } from '../control/index.ts';
 import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, TaskLogs } from '../engine/index.ts';
 import type { AuditLog, History } from '../history/index.ts';
 import type {
@@ -10,8 +10,10 @@ import type {
   ManagerProbe,
   NetworkId,
   Node,
+  NodeExamination,
   NodeId,
   NodeNetworkAttachment,
+  NodeQuery,
   NodeRole,
   OwnHealth,
   PortProber,
@@ -178,6 +180,13 @@ export interface UsagePort {
   queryUsage(nodeId: NodeId, query: UsageQuery): Promise<UsageReport>;
 }
 
+/** Finds out how tasks respond, and how their visitors' requests have ended. */
+export interface ExaminerPort {
+  /** Asks any node. It works only on a manager. */
+  readonly examineNode: ExamineNode;
+  examineLocally(query: NodeQuery): Promise<NodeExamination>;
+}
+
 /** This manager's copies of the images without a registry. The stack `undefined` stands for the whole cluster. */
 export interface ImagesPort {
   /** Verifies and stores a layer, which may be compressed. It is deleted unless an image uses it within an hour. */
@@ -316,6 +325,8 @@ export interface ApiPorts {
   readonly taskLogs?: TaskLogs;
   readonly backup: BackupPort;
   readonly usage: UsagePort;
+  /** Without it, a release is not compared with the one before it. */
+  readonly examiner?: ExaminerPort;
   /** Resolves an image tag to a pin without writing anything. It works only on a manager. */
   readonly images?: ImageResolver;
   /** Returns undefined outside a swarm. */

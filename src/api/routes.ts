@@ -22,6 +22,7 @@ import type { ApiPorts } from './ports.ts';
 import { historyTransferRoute } from './v1/history/routes.ts';
 import { nodeLogRoutes } from './v1/logs/routes.ts';
 import { v1Routes } from './v1/routes.ts';
+import { examinationRoutes } from './v1/stacks/examination.ts';
 import { volumeTransferRoute } from './v1/volumes/routes.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
@@ -39,6 +40,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...v1Routes(ports, journal.changes, endpoint),
     ...logRoutes(ports),
     ...nodeLogRoutes(ports),
+    ...examinationRoutes(ports),
     ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),
     ...pluginRoutes,

@@ -197,6 +197,7 @@ const serviceChange = named('ServiceChange', {
       Parallelism: integer('0 means all at once.'),
     }),
   ),
+  Check: optional(text('How the new version of the service will be judged.')),
   Fields: list(fieldChange, 'The differences from the live service, or from the defaults for a new one.'),
 });
 

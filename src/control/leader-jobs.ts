@@ -22,7 +22,13 @@ import { type CertificateIssuer, certificateJobs } from './network/ingress/index
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
 import { type ImageResolver, imageJobs } from './services/images/index.ts';
-import { failureLogJob, type LogTailReader, releaseSnapshotJob } from './stacks/deployment/index.ts';
+import {
+  type ExamineNode,
+  failureLogJob,
+  type LogTailReader,
+  releaseSnapshotJob,
+  releaseVerdictJob,
+} from './stacks/deployment/index.ts';
 import { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
 import {
   copyReviewJob,
@@ -39,6 +45,7 @@ export interface LeaderIo {
   readonly runCredentialHelper: RunCredentialHelper;
   readonly readLogTail: LogTailReader;
   readonly readUsage: UsageReader;
+  readonly examineNode: ExamineNode;
   /** A simulated node has neither of these. */
   readonly volumes?: VolumeIo;
   readonly notifications?: NotificationIo;
@@ -70,6 +77,7 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   const { volumes, notifications } = io;
   return [
     failureLogJob(io.readLogTail),
+    releaseVerdictJob(io.examineNode),
     ...certificateJobs(io.certificates),
     ...imageJobs(io.images),
     autoscaleJob(io.readUsage),

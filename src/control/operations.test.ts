@@ -5,8 +5,10 @@ import { describe, expect, test } from 'vitest';
 import type { ImageBehavior } from '../../test/support/control/agents.ts';
 import { OperationWorld } from '../../test/support/control/operation-world.ts';
 import { routed } from '../../test/support/control/route-world.ts';
+import { SiteWorld } from '../../test/support/control/site-world.ts';
 import { toImage, toReplicas } from '../../test/support/control/specs.ts';
-import { type RequestedService, service } from '../../test/support/control/stack-world.ts';
+import { type RequestedService, service, Labels as stackLabels } from '../../test/support/control/stack-world.ts';
+import { gateOnly } from '../../test/support/skip.ts';
 import { isInProgress, type ServiceSpec, type Task } from '../model/index.ts';
 import { assessCluster } from '../status/index.ts';
 import {
@@ -266,6 +268,150 @@ describe.each(Object.entries(operations))('%s', (_name, { start, waitsFor = [], 
     for (let second = 0; second < seconds && result() === 'waiting'; second++) scene.step();
     expect(result()).toBe(expected);
     if (expected === 'succeeded') expectToWork(scene);
+  });
+});
+
+/** A change to a service without a health check. */
+interface Release {
+  readonly before: ImageBehavior;
+  readonly after: ImageBehavior;
+  /** The service has a route unless this is set. */
+  readonly isUnrouted?: true;
+  /** The settings of both versions, and those that only the new one has. */
+  readonly settings?: Parameters<typeof service>[2];
+  readonly newSettings?: Parameters<typeof service>[2];
+  /** `broken for visitors` is a release whose damage only their requests show. */
+  readonly is: 'good' | 'still broken' | 'broken' | 'broken for visitors';
+}
+
+const always = (status: number): ImageBehavior => ({ respond: () => status });
+const atFirst = (status: number, ms: number): ImageBehavior => ({ respond: (_, ageMs) => (ageMs < ms ? status : 200) });
+const onRoot = (status: number, elsewhere = 200): ImageBehavior => ({
+  respond: (path) => (path === '/' ? status : elsewhere),
+});
+const server = { exposes: [3306], ports: [3306] };
+const worker = { ...server, ports: [] };
+const PASSWORD_FILE = `alice:$2y$05$${'a'.repeat(53)}\n`;
+const withPassword = { Labels: { 'ruche.http.r0.basic-auth': 'secret:shop_users' } };
+
+const releases: Record<string, Release> = {
+  'always responds with 500': { before: {}, after: always(500), is: 'broken' },
+  'always responds with 503': { before: {}, after: always(503), is: 'broken' },
+  'responds with 503 while it starts': { before: {}, after: atFirst(503, 45_000), is: 'good' },
+  'responds with 500 until its database is up': { before: {}, after: atFirst(500, 25_000), is: 'good' },
+  'responds to / with 404': { before: onRoot(404), after: onRoot(404), is: 'good' },
+  'starts to redirect /': { before: {}, after: onRoot(302), is: 'good' },
+  'responds to / with 404, and to its pages with 500': {
+    before: onRoot(404),
+    after: onRoot(404, 500),
+    is: 'broken for visitors',
+  },
+  'was broken, and is repaired': { before: always(500), after: {}, is: 'good' },
+  'was broken, and still is': { before: always(500), after: always(500), is: 'still broken' },
+  'has authentication': { before: {}, after: onRoot(500), settings: withPassword, is: 'good' },
+  'has authentication, and responds with 503 while it starts': {
+    before: {},
+    after: atFirst(503, 45_000),
+    settings: withPassword,
+    is: 'good',
+  },
+  'has authentication, and always responds with 500': {
+    before: {},
+    after: always(500),
+    settings: withPassword,
+    is: 'broken for visitors',
+  },
+  'changes the port of its route': {
+    before: { ports: [80] },
+    after: { ports: [81] },
+    newSettings: { Labels: { 'ruche.http.r0.port': '81' } },
+    is: 'good',
+  },
+  'is a worker whose image exposes a port': { before: worker, after: worker, isUnrouted: true, is: 'good' },
+  'changes its port': { before: server, after: { ...server, ports: [3307] }, isUnrouted: true, is: 'good' },
+  'becomes a worker with another command': {
+    before: server,
+    after: worker,
+    isUnrouted: true,
+    newSettings: { container: { Args: ['work'] } },
+    is: 'good',
+  },
+  'becomes a worker with an image that exposes nothing': {
+    before: server,
+    after: { ports: [] },
+    isUnrouted: true,
+    is: 'good',
+  },
+  'becomes a worker, and turns the comparison off': {
+    before: server,
+    after: worker,
+    isUnrouted: true,
+    newSettings: { Labels: { 'ruche.update.compare': 'false' } },
+    is: 'good',
+  },
+  'stops listening': { before: server, after: worker, isUnrouted: true, is: 'broken' },
+  'is a database that crashes before it listens': {
+    before: server,
+    // It outlasts the monitor period, so only the closed port shows that it has not started.
+    after: { ...worker, exitsAfterMs: 20_000, exitCode: 1 },
+    isUnrouted: true,
+    is: 'broken',
+  },
+};
+
+/** The path `/bug` fails in every version. */
+const PAGES = ['/cart', '/news', '/news'];
+const FLOOD = Array<string>(20).fill('/bug');
+const audiences: Record<string, { readonly before: readonly string[]; readonly during: readonly string[] }> = {
+  'no visitors': { before: [], during: [] },
+  visitors: { before: PAGES, during: PAGES },
+  'a stranger who repeats a failing request': { before: FLOOD, during: FLOOD },
+  'visitors and such a stranger': { before: [...PAGES, ...FLOOD], during: [...PAGES, ...FLOOD] },
+  'visitors who leave when such a stranger comes': { before: PAGES, during: FLOOD },
+};
+
+describe.each(Object.entries(releases))('the release of a service that %s', (_name, release) => {
+  const withBug = (behavior: ImageBehavior): ImageBehavior => ({
+    ...behavior,
+    respond: (path, ageMs) => (path === '/bug' ? 500 : (behavior.respond?.(path, ageMs) ?? 200)),
+  });
+  const specOf = (image: string, Order: 'start-first' | 'stop-first', settings: Release['settings']) => {
+    const options = { ...settings, UpdateConfig: { Order } };
+    const routeLabels = release.isUnrouted ? {} : routed('app', image, ['a.test/']).Spec?.Labels;
+    return service('app', image, { ...options, Labels: { ...routeLabels, ...settings?.Labels } });
+  };
+  const orders = ['start-first', 'stop-first'] as const;
+  const cases = orders.flatMap((order) => Object.entries(audiences).map((audience) => [order, ...audience] as const));
+
+  test.each(cases)('%s, with %s', gateOnly, (order, _audience, { before, during }) => {
+    const world = new SiteWorld();
+    world.agents.setBehavior('app:1', withBug(release.before));
+    world.agents.setBehavior('app:2', withBug(release.after));
+    const request = {
+      Secrets: [{ Name: 'shop_users', Labels: stackLabels, Data: btoa(PASSWORD_FILE) }],
+      TimeoutSeconds: 60,
+    };
+    expect(world.deploy([specOf('app:1', order, release.settings)], request).State).toBe('succeeded');
+    world.visits = before;
+    world.work(10);
+    world.visits = during;
+    const next = specOf('app:2', order, release.newSettings ?? release.settings);
+    const { State, Notes = [], Failure } = world.deploy([next], request);
+    if (release.settings === withPassword) expect([...world.requested]).toEqual([]);
+
+    const hasVisitors = during.includes('/cart');
+    const fails = release.is === 'broken' || (release.is === 'broken for visitors' && hasVisitors);
+    if (!fails) {
+      expect(State, Failure?.Message).toBe('succeeded');
+      if (release.is === 'still broken') expect(Notes).toEqual([expect.stringContaining('as it did before')]);
+      else if (hasVisitors) expect(Notes).toEqual([]);
+      return;
+    }
+    const hasServed = !release.isUnrouted && (order === 'stop-first' || release.is === 'broken for visitors');
+    expect(State).toBe(hasServed ? 'failed' : 'rolled-back');
+    expect(world.images.app).toBe(hasServed ? 'app:2' : 'app:1');
+    if (hasServed) expect(Notes).toEqual([expect.stringContaining('"ruche stack rollback shop 1"')]);
+    else if (during === PAGES) expect(world.statuses.filter((status) => status !== 200)).toEqual([]);
   });
 });
 

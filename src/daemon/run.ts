@@ -155,6 +155,7 @@ async function start(
     backup: backupPort(swarm, wall, random),
     clusterRestore: clusterRestorePort(swarm, context),
     usage: swarm,
+    examiner: swarm,
     acme: acmePort(configuration),
     images: swarm.imageResolver,
     imageCopies: () => swarm.imageCopies(),

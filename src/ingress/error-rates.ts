@@ -1,4 +1,13 @@
-import { MAX_FAILING, type ProxyReport, type TaskId } from '../model/index.ts';
+import {
+  exceedsErrorShare,
+  FAILING_ROUTE_SHARE,
+  isClientFault,
+  MAX_FAILING,
+  MIN_ERRORS,
+  type ProxyReport,
+  type RequestCounts,
+  type TaskId,
+} from '../model/index.ts';
 import type { LoggedRequest } from './access-log.ts';
 import type { Backend } from './plan.ts';
 
@@ -7,25 +16,17 @@ export const SAMPLE_INTERVAL_MS = 5_000;
 const ROUTE_DECAY = 0.9;
 /** A task is evaluated over about this many requests, however old they are. A quiet night must not clear a bad canary. */
 const TASK_WINDOW = 200;
-const MIN_ERRORS = 5;
-/** Many servers respond to an unknown method or HTTP version with these, so any scanner can cause them. */
-const CLIENT_FAULTS = new Set([501, 505]);
 /** A failing task has at least twice the share of errors of the other tasks, plus this share. */
 const TASK_MARGIN = 0.05;
 /** What is failing stays so until it is below this fraction of the thresholds, because each change is a Raft write. */
 const HYSTERESIS = 0.5;
 
-interface Counts {
-  readonly successes: number;
-  readonly errors: number;
-}
-
-const NONE: Counts = { successes: 0, errors: 0 };
+const NONE: RequestCounts = { successes: 0, errors: 0 };
 
 /** The requests of a task, weighted for the evaluation of the task and for that of its route. */
 interface RecentCounts {
-  readonly counts: Counts;
-  readonly forRoute: Counts;
+  readonly counts: RequestCounts;
+  readonly forRoute: RequestCounts;
 }
 
 type Failures = Pick<ProxyReport, 'FailingRoutes' | 'FailingTasks'>;
@@ -34,7 +35,7 @@ type Failures = Pick<ProxyReport, 'FailingRoutes' | 'FailingTasks'>;
 export class ErrorRates {
   #workerPid: string | undefined;
   /** The keys of these four are `BACKEND` for a route and `BACKEND/SERVER` for a task. */
-  #totals = new Map<string, Counts>();
+  #totals = new Map<string, RequestCounts>();
   #recent = new Map<string, RecentCounts>();
   readonly #clientFaults = new Map<string, number>();
   #failing = new Set<string>();
@@ -46,7 +47,7 @@ export class ErrorRates {
 
   /** Call this for each line of the access log, because the counters do not distinguish the statuses of 5xx. */
   noteRequest({ backend, server, status }: Pick<LoggedRequest, 'backend' | 'server' | 'status'>): void {
-    if (!CLIENT_FAULTS.has(status)) return;
+    if (!isClientFault(status)) return;
     const key = `${backend}/${server}`;
     this.#clientFaults.set(key, (this.#clientFaults.get(key) ?? 0) + 1);
   }
@@ -71,7 +72,7 @@ export class ErrorRates {
       if (tasks.length === 0) continue;
       // Only the current tasks count, so a rollback ends the outage at once.
       const ofRoute = sum(tasks.map(({ forRoute }) => forRoute));
-      if (this.#exceeds(name, ofRoute, 0.5)) failing.add(name);
+      if (this.#exceeds(name, ofRoute, FAILING_ROUTE_SHARE)) failing.add(name);
       const limit = 2 * lowestShare(tasks.map(({ counts }) => counts)) + TASK_MARGIN;
       for (const { key, server, counts, forRoute } of tasks) {
         recent.set(key, { counts, forRoute });
@@ -91,9 +92,8 @@ export class ErrorRates {
     };
   }
 
-  #exceeds(key: string, counts: Counts, share: number): boolean {
-    const factor = this.#failing.has(key) ? HYSTERESIS : 1;
-    return counts.errors >= MIN_ERRORS * factor && errorShare(counts) > share * factor;
+  #exceeds(key: string, counts: RequestCounts, share: number): boolean {
+    return exceedsErrorShare(counts, share, this.#failing.has(key) ? HYSTERESIS : 1);
   }
 
   /** Returns the requests of each server since the last sample. */
@@ -121,23 +121,23 @@ export class ErrorRates {
   }
 }
 
-const requestsOf = ({ successes, errors }: Counts) => successes + errors;
-const errorShare = (counts: Counts) => counts.errors / requestsOf(counts);
+const requestsOf = ({ successes, errors }: RequestCounts) => successes + errors;
+const errorShare = (counts: RequestCounts) => counts.errors / requestsOf(counts);
 
-function sum(all: readonly Counts[]): Counts {
+function sum(all: readonly RequestCounts[]): RequestCounts {
   return all.reduce((a, b) => ({ successes: a.successes + b.successes, errors: a.errors + b.errors }), NONE);
 }
 
-function scale({ successes, errors }: Counts, factor: number): Counts {
+function scale({ successes, errors }: RequestCounts, factor: number): RequestCounts {
   return { successes: successes * factor, errors: errors * factor };
 }
 
-function withinWindow(counts: Counts): Counts {
+function withinWindow(counts: RequestCounts): RequestCounts {
   return scale(counts, Math.min(1, TASK_WINDOW / requestsOf(counts)));
 }
 
 /** Returns the share of errors in the best quarter of a route's tasks. A canary can be the majority, so the mean would hide it. */
-function lowestShare(tasks: readonly Counts[]): number {
+function lowestShare(tasks: readonly RequestCounts[]): number {
   const ranked = tasks
     .filter((counts) => requestsOf(counts) >= MIN_ERRORS)
     .sort((a, b) => errorShare(a) - errorShare(b));
@@ -145,7 +145,7 @@ function lowestShare(tasks: readonly Counts[]): number {
 }
 
 /** Parses the CSV format of section 9.1 of HAProxy's management guide. Its first line names the columns. */
-function parseServerStats(response: string): Array<{ backend: string; server: string; total: Counts }> {
+function parseServerStats(response: string): Array<{ backend: string; server: string; total: RequestCounts }> {
   const [header = [], ...rows] = response.split('\n').map((line) => line.split(','));
   return rows.map((row) => {
     const [backend = '', server = ''] = row;

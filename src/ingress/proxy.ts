@@ -10,6 +10,8 @@ import {
   type NodeId,
   type ProxyReport,
   proxySettingsKey,
+  type RouteTraffic,
+  type ServiceId,
 } from '../model/index.ts';
 import { probeAddress, ReconcileLoop, withoutUnreachableBackends } from '../network/index.ts';
 import { ExecError } from '../os/index.ts';
@@ -33,8 +35,9 @@ import { withKeptPorts } from './kept-ports.ts';
 import { LastNodes } from './last-nodes.ts';
 import { type Omission, summarizeOmissions } from './omitted-routes.ts';
 import { PasswordFiles, savedUsers } from './password-files.ts';
-import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing } from './plan.ts';
+import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing, serversOfBackend } from './plan.ts';
 import { RequestDrains } from './request-drains.ts';
+import { RequestHistories } from './request-history.ts';
 import { RouteSelection } from './route-selection.ts';
 import { infoField } from './runtime-api.ts';
 import { WorkerServers } from './servers.ts';
@@ -117,6 +120,7 @@ export class IngressProxy {
   /** Set while a reload waits for `#nextLoadAt`. */
   #pendingReload: PromiseWithResolvers<void> | undefined;
   readonly #errorRates = new ErrorRates();
+  readonly #histories = new RequestHistories();
   #nextSampleAt = Number.NEGATIVE_INFINITY;
   #failedPasses = 0;
   #report: ProxyReport | undefined;
@@ -188,6 +192,19 @@ export class IngressProxy {
   async readTraffic(): Promise<readonly ServiceTraffic[]> {
     if (this.#worker !== undefined) await this.#workerLock.run(() => this.#recordTraffic());
     return this.#plan === undefined ? [] : this.#traffic.report(this.#plan);
+  }
+
+  /** Returns how the latest requests to the routes of some services have ended. It lags by one read of the access log. */
+  readRequests(serviceIds: readonly ServiceId[]): RouteTraffic[] {
+    const plan = this.#plan;
+    if (plan === undefined) return [];
+    const now = this.#options.clock.now();
+    const backends = plan.routing.backends.filter(({ serviceId }) => serviceIds.includes(serviceId));
+    return backends.map((backend) => {
+      const servers = new Set(serversOfBackend(plan.servers, backend).map(({ name }) => name));
+      const requests = this.#histories.read(backend.name, servers, now);
+      return { serviceId: backend.serviceId, route: backend.route.Name, requests };
+    });
   }
 
   /** Stops HAProxy and removes its files, including the private keys. */
@@ -319,6 +336,7 @@ export class IngressProxy {
     const now = this.#options.clock.now();
     if (now < this.#nextSampleAt) return;
     this.#nextSampleAt = now + SAMPLE_INTERVAL_MS;
+    this.#histories.retain(new Set(routing.backends.map(({ name }) => name)));
     this.#errorRates.record(pid, await this.#haproxy.command('show stat -1 4 -1'), routing.backends);
   }
 
@@ -423,6 +441,7 @@ export class IngressProxy {
     const stack = this.#stacks.get(serviceId);
     if (stack === undefined) return;
     this.#errorRates.noteRequest(request);
+    this.#histories.record(request, this.#options.clock.now());
     if (responseMs !== undefined) this.#traffic.recordResponseTime(serviceId, responseMs);
     if (this.#plan?.routing.settings.AccessLog !== 'off')
       this.#options.accessLogs?.append(serviceId, stack, time, text);

@@ -222,7 +222,16 @@ export {
   type OmittedRoutes,
   type ProxyReport,
 } from './ingress/proxy-report.ts';
+export {
+  exceedsErrorShare,
+  FAILING_ROUTE_SHARE,
+  isClientFault,
+  isUnavailableStatus,
+  MIN_ERRORS,
+  type RequestCounts,
+} from './ingress/request-outcomes.ts';
 export { RESPONSE_TIME_BUCKETS, responseTimeBucket, responseTimeQuantile } from './ingress/response-times.ts';
+export { formatRouteRequest, type RouteRequest, routeRequestOf } from './ingress/route-request.ts';
 export {
   claimsConflict,
   claimsOfHost,
@@ -673,6 +682,7 @@ export {
   unreachableTimeoutMs,
   updateDeadlineMs,
   updatePolicy,
+  usesHostNetwork,
   withDefaults,
 } from './service/policies.ts';
 export { checkPortConflicts, fixedPorts, hasFixedHostPort, portKey } from './service/ports.ts';
@@ -751,6 +761,22 @@ export {
   previewOfObjectName,
   previewStackName,
 } from './stack/preview-name.ts';
+export {
+  COMPARE_LABEL,
+  MAX_REMEMBERED_OUTCOMES,
+  MAX_REMEMBERED_REQUESTS,
+  type NodeExamination,
+  type NodeQuery,
+  type Regression,
+  type ReleaseBaseline,
+  type ReleaseCheck,
+  type ReleaseVerdict,
+  type RequestHistory,
+  type RouteBaseline,
+  type RouteTraffic,
+  type TaskExamination,
+  type TaskQuery,
+} from './stack/release-checks.ts';
 export {
   type DataRollback,
   isOfRelease,

@@ -5,9 +5,11 @@ import { expect, vi } from 'vitest';
 import { portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
 import { execRecordMethod } from '../../src/api/lookup/execs.ts';
 import { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
+import { examinationMethod } from '../../src/api/v1/stacks/examination.ts';
 import { jsonLineChunks } from '../../src/base/index.ts';
 import { volumeTransfer } from '../../src/contract/index.ts';
 import { excerptMethod } from '../../src/history/index.ts';
+import type { ServiceId, TaskId } from '../../src/model/index.ts';
 import { connectToNode, type NodeMethod, streamFromNode } from '../../src/rpc/index.ts';
 import type { NodeRequest } from '../../src/volumes/transport/operations.ts';
 import { callOperation, serveOperation } from '../../src/volumes/transport/wire.ts';
@@ -58,6 +60,34 @@ goldenMethod('log-scan', logScanMethod, { services: ['web'], logs: [{ containerI
   { kind: 'complete', log: 0 },
   { kind: 'end' },
 ]);
+
+goldenMethod(
+  'examination',
+  examinationMethod,
+  {
+    tasks: [
+      {
+        taskId: 'task' as TaskId,
+        requests: [{ Port: 80, Host: 'a.test', Scheme: 'https', Path: '/' }],
+        publishedPorts: [80],
+      },
+    ],
+    timeoutMs: 3_000,
+    trafficOf: ['web' as ServiceId],
+  },
+  [
+    {
+      tasks: [{ hasHealthCheck: false, isListening: true, responses: [200] }],
+      traffic: [
+        {
+          serviceId: 'web',
+          route: '',
+          requests: [{ key: '0123abcd', successAgesMs: [9], errorAgesMs: [5], isUnavailable: false }],
+        },
+      ],
+    },
+  ],
+);
 
 goldenMethod('history', excerptMethod, { after: '3', through: '9' }, [
   { Index: 9, Time: time, Gaps: [{ After: 0, Through: 2, From: time, Until: time }], Discarded: { nodes: time } },

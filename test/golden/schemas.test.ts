@@ -5,6 +5,7 @@ import type { StateChange } from '../../src/agent/state/state.ts';
 import type { encryptionWaitMethod, portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
 import type { execRecordMethod } from '../../src/api/lookup/execs.ts';
 import type { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
+import type { examinationMethod } from '../../src/api/v1/stacks/examination.ts';
 import { assert } from '../../src/base/index.ts';
 import type { ContainerRecord } from '../../src/engine/embedded/containers/record.ts';
 import type { VolumeRecord } from '../../src/engine/embedded/volumes/volume-record.ts';
@@ -38,6 +39,7 @@ export interface NodeCallTypes {
   logScan: Call<typeof logScanMethod>;
   encryptionWait: Call<typeof encryptionWaitMethod>;
   portProbe: Call<typeof portProbeMethod>;
+  examination: Call<typeof examinationMethod>;
   history: Call<typeof excerptMethod>;
   /** The type of `subject` includes service specs, which an exec never has. */
   exec: {

@@ -82,6 +82,7 @@ export function PlanDetails({ plan }: { plan: Plan }) {
             {changed.map((change) => (
               <Change key={change.Name} action={change.Action} name={change.Name} fields={change.Fields}>
                 : {describeEffects(change)}
+                {change.Check !== undefined && <span className="muted">; {change.Check}</span>}
               </Change>
             ))}
             {Objects.map((object) => (

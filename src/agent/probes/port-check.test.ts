@@ -18,7 +18,8 @@ type Request = Omit<NonNullable<TaskInNetwork['Http']>, 'Targets'>;
 /** Starts one task, which listens on the ports in `app.open`. Without a request, no port is checked. */
 async function start(request: Request | undefined, open: number[], Labels: Record<string, string> = {}) {
   const app = { open, isProberBroken: false, hosts: ['localhost', 'a.test'] };
-  const probe = async ({ target: { port, protocol }, origin }: ProbeRequest): Promise<ProbeResult> => {
+  const probe = async ({ target, origin }: ProbeRequest): Promise<ProbeResult> => {
+    const { port, protocol } = 'port' in target ? target : expect.unreachable();
     if (app.isProberBroken) return { outcome: 'error', message: 'no helper' };
     if (protocol === 'http' && !app.hosts.includes(origin?.Host ?? 'localhost'))
       return { outcome: 'failure', message: 'HTTP status 400' };

@@ -25,7 +25,7 @@ const FAST_PERIOD_MS = 3_000;
 /** How long a task that need not open all its ports waits for the others after the first one, in milliseconds. */
 const OTHER_PORTS_WAIT_MS = 30_000;
 /** How long a starting task waits if the node cannot check its ports, in milliseconds. It then starts unchecked. */
-const BROKEN_CHECK_WAIT_MS = 10_000;
+export const BROKEN_CHECK_WAIT_MS = 10_000;
 
 export const UNCHECKED_PORTS: PortCheckStatus = { State: 'pending', Message: 'no result yet', Open: [], Closed: [] };
 

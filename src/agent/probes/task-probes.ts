@@ -9,6 +9,7 @@ import {
   type ProbeOrigin,
   type ProbeStatus,
   type ProbeStatuses,
+  type ReleaseCheck,
   type TaskId,
 } from '../../model/index.ts';
 import type { ProbeResult, Prober } from '../dependencies.ts';
@@ -17,6 +18,7 @@ import type { TaskMachine } from '../task/events.ts';
 import { dueHook, shouldRun } from '../task/observe.ts';
 import { withOriginFallback } from './origin-fallback.ts';
 import { PORT_TIMEOUT_MS, type PortCheck, PortTracker } from './port-tracker.ts';
+import { type ProbedTask, ReleaseCheckRunner } from './release-check.ts';
 import { ProbeTracker } from './tracker.ts';
 
 /** The number of probes that have run on a node, by kind and outcome. */
@@ -35,11 +37,12 @@ const TICK_MS = 100;
 
 type OnStatus = (kind: keyof ProbeStatuses, status: ProbeStatus) => void;
 
-/** Runs the probes and port checks of the node's tasks. Each probe has at most one request in flight. */
+/** Runs the probes, port checks and release checks of the node's tasks. Each probe has at most one request in flight. */
 export class TaskProbes {
   readonly #options: TaskProbesOptions;
   readonly #running = new Map<TaskId, ReadonlyMap<ProbeKind, Cancel>>();
   readonly #portChecks = new Map<TaskId, { readonly check: PortCheck; readonly cancel: Cancel }>();
+  readonly #releaseChecks = new Map<TaskId, { readonly check: ReleaseCheck; readonly cancel: Cancel }>();
   /** The origins of the running probes, which follow the routes of their tasks. */
   readonly #origins = new Map<TaskId, readonly ProbeOrigin[]>();
   readonly #counts = {
@@ -72,6 +75,8 @@ export class TaskProbes {
       this.#running.set(taskId, new Map(policy.probes.map((probe) => [probe.kind, start(probe)])));
     }
     if (mayHandOver) for (const [kind, cancel] of this.#running.get(taskId) ?? []) if (kind !== 'Primary') cancel();
+    const awaitsRelease = isActive && statuses?.Release?.State === 'pending' && !policy.releaseCheck?.IsSuperseded;
+    this.#syncReleaseCheck({ taskId, container, policy }, awaitsRelease ? policy.releaseCheck : undefined, onStatus);
     const check = isActive ? statuses?.Ports && policy.portCheck : undefined;
     const current = this.#portChecks.get(taskId);
     if (check === current?.check) return;
@@ -86,9 +91,11 @@ export class TaskProbes {
   }
 
   stop(taskId: TaskId): void {
-    if (!this.#running.has(taskId) && !this.#portChecks.has(taskId)) return;
+    if (!this.#running.has(taskId) && !this.#portChecks.has(taskId) && !this.#releaseChecks.has(taskId)) return;
     for (const cancel of this.#running.get(taskId)?.values() ?? []) cancel();
     this.#portChecks.get(taskId)?.cancel();
+    this.#releaseChecks.get(taskId)?.cancel();
+    this.#releaseChecks.delete(taskId);
     this.#running.delete(taskId);
     this.#origins.delete(taskId);
     this.#portChecks.delete(taskId);
@@ -96,17 +103,46 @@ export class TaskProbes {
   }
 
   stopAll(): void {
-    for (const taskId of [...this.#running.keys(), ...this.#portChecks.keys()]) this.stop(taskId);
+    for (const taskId of [...this.#running.keys(), ...this.#portChecks.keys(), ...this.#releaseChecks.keys()])
+      this.stop(taskId);
   }
 
   #releaseIfIdle(): void {
-    if (this.#running.size === 0 && this.#portChecks.size === 0) this.#options.prober.release();
+    const activeChecks = this.#running.size + this.#portChecks.size + this.#releaseChecks.size;
+    if (activeChecks === 0) this.#options.prober.release();
   }
 
   #schedule(delayMs: number, run: () => Promise<void>): Cancel {
     const { clock } = this.#options;
     const dueAt = Math.round((clock.now() + delayMs) / TICK_MS) * TICK_MS;
     return clock.after(Math.max(0, dueAt - clock.now()), () => void run());
+  }
+
+  #syncReleaseCheck(task: ProbedTask, check: ReleaseCheck | undefined, onStatus: OnStatus): void {
+    const current = this.#releaseChecks.get(task.taskId);
+    if (check === current?.check) return;
+    current?.cancel();
+    this.#releaseChecks.delete(task.taskId);
+    if (check === undefined) this.#releaseIfIdle();
+    else this.#releaseChecks.set(task.taskId, { check, cancel: this.#checkRelease(task, check, onStatus) });
+  }
+
+  #checkRelease(task: ProbedTask, check: ReleaseCheck, onStatus: OnStatus): Cancel {
+    const { clock, prober } = this.#options;
+    const runner = new ReleaseCheckRunner(prober, task, check, clock.now());
+    let isStopped = false;
+    const run = async () => {
+      const result = await runner.probe();
+      if (isStopped) return;
+      const changed = runner.record(result, clock.now());
+      cancelTimer = this.#schedule(runner.delayMs(clock.now()), run);
+      if (changed !== undefined) onStatus('Release', changed);
+    };
+    let cancelTimer = this.#schedule(0, run);
+    return () => {
+      isStopped = true;
+      cancelTimer();
+    };
   }
 
   #checkPorts(

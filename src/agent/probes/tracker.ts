@@ -22,15 +22,17 @@ const ERROR_THRESHOLD = 3;
 /** The longest interval of a readiness probe that has not passed yet, in milliseconds. It keeps updates fast. */
 const START_INTERVAL_MS = 1_000;
 
-const PENDING: ProbeStatus = { State: 'pending', Message: 'no result yet' };
+export const PENDING: ProbeStatus = { State: 'pending', Message: 'no result yet' };
 
 /** Returns the statuses of probes that have not run yet, or `undefined` if there are no probes. */
 export function pendingStatuses(probes: readonly Probe[] = []): ProbeStatuses | undefined {
   return probes.length === 0 ? undefined : Object.fromEntries(probes.map(({ kind }) => [kind, PENDING]));
 }
 
+type TrackedProbe = Omit<Probe, 'target' | 'timeoutMs'>;
+
 export class ProbeTracker {
-  readonly #probe: Probe;
+  readonly #probe: TrackedProbe;
   readonly #startedAt: Instant;
   readonly #undampedLosses: number;
   #status: ProbeStatus;
@@ -48,7 +50,7 @@ export class ProbeTracker {
    * @param status The status that an earlier agent process reported, if any.
    * @param isMember Whether the task has a primary probe.
    */
-  constructor(probe: Probe, now: Instant, status = PENDING, isMember = false) {
+  constructor(probe: TrackedProbe, now: Instant, status = PENDING, isMember = false) {
     this.#undampedLosses = isMember ? UNDAMPED_MEMBER_LOSSES : UNDAMPED_LOSSES;
     this.#probe = probe;
     this.#status = status;

@@ -26,6 +26,8 @@ export interface ContainerInfo extends HealthInfo {
   readonly oomKilled: boolean;
   /** Host ports published for the container. Absent if there are none. */
   readonly ports?: readonly PortConfig[];
+  /** The TCP ports that the image or the service exposes. Absent if there are none. */
+  readonly exposedPorts?: readonly number[];
   /** Absent if the container has no network namespace. */
   readonly sandbox?: ContainerSandbox;
   readonly startedAt?: Timestamp;
@@ -37,6 +39,7 @@ export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   const ports = reportedPorts(inspect);
   const sandbox = sandboxOf(inspect);
   const imageId = parseImageId(inspect.Image);
+  const exposedPorts = exposedTcpPorts(inspect);
   return {
     id: inspect.Id,
     ...(imageId === undefined ? {} : { imageId }),
@@ -48,6 +51,7 @@ export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
     oomKilled: State.OOMKilled,
     ...toHealthInfo(inspect),
     ...(ports.length === 0 ? {} : { ports }),
+    ...(exposedPorts.length === 0 ? {} : { exposedPorts }),
     ...(sandbox === undefined ? {} : { sandbox }),
     ...(isSet(State.StartedAt) ? { startedAt: State.StartedAt } : {}),
     ...(isSet(State.FinishedAt) ? { finishedAt: State.FinishedAt } : {}),
@@ -97,6 +101,11 @@ function sandboxOf({ NetworkSettings }: ContainerInspect): ContainerSandbox | un
   const { ingress, ...others } = networks;
   const address = [...Object.values(others), ingress].find((network) => network?.IPAddress)?.IPAddress;
   return { path, address: address ?? '127.0.0.1' };
+}
+
+function exposedTcpPorts({ Config }: ContainerInspect): number[] {
+  const keys = Object.keys(Config.ExposedPorts ?? {});
+  return keys.filter((key) => /^\d{1,5}(\/tcp)?$/.test(key)).map((key) => Number.parseInt(key, 10));
 }
 
 function phaseOf({ State }: ContainerInspect): ContainerInfo['phase'] {

@@ -4,6 +4,7 @@ import type {
   DesiredState,
   Probe,
   ProbeStatuses,
+  ReleaseCheck,
   TaskErrorReason,
   TaskStatus,
 } from '../../model/index.ts';
@@ -58,6 +59,8 @@ export type TaskEvent =
   | { readonly kind: 'signaled' }
   /** The ports of the task's routes have changed. */
   | { readonly kind: 'routed'; readonly portCheck: PortCheck | undefined }
+  /** The managers have changed or removed what the task must do before it is first ready. */
+  | { readonly kind: 'releaseCheckChanged'; readonly releaseCheck: ReleaseCheck | undefined }
   /** The endpoint is drained: no node sends new connections to the task. */
   | { readonly kind: 'drained' }
   /** The agent has a session with a manager and can report statuses. */
@@ -100,6 +103,8 @@ export interface TaskPolicy {
   readonly probes?: readonly Probe[];
   /** Absent if the task has no routes. It comes from the task's endpoint record, and it can change while the task runs. */
   readonly portCheck?: PortCheck | undefined;
+  /** What the task must do before it is first ready, because the previous release did. It comes from the assignment. */
+  readonly releaseCheck?: ReleaseCheck | undefined;
 }
 
 /** The state of one task on this node. It is immutable: each event produces a new value. */

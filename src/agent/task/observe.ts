@@ -15,6 +15,8 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import { UNCHECKED_PORTS } from '../probes/port-tracker.ts';
+import { applicableCheck } from '../probes/release-check.ts';
+import { PENDING } from '../probes/tracker.ts';
 import { type ContainerInfo, containerStatus } from './container-info.ts';
 import type { HookKind, TaskError, TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
@@ -22,6 +24,7 @@ import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.
 const HOST_RESTARTED = interruptionMessages.reboot;
 const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
 const PORTS_PENDING = 'starting: the port of a route does not accept connections yet';
+const RELEASE_PENDING = 'starting: the task does not behave like the previous release yet';
 const POST_START_PENDING = 'starting: the post_start hook has not finished yet';
 const STARTED_AGAIN = 'started again after the host restarted';
 
@@ -188,6 +191,7 @@ function observeActive(machine: TaskMachine, now: Instant, monotonicNow: Instant
 function hasRun({ container, killedByReboot, stopCause, probes, policy }: TaskMachine): boolean {
   if (probes?.Readiness !== undefined || policy.portCheck !== undefined) return false;
   if (container === undefined || container.phase !== 'exited' || container.health !== 'none') return false;
+  if (applicableCheck(policy.releaseCheck, container) !== undefined) return false;
   return container.startedAt !== undefined && stopCause === undefined && !killedByReboot;
 }
 
@@ -200,7 +204,7 @@ export function isAwaitingHealth(machine: TaskMachine): boolean {
 
 /**
  * Keeps the task in `starting` until the engine reports a health result or the health deadline passes, and then until
- * its readiness probe and its port check pass.
+ * its readiness probe, its port check and its release check pass.
  */
 function observeHealth(
   machine: TaskMachine,
@@ -236,8 +240,24 @@ function observeReadiness(machine: TaskMachine, now: Instant): TaskMachine | und
 function observePorts(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { needsAll, decidesReadiness } = machine.policy.portCheck ?? {};
   const isWaiting = (needsAll || decidesReadiness) && machine.probes?.Ports?.State !== 'passing';
-  if (!isWaiting) return transition(machine, 'running', { message: 'started', at: now });
-  return reportWait(machine, PORTS_PENDING, now);
+  return isWaiting ? reportWait(machine, PORTS_PENDING, now) : observeRelease(machine, now);
+}
+
+/** Adds the status of the release check, which starts that check. The status is removed when the task is first ready. */
+function observeRelease(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  const { policy, container } = machine;
+  const { Release, ...others } = machine.probes ?? {};
+  const check = container && applicableCheck(policy.releaseCheck, container);
+  if (check === undefined || Release?.State === 'passing') {
+    const probes = Release === undefined ? machine.probes : nonEmpty(others);
+    return transition({ ...machine, probes }, 'running', { message: 'started', at: now });
+  }
+  if (Release === undefined) return { ...machine, probes: { ...others, Release: PENDING } };
+  return reportWait(machine, RELEASE_PENDING, now);
+}
+
+function nonEmpty(statuses: ProbeStatuses): ProbeStatuses | undefined {
+  return Object.keys(statuses).length === 0 ? undefined : statuses;
 }
 
 /** Returns `undefined` if the status already has that message. */

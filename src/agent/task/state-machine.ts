@@ -185,6 +185,8 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, wasSignaled: true };
     case 'routed':
       return { ...machine, policy: { ...machine.policy, portCheck: event.portCheck } };
+    case 'releaseCheckChanged':
+      return { ...machine, policy: { ...machine.policy, releaseCheck: event.releaseCheck } };
     case 'drained':
       return { ...machine, drain: 'complete' };
     case 'leaseRenewed':
@@ -305,7 +307,7 @@ function mergeContainer(machine: TaskMachine, observed: ContainerInfo | undefine
 
 /** Derives the state machine's policy. A task without a template can only be stopped and removed. */
 export function taskPolicy(
-  { NetworksAttachments = [] }: AssignedTask,
+  { NetworksAttachments = [], ReleaseCheck }: AssignedTask,
   template: TaskTemplate | undefined,
   hasLoadBalancers: boolean,
 ): TaskPolicy {
@@ -323,6 +325,7 @@ export function taskPolicy(
     ...(labelValue({ Labels: template?.ServiceLabels }, 'ruche.may-complete') && { mayComplete: true }),
     ...(isUnpinned && { reportsImage: true }),
     ...(probes.length > 0 && { probes }),
+    ...(ReleaseCheck && { releaseCheck: ReleaseCheck }),
     ...(hasHttpRoutes(template?.ServiceLabels) && { requestWaitMs: stopGraceMs(template) }),
     // A standby may have taken over while this node was away.
     restartsOffline:

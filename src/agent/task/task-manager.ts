@@ -361,6 +361,8 @@ export class TaskManager {
     if (isReassigned(entry.task, task)) this.#unassign(task.ID);
     entry.template = this.#assignments.templateOf(task) ?? entry.template;
     this.#dispatch(entry, { kind: 'desired', state: task.DesiredState });
+    if (!equalCanonical(task.ReleaseCheck, entry.machine.policy.releaseCheck))
+      this.#dispatch(entry, { kind: 'releaseCheckChanged', releaseCheck: task.ReleaseCheck });
     // The manager's status is older than the one already reported, for example after a restore. The agent's status is
     // authoritative.
     const { status } = entry.machine;

@@ -137,7 +137,8 @@ function formatHeading(change: ServiceChange): string {
 }
 
 function formatService(change: ServiceChange): string[] {
-  return [formatHeading(change), ...formatFields(change.Fields).map((line) => `    ${line}`)];
+  const check = change.Check === undefined ? [] : [paint('dim', printable(`Check: ${change.Check}`))];
+  return [formatHeading(change), ...[...formatFields(change.Fields), ...check].map((line) => `    ${line}`)];
 }
 
 /** Shows what a new service runs, how it is reached, what it mounts, and which privileges it has. */

@@ -22,9 +22,8 @@ export function discoveryLabels(
   const labels: Record<string, string> = {
     [COMPOSE_PROJECT_LABEL]: place.translation.model.name,
     [COMPOSE_SERVICE_LABEL]: key,
+    ...exposedPortsLabel(service),
   };
-  const ports = exposedPorts(service);
-  if (ports.length > 0) labels[EXPOSED_PORTS_LABEL] = ports.join(',');
 
   // A task that publishes a port is on the ingress network too, and Traefik would choose between the two at random.
   const isForTraefik = Object.keys(service.labels ?? {}).some((label) => /^traefik\.(http|tcp|udp)\./.test(label));
@@ -36,6 +35,12 @@ export function discoveryLabels(
   if (isContainerAlias(name)) return { ...labels, [CONTAINER_NAME_LABEL]: name };
   place.key('container_name').warn('The API socket does not find a task by a name that has a dot or looks like an ID.');
   return labels;
+}
+
+/** Returns the label with the ports in the keys `expose` and `ports`, if there are any. */
+export function exposedPortsLabel(service: ComposeService): Record<string, string> {
+  const ports = exposedPorts(service);
+  return ports.length === 0 ? {} : { [EXPOSED_PORTS_LABEL]: ports.join(',') };
 }
 
 /** Proxies use the lowest port, so the first one of a range in `expose` is enough. */

@@ -56,7 +56,7 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   env_file: 'translated',
   environment: 'translated',
   expose: {
-    note: 'This key only informs a proxy in the project. Services on one network can reach all ports of each other.',
+    note: 'This key only informs a proxy in the project, and the checks of a release. Services on one network can reach all ports of each other.',
   },
   external_links: (links) =>
     links.some((link) => link.includes(':'))

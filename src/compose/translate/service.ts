@@ -20,7 +20,7 @@ import { compact, own, unlessEmpty } from '../records.ts';
 import { translateContainer } from './container.ts';
 import { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
-import { discoveryLabels } from './discovery.ts';
+import { discoveryLabels, exposedPortsLabel } from './discovery.ts';
 import { reportUntranslatedKeys } from './keys.ts';
 import { type PlacedMount, translateMounts } from './mounts.ts';
 import { serviceNameOf } from './names.ts';
@@ -91,6 +91,8 @@ export function translateService(
       Image: withDefaultTag(image),
       ...container,
       Labels: {
+        // A deployment checks that a new task listens if the old one listened on an exposed port.
+        ...(service.expose !== undefined && exposedPortsLabel(service)),
         ...(hasSocketUser && discoveryLabels(key, service, Networks, place)),
         ...privateFilesLabel(files),
         ...writableFilesLabel(singleFiles),

@@ -1,5 +1,5 @@
 import { backupLabels } from '../backup/labels.ts';
-import { HOLD_LABEL, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { HOLD_LABEL, LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType, placementNodeType } from '../service/affinity-label.ts';
@@ -258,6 +258,15 @@ export const labelRegistry = {
     default: 'manual',
     description:
       'Sets when a canary is promoted: only by ruche rollout promote (manual), or also once all its tasks have run for this long without a failure.',
+  },
+  'ruche.update.compare': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_6,
+    privilege: 'none',
+    default: 'true',
+    description:
+      'Makes ruche deploy fail a release that no longer listens, responds to its routes or serves its visitors as the previous one did.',
   },
   'ruche.update.deadline': {
     scope: 'service',

@@ -232,6 +232,10 @@ export function taskNetworks(spec: ServiceSpec) {
   return fromTemplate.length > 0 ? fromTemplate : (spec.Networks ?? []);
 }
 
+export function usesHostNetwork(spec: ServiceSpec): boolean {
+  return taskNetworks(spec).some(({ Target }) => Target === 'host');
+}
+
 /** Returns the spec for a service's tasks. It includes the networks even if the client set them at the top level. */
 export function taskSpecOf(spec: ServiceSpec): TaskSpec {
   const fromTemplate = spec.TaskTemplate ?? {};

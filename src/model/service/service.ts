@@ -3,6 +3,7 @@ import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { RouteTransfer } from '../ingress/serving.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import { acceptSchedule, type CronState, isScheduled } from '../schedule/scheduled-job.ts';
+import type { ReleaseCheck } from '../stack/release-checks.ts';
 import { type ImagePin, imageReferenceOf, type PullCredentials, pinOf, type ServiceImage } from './image.ts';
 import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
@@ -65,6 +66,8 @@ export interface ServiceInternal extends InternalMeta {
   readonly Rollout?: Rollout;
   readonly Rebalance?: Rebalance;
   readonly Canary?: Canary;
+  /** What the new tasks of a deployment must do before they are ready. Read it with `releaseCheckOf`. */
+  readonly ReleaseCheck?: ReleaseCheck;
   /** Present while a host name or a path moves to or from this service. */
   readonly RouteTransfer?: RouteTransfer;
   readonly Run?: Run;

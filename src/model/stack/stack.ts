@@ -1,10 +1,11 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { PreviewSettings, PreviewState } from './preview.ts';
 import { parentStackOf } from './preview-name.ts';
+import type { ReleaseBaseline, ReleaseVerdict } from './release-checks.ts';
 import type { DataRollback, PreReleaseSnapshot, ReleaseSnapshot } from './release-data.ts';
 import type { RevisionSource } from './source.ts';
 
@@ -104,6 +105,8 @@ export interface ServiceProgress {
   readonly HasTouchedData?: true;
   /** Only a service that the release does not change has this: the number of its replicas that were already failing. */
   readonly FailingBefore?: number;
+  /** What worked before the release, and must still work afterward. */
+  readonly Baseline?: ReleaseBaseline;
 }
 
 /** The state machine of a stack's newest revision. See docs/decisions/61-stack-deployments.md. */
@@ -122,6 +125,8 @@ export interface Deployment {
   readonly Stopping?: number;
   /** Set once the removed services have stopped. The others must keep working until this store time. */
   readonly MonitorUntil?: Instant;
+  /** Set once all services are updated, if any of them has a baseline with routes. */
+  readonly Verdict?: ReleaseVerdict;
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
   readonly FailureLog?: FailureLog;
@@ -174,6 +179,10 @@ export function isInProgress(state: DeploymentState): boolean {
 
 export const stackKind: Kind<StoredStack, 'parent'> = {
   level: LEVEL_0_5,
+  features: ({ Deployment }) =>
+    Deployment.Services.some(({ Baseline }) => Baseline !== undefined)
+      ? [{ name: 'the comparison of releases', level: LEVEL_0_6 }]
+      : [],
   nameOf: (stack) => stack.Spec.Name,
   indexes: { parent: ({ Spec, Preview }) => Preview && parentStackOf(Spec.Name) },
   events: {

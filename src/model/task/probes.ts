@@ -95,7 +95,9 @@ function describeProbe(kind: ProbeKind, { State, Message, CannotRun }: ProbeStat
 /** Describes all probes of a task. */
 export function describeProbes({ Probes }: TaskStatus): string[] {
   const probes = probeKinds.flatMap((kind) => (Probes?.[kind] === undefined ? [] : describeProbe(kind, Probes[kind])));
-  return Probes?.Ports === undefined ? probes : [...probes, describePortCheck(Probes.Ports)];
+  if (Probes?.Ports !== undefined) probes.push(describePortCheck(Probes.Ports));
+  if (Probes?.Release !== undefined) probes.push(`release check: ${Probes.Release.Message}`);
+  return probes;
 }
 
 function describePortCheck({ Message, CannotRun }: ProbeStatus): string {
@@ -119,7 +121,8 @@ export function probeProblem(status: TaskStatus): string | undefined {
     const probe = Probes[kind];
     if (probe?.CannotRun) return describeProbe(kind, probe);
   }
-  const { Readiness, Ports } = Probes;
+  const { Readiness, Ports, Release } = Probes;
   if (Readiness !== undefined && Readiness.State !== 'passing') return `not ready: ${Readiness.Message}`;
-  return Ports?.CannotRun ? describePortCheck(Ports) : closedPortProblem(status);
+  const portProblem = Ports?.CannotRun ? describePortCheck(Ports) : closedPortProblem(status);
+  return portProblem ?? (Release && `not ready: ${Release.Message}`);
 }

@@ -49,6 +49,8 @@ export interface PortCheckStatus extends ProbeStatus {
 
 export interface ProbeStatuses extends Readonly<Partial<Record<ProbeKind, ProbeStatus>>> {
   readonly Ports?: PortCheckStatus;
+  /** The comparison with the previous release. A task has it only until it is first ready. */
+  readonly Release?: ProbeStatus;
 }
 
 export interface TaskStatus {

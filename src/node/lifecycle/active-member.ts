@@ -8,17 +8,26 @@ import {
   type SessionClusterInfo,
   type TaskImage,
 } from '../../agent/index.ts';
-import type { ImagesPort } from '../../api/index.ts';
-import { type Instant, messageOf, waitUntil } from '../../base/index.ts';
+import { examinationMethod, type ImagesPort } from '../../api/index.ts';
+import { type Instant, messageOf, waitUntil, withTimeout } from '../../base/index.ts';
 import type { ImageResolver } from '../../control/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import type { History, HistoryHealth } from '../../history/index.ts';
 import type { ImageSource } from '../../images/index.ts';
 import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { ClusterId, Node, NodeId, NodeRole, OwnHealth, Task } from '../../model/index.ts';
+import type {
+  ClusterId,
+  Node,
+  NodeExamination,
+  NodeId,
+  NodeQuery,
+  NodeRole,
+  OwnHealth,
+  Task,
+} from '../../model/index.ts';
 import { hostRanges } from '../../network/index.ts';
-import type { RemoteManager } from '../../rpc/index.ts';
+import { callNode, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
@@ -97,6 +106,8 @@ export interface MemberReport {
 
 /** How long `rejoin` waits for a session with a manager. */
 const REJOIN_TIMEOUT_MS = 15_000;
+/** How long a node may take to respond to a query about its tasks, in addition to the time that they get. */
+const EXAMINATION_MARGIN_MS = 5_000;
 
 /**
  * A running swarm member. It starts and stops the member's parts in order, and passes the cluster's updates to them. The
@@ -165,6 +176,7 @@ export class ActiveMember {
           },
           taskLogs: (...request) => this.taskLogs(...request),
           readTaskUsage: taskUsageReader(context.wall, (...request) => this.usage.query(...request)),
+          examineNode: (...call) => this.examineNode(...call),
           onForbidden: (by) => {
             if (!this.#isStopping) connections.reconnectTo(by);
           },
@@ -398,6 +410,26 @@ export class ActiveMember {
     else if (sessionOwner === undefined || sessionOwner === this.#member.nodeId)
       yield* manager.dispatcher.taskLogs(nodeId, taskId, options, signal);
     else yield* remoteTaskLogs(this.#connections.peers, sessionOwner, { nodeId, taskId, options }, signal);
+  }
+
+  /** Probes some tasks of this node, and then reads the latest requests of its proxy. */
+  async examineLocally({ tasks, timeoutMs, trafficOf }: NodeQuery): Promise<NodeExamination> {
+    const agent = this.#agent;
+    if (agent === undefined) throw agentError('agent-stopped');
+    const examined = await Promise.all(tasks.map((query) => agent.examine(query, timeoutMs)));
+    return { tasks: examined, traffic: this.#proxy?.readRequests(trafficOf) ?? [] };
+  }
+
+  /** Has any node run `examineLocally`. It works only on a manager. */
+  async examineNode(nodeId: NodeId, query: NodeQuery, signal: AbortSignal): Promise<NodeExamination> {
+    if (nodeId === this.#member.nodeId) return await this.examineLocally(query);
+    const node = this.manager?.view().get('node', nodeId);
+    if (node === undefined) throw new Error('its node is no longer in the cluster');
+    const { clock } = this.#options.context;
+    const target = { clock, openTunnel: (inner: AbortSignal) => this.openTunnel(node, inner) };
+    const timeoutMs = EXAMINATION_MARGIN_MS + (query.tasks.length > 0 ? query.timeoutMs : 0);
+    const deadline = { what: () => new Error('its node does not respond'), timeoutMs, signal };
+    return await withTimeout(clock, deadline, (inner) => callNode(target, examinationMethod, query, inner));
   }
 
   /** Connects this manager to the API of another node. */

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/index.ts';
-import type { ImageResolver, LeaderIo, LogTailReader, UsageReader } from '../../control/index.ts';
+import type { ExamineNode, ImageResolver, LeaderIo, LogTailReader, UsageReader } from '../../control/index.ts';
 import { runCredentialHelper } from '../../distribution/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
 import { certificateIssuer } from '../../ingress/index.ts';
@@ -20,6 +20,7 @@ export function createLeaderIo(
   logs: TaskLogs,
   images: ImageResolver,
   usage: UsageReader,
+  examineNode: ExamineNode,
   runDirectory: string,
 ): LeaderIo {
   return {
@@ -29,6 +30,7 @@ export function createLeaderIo(
       registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),
     readLogTail: tailReader(logs),
     readUsage: usage,
+    examineNode,
   };
 }
 

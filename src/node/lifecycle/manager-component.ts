@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
-import { createLeaderJobs, type ImageResolver, type UsageReader } from '../../control/index.ts';
+import { createLeaderJobs, type ExamineNode, type ImageResolver, type UsageReader } from '../../control/index.ts';
 import { fetchExcerpt, History } from '../../history/index.ts';
 import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
@@ -26,6 +26,7 @@ export interface ManagerComponentOptions {
   readonly imageResolver: ImageResolver;
   readonly taskLogs: TaskLogs;
   readonly readTaskUsage: UsageReader;
+  readonly examineNode: ExamineNode;
   /** The manager addresses that the cluster last reported. */
   readonly managers: readonly RemoteManager[];
   /** The first Raft entry, if this node is bootstrapping a new swarm. */
@@ -235,7 +236,17 @@ function openHistory(
 
 function openManager(
   { clock, wall, random, log, fatal, metrics, version, leaderIo, configuration, node }: MemberContext,
-  { member, identity, bootstrap, onRemoved, peers, imageResolver, taskLogs, readTaskUsage }: ManagerComponentOptions,
+  {
+    member,
+    identity,
+    bootstrap,
+    onRemoved,
+    peers,
+    imageResolver,
+    taskLogs,
+    readTaskUsage,
+    examineNode,
+  }: ManagerComponentOptions,
   thread: RaftThread,
   history: History,
   onRestored: () => void,
@@ -268,7 +279,7 @@ function openManager(
     ...hooks,
     onApplied: (commit, view) => history.record(commit, view),
     jobs: createLeaderJobs({
-      ...createLeaderIo(wall, taskLogs, imageResolver, readTaskUsage, configuration.runDirectory),
+      ...createLeaderIo(wall, taskLogs, imageResolver, readTaskUsage, examineNode, configuration.runDirectory),
       ...leaderIo,
     }),
   });

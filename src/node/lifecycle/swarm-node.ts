@@ -25,7 +25,18 @@ import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.
 import type { History } from '../../history/index.ts';
 import type { ImageSource } from '../../images/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
-import type { Cluster, Node, NodeId, OwnHealth, SwarmSpec, Task, UsageQuery, UsageReport } from '../../model/index.ts';
+import type {
+  Cluster,
+  Node,
+  NodeExamination,
+  NodeId,
+  NodeQuery,
+  OwnHealth,
+  SwarmSpec,
+  Task,
+  UsageQuery,
+  UsageReport,
+} from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { hostInterfaces, withPort } from '../address.ts';
 import { nodeError } from '../errors.ts';
@@ -302,6 +313,18 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     const { member } = this.#supervisor;
     if (member === undefined) throw agentError('agent-stopped');
     return await member.usage.query(nodeId, query);
+  }
+
+  async examineNode(nodeId: NodeId, query: NodeQuery, signal: AbortSignal): Promise<NodeExamination> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.examineNode(nodeId, query, signal);
+  }
+
+  async examineLocally(query: NodeQuery): Promise<NodeExamination> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.examineLocally(query);
   }
 
   /** Resolves image tags while this node is a manager. */

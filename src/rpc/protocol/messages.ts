@@ -8,6 +8,7 @@ import {
   nodeDescription,
   nodeId,
   payload,
+  releaseCheck,
   serviceId,
   taskId,
   taskStatus,
@@ -58,6 +59,8 @@ const assignedTask = object(
     Hostname: text,
     /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
+    /** What the task must do before it is first ready. */
+    ReleaseCheck: releaseCheck,
   },
 );
 /** The fields of a task that its node needs to run it. */
@@ -71,7 +74,8 @@ export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
     a.ServiceID === b.ServiceID &&
     a.Slot === b.Slot &&
     equalCanonical(a.NetworksAttachments, b.NetworksAttachments) &&
-    equalCanonical(a.GenericResources, b.GenericResources)
+    equalCanonical(a.GenericResources, b.GenericResources) &&
+    equalCanonical(a.ReleaseCheck, b.ReleaseCheck)
   );
 }
 

@@ -134,11 +134,22 @@ const probeResult = {
 const probeStatus = object(probeResult, { CannotRun: oneOf(true) });
 const checkedPort = union('a port', port, matching<CheckedPort & string>('a port with HTTP/2', /^[1-9]\d{0,4}\/h2c$/));
 const routePorts = list(checkedPort, MAX_ROUTES_PER_SERVICE);
-const probeOrigin = object({
+const originFields = {
   Port: port,
   Host: matching<string>('a host name', /^[a-z0-9.-]{1,253}$/),
   Scheme: oneOf('http', 'https'),
-});
+};
+const probeOrigin = object(originFields);
+const routePath = matching<string>('the path of a route', /^\/[\w.~/-]*$/);
+const routeRequest = object({ ...originFields, Path: routePath }, { Prefix: routePath });
+export const releaseCheck = object(
+  {},
+  {
+    Listener: oneOf('required', 'if-exposed'),
+    Requests: list(routeRequest, MAX_ROUTES_PER_SERVICE),
+    IsSuperseded: oneOf(true),
+  },
+);
 const portCheckStatus = object({ ...probeResult, Open: routePorts, Closed: routePorts }, { CannotRun: oneOf(true) });
 const caveat = object({
   Kind: identifier<UserNamespaceCaveat['Kind']>(),
@@ -166,7 +177,13 @@ export const taskStatus = typed<TaskStatus>(
       IsFailing: oneOf(true),
       Probes: object(
         {},
-        { Readiness: probeStatus, Liveness: probeStatus, Primary: probeStatus, Ports: portCheckStatus },
+        {
+          Readiness: probeStatus,
+          Liveness: probeStatus,
+          Primary: probeStatus,
+          Ports: portCheckStatus,
+          Release: probeStatus,
+        },
       ),
     },
   ),

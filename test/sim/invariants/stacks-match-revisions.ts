@@ -83,13 +83,15 @@ function findMissingRun(view: View, stack: StoredStack): string | undefined {
   const record = stack.History.at(-1);
   if (record?.State !== 'deploying') return undefined;
   const listed = new Set(contentOf(view, stack, record.Number)?.Services.map(({ Spec }) => Spec.Name));
+  const hasChanges = record.Origin !== 'deploy' || stack.Deployment.Services.some(({ Action }) => Action !== 'none');
   const idle = servicesOf(view, stack).find((service) => {
     const { mode, image } = paramsOf(service.Spec);
     // A global service has no task while all nodes are drained.
     if (!listed.has(service.Spec.Name) || mode === 'global') return false;
-    // A release is not blamed for a service that it leaves alone, if it says what is wrong with that service.
+    // A release is not blamed for a service that it leaves alone, if it says what is wrong with that service. A
+    // deployment that changes nothing has no such excuse.
     const progress = stack.Deployment.Services.find(({ Name }) => Name === service.Spec.Name);
-    if (progress?.Action === 'none' && progress.Message !== undefined) return false;
+    if (hasChanges && progress?.Action === 'none' && progress.Message !== undefined) return false;
     if (isJob(service.Spec)) return !hasCompleted(view, service);
     // A task can end between the decision and its commit.
     return ![...view.tasksOfService(service.ID)].some(

@@ -2,8 +2,10 @@ import { type Instant, type Random, RucheError } from '../../../src/base/index.t
 import {
   acceptStackRequest,
   cancelDeployment,
+  examineServices,
   PLAN_STEPS,
   type PlanRequest,
+  planBaselineExamination,
   planDeployment,
   putIfUnchanged,
   requireStack,
@@ -22,6 +24,7 @@ import type { ScenarioEvent, SizedPlan } from '../plan/plan.ts';
 import type { ServiceParams, StackAction, StackMember } from '../plan/request.ts';
 import { pick, randomBetween, randomStream, withProbability } from '../virtual/index.ts';
 import { type ImageKind, imageReference } from '../world/images.ts';
+import { simulatedExamination } from '../world/leader-jobs.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
 import { secretContent } from './secrets.ts';
@@ -147,7 +150,13 @@ export async function sendStackAction(
     const volumes = examinesVolumes ? gatherVolumes(world, manager.view(), request.accepted) : undefined;
     const inputs = { random, caller: unrestrictedCaller(), timeoutMs: STACK_TIMEOUT_MS, volumes };
     const steps = world.seams.planSteps(PLAN_STEPS);
-    const plan = (view: View, now: Instant) => planDeployment(view, request, { ...inputs, now }, steps);
+    const draft = planDeployment(manager.view(), request, { ...inputs, now: manager.storeNow() }, steps);
+    const running = await examineServices(
+      planBaselineExamination(draft.view, draft.submission.changes),
+      async (_nodeId, query) => simulatedExamination(query),
+      new AbortController().signal,
+    );
+    const plan = (view: View, now: Instant) => planDeployment(view, request, { ...inputs, running, now }, steps);
 
     const { preparations } = plan(manager.view(), manager.storeNow()).proposed;
     const acknowledgeLedger = volumes && observeAnonymousLedger(world);

@@ -6,6 +6,7 @@ import {
   type TaskUsage,
   type VolumeIo,
 } from '../../../src/control/index.ts';
+import type { NodeExamination, NodeQuery, TaskQuery } from '../../../src/model/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -58,9 +59,20 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
     runCredentialHelper: (helper, _registry, signal) =>
       simulatedCall(environment, signal, () => ({ RegistryAuth: helper })),
     readLogTail: ({ ID }, _count, signal) => simulatedCall(environment, signal, () => [`log of ${ID}`]),
+    examineNode: (_nodeId, query, signal) => simulatedCall(environment, signal, () => simulatedExamination(query)),
     readUsage: (nodes, signal) =>
       simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
   });
+}
+
+/** Every task listens and responds, and no site has visitors. */
+export function simulatedExamination({ tasks }: NodeQuery): NodeExamination {
+  const examine = ({ requests }: TaskQuery) => ({
+    hasHealthCheck: false,
+    isListening: true,
+    responses: requests.map(() => 200),
+  });
+  return { tasks: tasks.map(examine), traffic: [] };
 }
 
 /** The memory limit of an autoscaled service. */

@@ -1,5 +1,5 @@
 import type { Cancel } from '../../../src/base/index.ts';
-import { checkedPorts } from '../../../src/control/index.ts';
+import { checkedPorts, releaseCheckOf } from '../../../src/control/index.ts';
 import {
   type CheckedPort,
   type ContainerId,
@@ -42,6 +42,10 @@ export interface ImageBehavior {
   readonly completes?: true;
   /** The ports on which the container listens. By default, it listens on all. */
   readonly ports?: readonly CheckedPort[];
+  /** The ports that the image exposes. */
+  readonly exposes?: readonly number[];
+  /** Returns the HTTP status of a response, given the time since the container started. The default is 200. */
+  readonly respond?: (path: string, ageMs: number) => number;
   /** The lasting result of the readiness probe. By default, the task reports none. */
   readonly readiness?: 'passing' | 'pending';
 }
@@ -54,6 +58,7 @@ export class FakeAgents {
   readonly #world: World;
   readonly #behaviors = new Map<string, ImageBehavior>();
   readonly #next = new Map<TaskId, { readonly state: TaskState; readonly cancel: Cancel }>();
+  readonly #startedAt = new Map<TaskId, number>();
   readonly #poweredOff = new Set<NodeId>();
 
   constructor(world: World) {
@@ -121,6 +126,26 @@ export class FakeAgents {
     return this.#behaviorOf(task).ports?.includes(port) ?? true;
   }
 
+  exposedPorts(task: Task): readonly number[] {
+    return this.#behaviorOf(task).exposes ?? [];
+  }
+
+  /** Returns the status with which a task responds to a request. */
+  respond(task: Task, path: string): number {
+    const now = this.#world.clock.now();
+    return this.#behaviorOf(task).respond?.(path, now - (this.#startedAt.get(task.ID) ?? now)) ?? 200;
+  }
+
+  /** Returns the status of a task's release check, unless it has none or passes it. */
+  #checkRelease(task: Task): ProbeStatus | undefined {
+    const { Listener, Requests = [], IsSuperseded } = releaseCheckOf(this.#world.view, task) ?? {};
+    const mustListen = Listener === 'required' || (Listener === 'if-exposed' && this.exposedPorts(task).length > 0);
+    if (IsSuperseded) return task.Status.Probes?.Release;
+    if (mustListen && this.#behaviorOf(task).ports?.length === 0) return { State: 'pending', Message: 'no port' };
+    const failed = Requests.map(({ Path }) => this.respond(task, Path)).find((status) => status >= 500);
+    return failed === undefined ? undefined : { State: 'pending', Message: `HTTP status ${failed}` };
+  }
+
   #behaviorOf({ ServiceID, Internal }: Task): ImageBehavior {
     const image = this.#world.view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec?.Image ?? '';
     return this.#behaviors.get(image) ?? {};
@@ -179,9 +204,7 @@ export class FakeAgents {
       case 'ready':
         return task.DesiredState === 'ready' ? undefined : { state: 'starting', afterMs: 0 };
       case 'starting':
-        if (task.Status.Probes?.Ports?.State === 'pending') return undefined;
-        if (task.Status.Probes?.Readiness?.State === 'pending') return undefined;
-        return { state: behavior.exitsAfterMs === 0 ? exitState : 'running', afterMs: behavior.startMs ?? 500 };
+        return stepOfStartingTask(task, behavior, exitState);
       case 'running':
         return behavior.exitsAfterMs === undefined ? undefined : { state: exitState, afterMs: behavior.exitsAfterMs };
       default:
@@ -193,16 +216,20 @@ export class FakeAgents {
     const task = this.#world.view.get('task', id);
     if (task === undefined || taskStateOrder[state] <= taskStateOrder[task.Status.State]) return;
     const now = this.#world.clock.now();
+    if (state === 'starting') this.#startedAt.set(id, now);
     const Ports = state === 'running' ? this.#checkPorts(task) : undefined;
+    const Release = state === 'running' ? this.#checkRelease(task) : task.Status.Probes?.Release;
     const readiness = state === 'running' ? this.#behaviorOf(task).readiness : undefined;
     const template = this.#world.view.template(task.ServiceID, task.Internal.SpecVersion);
     const isMember = state === 'running' && hasPrimaryProbe(template?.Spec.ContainerSpec);
     const Probes = {
       ...(isMember && { Primary: STANDBY }),
       ...(Ports && { Ports }),
+      ...(Release && { Release }),
       ...(readiness && { Readiness: { State: readiness, Message: readiness } }),
     };
-    const State = Ports?.State === 'pending' || readiness === 'pending' ? 'starting' : state;
+    const isHeld = Ports?.State === 'pending' || readiness === 'pending' || Release !== undefined;
+    const State = state === 'running' && isHeld ? 'starting' : state;
     const object: Task = {
       ...task,
       Status: {
@@ -210,11 +237,18 @@ export class FakeAgents {
         State,
         Message: State,
         ...(State === 'complete' && this.#behaviorOf(task).completes && { Reason: 'completed' }),
-        ...((Ports || readiness || isMember) && { Probes }),
+        ...((Ports || Release || readiness || isMember) && { Probes }),
         ...(isMember && { ContainerStatus: { ContainerID: `container-${id}` as ContainerId } }),
       },
       Internal: observedAt(task, State, now),
     };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }
+}
+
+function stepOfStartingTask({ Status: { Probes } }: Task, behavior: ImageBehavior, exitState: TaskState) {
+  const { exitsAfterMs, startMs = 500 } = behavior;
+  if (Probes?.Ports?.State === 'pending' || Probes?.Readiness?.State === 'pending') return undefined;
+  if (Probes?.Release !== undefined && exitsAfterMs !== undefined) return { state: exitState, afterMs: exitsAfterMs };
+  return { state: exitsAfterMs === 0 ? exitState : 'running', afterMs: startMs };
 }

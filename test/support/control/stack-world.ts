@@ -6,6 +6,7 @@ import {
   type DeploymentPlan,
   latestRecord,
   type PlanRequest,
+  planBaselineExamination,
   planDeployment,
   type Submission,
   servicesOfStack,
@@ -13,6 +14,7 @@ import {
   type VolumeInputs,
 } from '../../../src/control/index.ts';
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
+import type { ExaminationPlan, Examinations } from '../../../src/control/stacks/deployment/comparison/examine.ts';
 import {
   type ContainerSpec,
   featureLevels,
@@ -149,10 +151,15 @@ export class StackWorld extends World {
     return this.record;
   }
 
+  /** Returns how the running release behaves. In a world without this method, releases are not compared. */
+  examine?(plan: ExaminationPlan): Examinations;
+
   /** Plans a request for any stack, and commits the plan. */
   submit(request: PlanRequest, timeoutMs?: number): StartedPlan {
     const context = { now: this.clock.now(), random: this.random };
-    const inputs = { ...context, caller: unrestrictedCaller('alice'), timeoutMs, volumes: this.volumeInputs };
+    const gathered = { ...context, caller: unrestrictedCaller('alice'), timeoutMs, volumes: this.volumeInputs };
+    const changes = () => planDeployment(this.view, request, gathered).submission.changes;
+    const inputs = { ...gathered, running: this.examine?.(planBaselineExamination(this.view, changes())) };
     // As in the API, the user sees the findings of the first plan.
     const { proposed: first, findings } = planDeployment(this.view, request, inputs);
     this.apply(first.preparations);

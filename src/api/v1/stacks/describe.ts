@@ -123,7 +123,9 @@ export function describeDeployment(view: View, stack: StoredStack, record: Revis
   return {
     Index: stack.Internal.Revision,
     Revision: describeRecord(record),
-    Services: (deployment?.Services ?? []).map((entry) => describeProgress(view, entry)),
+    Services: (deployment?.Services ?? []).map((entry) =>
+      describeProgress(view, withPendingVerdict(entry, deployment)),
+    ),
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
     ...(advice && { Advice: { Message: advice.message, StartPeriodSeconds: Math.ceil(advice.startPeriodMs / 1_000) } }),
@@ -174,6 +176,13 @@ function describeWarnings(view: View, { Services }: Deployment): Pick<Deployment
 
 function describeRecord({ Notes = [], Snapshots: _internal, ...record }: RevisionRecord): RevisionInfo {
   return { ...record, Notes: [...Notes] };
+}
+
+/** A service whose tasks are ready is not done from the user's point of view while its routes respond with errors. */
+function withPendingVerdict(entry: ServiceProgress, deployment: Deployment | undefined): ServiceProgress {
+  const regressions = deployment?.Verdict?.State === 'pending' ? deployment.Verdict.Regressions : [];
+  const isWaiting = entry.State === 'done' && regressions.some(({ Service }) => Service === entry.Name);
+  return isWaiting ? { ...entry, State: 'rolling' } : entry;
 }
 
 function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus['Services'][number] {

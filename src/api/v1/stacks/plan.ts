@@ -123,6 +123,7 @@ function describeChange(
   const Reason = reason ?? dataStop;
   const { order, parallelism } = updatePolicy(spec);
   const Canary = submission.canaries?.get(name);
+  const Check = submission.checks?.get(name);
   return {
     Name: name,
     Action: action,
@@ -134,6 +135,7 @@ function describeChange(
     ...(replaced > 0 &&
       !onlyMoves(change) &&
       !isJob(spec) && { Rollout: { Order: order, Parallelism: parallelism, ...(Canary && { Canary }) } }),
+    ...(Check && { Check }),
     Fields: fields.map((field) => (changedManually.has(field.Field) ? { ...field, OverwritesManual: true } : field)),
   };
 }

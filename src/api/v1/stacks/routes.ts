@@ -133,6 +133,7 @@ async function deploy(
     request: { kind: 'deploy', accepted: pinned, sent: body },
     inputs: { volumes: data.volumes, localNode, hosts, findings },
     timeoutSeconds,
+    comparesRelease: true,
     beforeWrites: data.adopt,
     filePolicy: {
       resolution: body.FileConflicts,

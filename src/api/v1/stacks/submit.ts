@@ -3,10 +3,12 @@ import { type Plan, type PlanQuery, planObstacle } from '../../../contract/index
 import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   type Caller,
+  examineServices,
   findingsAbout,
   hasStartRequirements,
   type PlanInputs,
   type PlanRequest,
+  planBaselineExamination,
   planDeployment,
   visibleView,
 } from '../../../control/index.ts';
@@ -29,6 +31,8 @@ export interface SubmitRequest {
   /** What the handler has gathered from the registries and the nodes. */
   readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings'>;
   readonly timeoutSeconds?: number | undefined;
+  /** Examines the running versions of the changed services, so that the release can be compared with them. */
+  readonly comparesRelease?: boolean;
   /** Leaves the prediction out of a dry run. */
   readonly skipsFit?: boolean;
   /** Without it, the files in the volumes of project directories are not checked. */
@@ -82,7 +86,7 @@ async function submit(
   ports: ApiPorts,
   checkFit: FitChecker,
   exchange: Exchange<keyof PlanQuery>,
-  { request, inputs, timeoutSeconds, skipsFit, filePolicy, beforeWrites }: SubmitRequest,
+  { request, inputs, timeoutSeconds, skipsFit, comparesRelease, filePolicy, beforeWrites }: SubmitRequest,
 ): Promise<Plan> {
   const { swarm, random } = ports;
   const { signal } = exchange;
@@ -90,10 +94,11 @@ async function submit(
   // Only the operators of a stack get this far, and they can inspect its services anyway.
   const showsValues = booleanParameter(exchange, 'show-values');
   const timeoutMs = timeoutSeconds ? timeoutSeconds * 1_000 : undefined;
-  const decide = (view: View, now: Instant): DeploymentPlan => {
+  const decide = (view: View, now: Instant, running?: PlanInputs['running']): DeploymentPlan => {
     if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
     const decided = planDeployment(view, request, {
       ...inputs,
+      running,
       now,
       random,
       timeoutMs,
@@ -106,7 +111,11 @@ async function submit(
     return decided;
   };
 
-  const planned = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
+  // The first plan authorizes the request, and finds the services that change. Only those get requests.
+  const draft = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
+  const running = comparesRelease ? await examineRunningRelease(ports, draft, signal) : undefined;
+  const planned =
+    running === undefined ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), running);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
@@ -129,11 +138,21 @@ async function submit(
   await beforeWrites?.();
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
   await commit(swarm, signal, 'the stack', (view, now) => {
-    const decided = decide(view, now);
+    const decided = decide(view, now, running);
     if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
     // The response must describe what is deployed. From here on, the loop notices changes by others.
     if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
     return decided.submission.transaction ?? { preconditions: [], changes: [] };
   });
   return plan;
+}
+
+async function examineRunningRelease(
+  { examiner }: ApiPorts,
+  { view, submission }: DeploymentPlan,
+  signal: AbortSignal,
+): Promise<PlanInputs['running']> {
+  if (examiner === undefined || submission.transaction === undefined) return undefined;
+  const plan = planBaselineExamination(view, submission.changes);
+  return await examineServices(plan, (...call) => examiner.examineNode(...call), signal);
 }

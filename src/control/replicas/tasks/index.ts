@@ -19,6 +19,7 @@ export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type 
 export { constraintsOf, isEligibleForGlobal, mayRunGlobal, placementChanged } from './placement.ts';
 export { awaitsPreStop } from './pre-stop.ts';
 export { claimsPrimary, describeMissingPrimary, findPrimary, isPrimary, needsPrimary, roleOf } from './primary.ts';
+export { releaseCheckOf } from './release-check.ts';
 export {
   countedAttempts,
   finalTask,

@@ -107,8 +107,8 @@ export function handleOverdueTasks(
 ): Transaction | undefined {
   const deadline = formatDuration(msToNanos(rolloutDeadlineMs(view, service) ?? 0));
   return handleFailures(view, service, overdue, context, (task) => {
-    const { Readiness, Ports } = view.get('task', task)?.Status.Probes ?? {};
-    const isStarted = (Readiness ?? Ports) !== undefined;
+    const { Readiness, Ports, Release } = view.get('task', task)?.Status.Probes ?? {};
+    const isStarted = (Readiness ?? Ports ?? Release) !== undefined;
     return `because task ${task} did not ${isStarted ? 'become ready' : 'start'} within ${deadline}`;
   });
 }

@@ -193,10 +193,11 @@ function withSpecs(
     PreviousSpecUnfinished: _previousUnfinished,
     KeepsCompletion,
     CompletedBeforeRestore,
+    ReleaseCheck,
     ...internal
   } = service.Internal;
-  const keepsCompletion =
-    (KeepsCompletion || CompletedBeforeRestore) &&
+  const keepsTasks =
+    (KeepsCompletion || CompletedBeforeRestore || ReleaseCheck) &&
     haveSameContainers(service.Spec, current.spec) &&
     isSameImage(service.Internal.Image, current.image);
   return {
@@ -209,8 +210,9 @@ function withSpecs(
       ...(previous?.credentials && { PreviousCredentials: previous.credentials }),
       ...(current.image && { Image: current.image }),
       ...(previous?.image && { PreviousImage: previous.image }),
-      ...(keepsCompletion && KeepsCompletion && { KeepsCompletion }),
-      ...(keepsCompletion && CompletedBeforeRestore && { CompletedBeforeRestore }),
+      ...(keepsTasks && KeepsCompletion && { KeepsCompletion }),
+      ...(keepsTasks && CompletedBeforeRestore && { CompletedBeforeRestore }),
+      ...(keepsTasks && ReleaseCheck && { ReleaseCheck }),
       ...flags,
     },
   };

@@ -121,6 +121,7 @@ export function rollBack(
     Image: _image,
     PreviousSpecVersion: _before,
     Rollout: _failed,
+    ReleaseCheck: _check,
     Canary: _canary,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,

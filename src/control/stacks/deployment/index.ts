@@ -3,12 +3,16 @@
  *
  * - `plan/` decides what a request will change. Start with `plan-deployment.ts`, and its list of steps in `steps.ts`.
  * - `rollout/` is the leader's loop. It updates the services in order, watches them, and rolls a failed release back.
+ * - `comparison/` compares a release with the one before it: whether it listens, responds and serves its visitors.
  * - `revisions/` reads stored revisions, and compares them with the live services.
  *
  * Two other changes to a stack need no deployment: `variables.ts` stores the variables of `ruche env`, and `rotation.ts` rotates a
  * secret or a config. `trash.ts` brings a removed stack back.
  */
 
+export { planBaselineExamination } from './comparison/baseline.ts';
+export { type ExamineNode, examineServices } from './comparison/examine.ts';
+export { releaseVerdictJob } from './comparison/verdict.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/accept-request.ts';
 export { manualChanges, onlyMoves, taskEffects } from './plan/change-effects.ts';
 export { checksBeforeColocation } from './plan/colocation.ts';

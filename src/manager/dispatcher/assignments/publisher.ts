@@ -1,5 +1,12 @@
-import type { NetworkId, Node, NodeId, TaskId } from '../../../model/index.ts';
-import type { Changed } from '../../../store/index.ts';
+import {
+  compareStates,
+  type NetworkId,
+  type Node,
+  type NodeId,
+  type Service,
+  type TaskId,
+} from '../../../model/index.ts';
+import type { Changed, View } from '../../../store/index.ts';
 import { EndpointUpdates } from '../endpoints/updates.ts';
 import type { DispatcherOptions } from '../options.ts';
 import { isSameForAgent, type Session } from '../sessions/session.ts';
@@ -14,12 +21,14 @@ export interface AssignmentPublisherOptions extends DispatcherOptions {
 
 /** Maps store changes to the sessions that they affect, to update each agent's tasks, templates and records. */
 export class AssignmentPublisher {
+  readonly #view: View;
   readonly #sessions: SessionTable;
   readonly #sender: AssignmentSender;
   readonly #networks: EndpointUpdates;
 
   constructor(options: AssignmentPublisherOptions) {
     const { view, sessions } = options;
+    this.#view = view;
     this.#sessions = sessions;
     this.#sender = new AssignmentSender({ ...options, recordsFor: (session) => this.#networks.recordsFor(session) });
     this.#networks = new EndpointUpdates(view, () => sessions.values(), this.#sender);
@@ -67,6 +76,8 @@ export class AssignmentPublisher {
     } else if (changed.table === 'template' && changed.before !== undefined && changed.after !== undefined) {
       // This happens only when a service's labels or credentials change, and takes 1 ms for 10,000 sessions.
       for (const session of this.#sessions.values()) this.#sender.markTemplate(session, changed.id);
+    } else if (changed.table === 'service' && changed.before !== undefined && changed.after !== undefined) {
+      this.#markCheckedTasks(changed.before, changed.after);
     } else if (changed.table === 'node' && changed.after !== undefined) {
       const { before, after } = changed;
       const session = this.#sessions.get(after.ID);
@@ -77,6 +88,15 @@ export class AssignmentPublisher {
 
   flushSoon(): void {
     this.#sender.flushSoon();
+  }
+
+  /** Marks the tasks that have yet to become ready, if the change of their service can affect their release check. */
+  #markCheckedTasks(before: Service, after: Service): void {
+    const [earlier, later] = [before.Internal.ReleaseCheck, after.Internal.ReleaseCheck];
+    if (earlier === undefined && later === undefined) return;
+    if (earlier !== undefined && later !== undefined && before.Version.Index === after.Version.Index) return;
+    for (const { ID, NodeID, Status } of this.#view.tasksOfService(after.ID))
+      if (compareStates(Status.State, 'running') < 0) this.#markTask(NodeID, ID);
   }
 
   #markTask(nodeId: NodeId | undefined, taskId: TaskId): void {

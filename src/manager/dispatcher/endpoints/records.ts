@@ -273,7 +273,8 @@ function isPublishedEarly(view: View, task: Task): boolean {
   const isUnready = Status.State === 'running' && Status.IsFailing !== true && failsReadiness(Status);
   if (!(Status.State === 'starting' || isUnready) || isWithdrawn(view, task)) return false;
   // The members of a clustered application may have to resolve each other before they open their ports.
-  const { Ports, Readiness } = Status.Probes ?? {};
+  const { Ports, Readiness, Release } = Status.Probes ?? {};
+  if (Release !== undefined) return true;
   if (Ports !== undefined && (Readiness === undefined || Readiness.State === 'passing')) return true;
   const service = view.get('service', ServiceID);
   return service !== undefined && publishesUnhealthyTasks(service.Spec);

@@ -1,5 +1,6 @@
 import type { Instant } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
+import { releaseCheckOf } from '../../../control/index.ts';
 import {
   compareStates,
   type EndpointRecord,
@@ -237,7 +238,7 @@ export class Session {
     this.#hasDirtyTemplates = false;
     const tasks: AssignedTask[] = [];
     for (const task of view.tasksOfNode(this.nodeId)) {
-      const assigned = toAssigned(task, this.nodeId);
+      const assigned = assignmentOf(view, task, this.nodeId);
       if (assigned !== undefined) tasks.push(withLogSignature(view, assigned));
     }
     const templates: TaskTemplate[] = [];
@@ -366,7 +367,14 @@ export function isSameForAgent(before: Task, after: Task): boolean {
 /** Returns a task as it is sent to the agent, or `undefined` if the task is not assigned to this node. */
 function assignedTask(view: View, nodeId: NodeId, taskId: TaskId): AssignedTask | undefined {
   const task = view.get('task', taskId);
-  return task === undefined ? undefined : toAssigned(task, nodeId);
+  return task === undefined ? undefined : assignmentOf(view, task, nodeId);
+}
+
+/** Like `toAssigned`, but it adds what depends on the task's service. */
+function assignmentOf(view: View, task: Task, nodeId: NodeId): AssignedTask | undefined {
+  const assigned = toAssigned(task, nodeId);
+  const ReleaseCheck = assigned && releaseCheckOf(view, task);
+  return assigned && ReleaseCheck ? { ...assigned, ReleaseCheck } : assigned;
 }
 
 /** Lets the node prove where a task's log belongs after the task has been deleted. One-off tasks leave no log behind. */

@@ -27,7 +27,8 @@ export function exchangeOf({ target, origin }: ProbeRequest): Exchange | undefin
   const hostHeaders = origin
     ? [`Host: ${origin.Host}`, `X-Forwarded-Host: ${origin.Host}`, `X-Forwarded-Proto: ${origin.Scheme}`]
     : [`Host: localhost:${target.port}`];
-  const headers = [...hostHeaders, 'User-Agent: ruche-probe', 'Accept: */*', 'Connection: close'];
+  const prefixHeaders = origin?.Prefix === undefined ? [] : [`X-Forwarded-Prefix: ${origin.Prefix}`];
+  const headers = [...hostHeaders, ...prefixHeaders, 'User-Agent: ruche-probe', 'Accept: */*', 'Connection: close'];
   return { request: `GET ${target.path} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`, parse: parseHttp };
 }
 

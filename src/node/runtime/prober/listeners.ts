@@ -8,6 +8,7 @@ import { openInNetwork } from '../../../os/index.ts';
 const LOCAL_ADDRESS = /^([0-9A-F]{8}|[0-9A-F]{32}):([0-9A-F]{4})$/;
 /** The engine's DNS server listens inside the container, but it is no part of the application. */
 const EMBEDDED_DNS = '127.0.0.11';
+const LOOPBACK = /^(127\.|\[::1\]|\[::ffff:127\.)/;
 const TABLES = ['/proc/thread-self/net/tcp', '/proc/thread-self/net/tcp6'];
 /** This covers about 200 sockets. The kernel lists the listening ones first. */
 const MAX_TABLE_BYTES = 32_768;
@@ -35,6 +36,16 @@ export function describeListeners(entries: readonly string[], port: number): str
   const onPort = listeners.filter((each) => each.port === port);
   if (onPort.length === 0) return `${found}, so check ruche.http.port`;
   return onPort.some(({ host }) => host === '0.0.0.0') ? found : `${found}, but the proxy needs 0.0.0.0:${port}`;
+}
+
+/**
+ * Returns the ports on which other machines can connect to a task.
+ *
+ * @param entries The local addresses of the task's listening sockets, in the format of /proc/net/tcp.
+ */
+export function reachablePorts(entries: readonly string[]): number[] {
+  const listeners = entries.flatMap((entry) => parseListener(entry) ?? []);
+  return listeners.filter(({ host }) => !LOOPBACK.test(host)).map(({ port }) => port);
 }
 
 function parseListener(entry: string): { readonly host: string; readonly port: number } | undefined {

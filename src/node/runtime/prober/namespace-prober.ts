@@ -5,7 +5,7 @@ import { formatMs, messageOf, unreachable } from '../../../base/index.ts';
 import { isRouteHost } from '../../../model/index.ts';
 import { type FilterInstruction, NativeSocket, SystemCallError } from '../../../os/index.ts';
 import { type Exchange, exchangeOf, type Reply } from './exchange.ts';
-import { describeListeners, readListeners } from './listeners.ts';
+import { describeListeners, reachablePorts, readListeners } from './listeners.ts';
 
 /**
  * Accepts only packets from the loopback device. No other machine can then complete a connection, even if the task changes its routes
@@ -18,10 +18,15 @@ const LOOPBACK_ONLY: readonly FilterInstruction[] = [
   [0x06, 0, 0, 0], // Drop.
 ];
 
+const USES_NODE_NETWORK = "the task uses the node's network";
+
 const READ_BYTES = 2_048;
 /** The limit for a head, and again for a body. A server that sends single bytes must not keep the daemon busy. */
 const MAX_READS = 64;
 const BODY_WAIT_MS = 1_000;
+
+/** A probe that connects to a port. */
+type PortRequest = ProbeRequest & { readonly target: { readonly port: number } };
 
 type Sandbox = NonNullable<ProbeRequest['sandbox']>;
 
@@ -31,15 +36,19 @@ export class NamespaceProber implements Prober {
   #sockets = new Set<NativeSocket>();
 
   async probe(request: ProbeRequest): Promise<ProbeResult> {
-    const { sandbox, origin } = request;
+    const { sandbox, origin, target } = request;
     if (sandbox === undefined || !sandbox.path.startsWith('/') || !isIPv4(sandbox.address))
       return error('the engine reports no network namespace for the task');
     if (origin !== undefined && !isRouteHost(origin.Host)) return error('the host name of the route is invalid');
+    if (target.protocol === 'listener') return await findListener(sandbox, target.ports);
+    return await this.#connect({ ...request, target }, sandbox);
+  }
+
+  async #connect(request: PortRequest, sandbox: Sandbox): Promise<ProbeResult> {
     const sockets = this.#sockets;
     let socket: NativeSocket | undefined;
     try {
-      if (statSync(sandbox.path).ino === statSync('/proc/self/ns/net').ino)
-        return error("the task uses the node's network");
+      if (isNodeNetwork(sandbox)) return error(USES_NODE_NETWORK);
       socket = await NativeSocket.open({ family: 'ipv4', type: 'stream', namespace: sandbox.path });
       socket.attachFilter(LOOPBACK_ONLY);
     } catch (cause) {
@@ -61,8 +70,24 @@ export class NamespaceProber implements Prober {
   }
 }
 
+/** Throws if the namespace is gone. */
+function isNodeNetwork({ path }: Sandbox): boolean {
+  return statSync(path).ino === statSync('/proc/self/ns/net').ino;
+}
+
+async function findListener(sandbox: Sandbox, ports: readonly number[] | undefined): Promise<ProbeResult> {
+  try {
+    if (isNodeNetwork(sandbox)) return error(USES_NODE_NETWORK);
+    const found = reachablePorts(await readListeners(sandbox.path)).find((port) => ports?.includes(port) ?? true);
+    if (found === undefined) return failure('the task listens on no port that others can reach');
+    return { outcome: 'success', message: `the task listens on port ${found}` };
+  } catch (cause) {
+    return error(`cannot list the sockets in the task's network namespace: ${messageOf(cause)}`);
+  }
+}
+
 /** Takes ownership of the socket. The timeout applies to the connection, and again to the response. */
-async function runProbe(socket: NativeSocket, sandbox: Sandbox, request: ProbeRequest): Promise<Reply> {
+async function runProbe(socket: NativeSocket, sandbox: Sandbox, request: PortRequest): Promise<Reply> {
   const { target, timeoutMs } = request;
   const exchange = exchangeOf(request);
   let reply: Reply | undefined;
@@ -109,9 +134,9 @@ async function discardBody(socket: NativeSocket): Promise<void> {
   socket.close();
 }
 
-function describeReply({ target: { port, protocol }, timeoutMs }: ProbeRequest, reply: Reply): ProbeResult {
+function describeReply({ target: { port, protocol }, timeoutMs }: PortRequest, reply: Reply): ProbeResult {
   if (typeof reply === 'number')
-    return { outcome: reply < 400 ? 'success' : 'failure', message: `HTTP status ${reply}` };
+    return { outcome: reply < 400 ? 'success' : 'failure', message: `HTTP status ${reply}`, status: reply };
   if (reply === 'connected') return { outcome: 'success', message: `port ${port} accepts connections` };
   if (protocol === 'h2c')
     return failure(
@@ -129,7 +154,7 @@ function describeReply({ target: { port, protocol }, timeoutMs }: ProbeRequest, 
   }
 }
 
-async function describeError(request: ProbeRequest, sandbox: Sandbox, cause: unknown): Promise<ProbeResult> {
+async function describeError(request: PortRequest, sandbox: Sandbox, cause: unknown): Promise<ProbeResult> {
   if (!(cause instanceof SystemCallError)) return error(messageOf(cause));
   const { port, protocol } = request.target;
   const reason = `${cause.reason} on port ${port}`;

@@ -16,13 +16,13 @@ import {
   pinnedHostname,
   runsOnAnyNode,
   type ServiceSpec,
+  usesHostNetwork,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { fitsTogether } from '../../../placement/scheduler/index.ts';
 import { findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { GroupBuilder, type NodeGroup } from './group-builder.ts';
-import { usesHostNetwork } from './node-local-calls.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { findNeeds, isProxyBackend, listNames, type Need, usesSwarmApi } from './single-host-needs.ts';
 import {

@@ -14,12 +14,13 @@ import {
   type RevisionService,
   type ServiceSpec,
   taskNetworks,
+  usesHostNetwork,
 } from '../../../../model/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
 import { mountsOf } from '../../../volumes/records/index.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { dnsNamesOf, settingsOf } from '../revisions/service-names.ts';
-import { gatewayNamesOf, isLoopbackHost, logAddressOf, usesHostNetwork } from './node-local-calls.ts';
+import { gatewayNamesOf, isLoopbackHost, logAddressOf } from './node-local-calls.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { isProxy, isProxyBackend, listNames } from './single-host-needs.ts';
 

@@ -15,7 +15,10 @@ export function endEarlierDeployment({ view, stack, origin, kept }: ProposedRevi
   // A partial deployment cannot replace a failing one that has changed services which it leaves out. It would accept
   // their failing versions as they are.
   const leavesRemains = stored?.Deployment.Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
-  const ended = origin === 'deploy' && !leavesRemains ? endFailingDeployment(view, stored, now) : undefined;
+  // Visitors get errors while a release waits for its verdict, so a rollback must not have to wait for that.
+  const mayReplace =
+    origin === 'deploy' ? !leavesRemains : origin === 'rollback' && stored?.Deployment.Verdict?.State === 'pending';
+  const ended = mayReplace ? endFailingDeployment(view, stored, now) : undefined;
   if (ended === undefined) return { stored, ...endBlockedDeployment(view, stored, now) };
   const { Number: number, Failure } = latestRecord(ended);
   const cause = [Failure?.Service, Failure?.Message].filter(Boolean).join(': ');

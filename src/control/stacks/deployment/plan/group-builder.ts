@@ -11,6 +11,7 @@ import {
   runsOnAnyNode,
   type Service,
   type ServiceSpec,
+  usesHostNetwork,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { locateInStore } from '../../../placement/affinity/index.ts';
@@ -18,7 +19,6 @@ import { SpecRules } from '../../../placement/groups/index.ts';
 import { findVolumeLocations, hostnameOfData, locateReplica } from '../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { checkedSlots } from '../revisions/stack-volumes.ts';
-import { usesHostNetwork } from './node-local-calls.ts';
 import { isGlobal, usesSwarmApi } from './single-host-needs.ts';
 
 /**

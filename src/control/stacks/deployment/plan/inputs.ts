@@ -3,6 +3,7 @@
 import type { Author, NetworkSpec, NodeId, RevisionContent, StackRequest } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
+import type { Examinations } from '../comparison/examine.ts';
 import type { AcceptedRequest } from './accept-request.ts';
 import { type VolumeInventory, volumesToLookUp } from './existing-volumes.ts';
 import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
@@ -85,6 +86,11 @@ export interface PlanInputs extends WriteContext {
   readonly localNode?: NodeId | undefined;
   /** The host paths and limits of the nodes that could be chosen for such services. */
   readonly hosts?: ReadonlyMap<NodeId, HostState> | undefined;
+  /**
+   * How the running versions of the changed services behave, which is the result of `planBaselineExamination`. Without it,
+   * the release is not compared with them.
+   */
+  readonly running?: Examinations | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
   readonly findings?: readonly Finding[];
 }

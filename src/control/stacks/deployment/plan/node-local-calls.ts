@@ -9,7 +9,7 @@ import {
   type LogAddress,
   parseLogAddress,
   type ServiceSpec,
-  taskNetworks,
+  usesHostNetwork,
 } from '../../../../model/index.ts';
 import { settingsOf } from '../revisions/service-names.ts';
 
@@ -102,5 +102,3 @@ export function gatewayNamesOf({ TaskTemplate }: ServiceSpec): string[] {
   const entries = (TaskTemplate?.ContainerSpec?.Hosts ?? []).map((entry) => entry.split(' '));
   return entries.flatMap(([address, ...names]) => (address === 'host-gateway' ? names : []));
 }
-
-export const usesHostNetwork = (spec: ServiceSpec) => taskNetworks(spec).some(({ Target }) => Target === 'host');

@@ -9,6 +9,7 @@ import {
   isPredefinedNetwork,
   maxUnavailable,
   portKey,
+  type ReleaseBaseline,
   type RouteAddress,
   routeAddresses,
   type Service,
@@ -36,7 +37,12 @@ interface ServingChange extends ServiceChange {
 }
 
 /** Returns a warning for each expected outage. Reads all tasks of the stack. */
-export function outageWarnings(view: View, stack: string, changes: readonly ServiceChange[]): Warning[] {
+export function outageWarnings(
+  view: View,
+  stack: string,
+  changes: readonly ServiceChange[],
+  baselines: ReadonlyMap<string, ReleaseBaseline>,
+): Warning[] {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
   // A removal of the stack needs no warning, because the user expects it to stop.
   if (specs.length === 0) return [];
@@ -60,7 +66,7 @@ export function outageWarnings(view: View, stack: string, changes: readonly Serv
     ),
     ...changed.flatMap((change) =>
       warningsAbout(change.name, {
-        'no-check': missingCheckWarnings(view, change, changes),
+        'no-check': baselines.get(change.name)?.Listener ? [] : missingCheckWarnings(view, change, changes),
         outage: [
           ...rollbackWarnings(view, change),
           ...droppedRouteWarnings(change, owners),

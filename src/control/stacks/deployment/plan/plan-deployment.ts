@@ -43,6 +43,7 @@ export function planDeployment(
     random,
     timeoutMs,
     user: caller.user,
+    running: inputs.running,
     forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
     authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
   });

@@ -39,7 +39,9 @@ export function endFailingDeployment(
   const services = servicesOfStack(view, stack.Spec.Name);
   const entries = activeProgress(stack);
   if (entries.some((entry) => mustFinish(view, entry, services.get(entry.Name)))) return undefined;
-  const culprit = entries.find((entry) => isFailing(view, entry, services.get(entry.Name), now));
+  const culprit = entries.find(
+    (entry) => hasRegression(stack, entry) || isFailing(view, entry, services.get(entry.Name), now),
+  );
   // A deployment that is rolling back has its failure already.
   const Failure = latestRecord(stack).Failure ?? (culprit && failureOf(culprit));
   if (Failure === undefined) return undefined;
@@ -57,6 +59,11 @@ function mustFinish(view: View, { RemovedID }: ServiceProgress, live: Service | 
   return [...view.tasksOfService(live.ID)].some(
     ({ NodeID, Status }) => NodeID !== undefined && !isTerminal(Status.State),
   );
+}
+
+/** Reports whether a service is updated, but responds with errors. The user need not wait for them to fail the release. */
+function hasRegression({ Deployment: { Verdict } }: StoredStack, { Name }: ServiceProgress): boolean {
+  return Verdict?.State === 'pending' && Verdict.Regressions.some((regression) => regression.Service === Name);
 }
 
 function isFailing(view: View, entry: ServiceProgress, live: Service | undefined, now: Instant): boolean {

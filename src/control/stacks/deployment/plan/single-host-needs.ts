@@ -11,10 +11,11 @@ import {
   runsOnAnyNode,
   type ServiceSpec,
   serviceModeKind,
+  usesHostNetwork,
 } from '../../../../model/index.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { dnsNamesOf, settingsOf } from '../revisions/service-names.ts';
-import { findLocalCalls, gatewayNamesOf, usesHostNetwork } from './node-local-calls.ts';
+import { findLocalCalls, gatewayNamesOf } from './node-local-calls.ts';
 
 /** Services that work only if they are on one node. */
 export interface Need {

@@ -1,6 +1,7 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
 import {
   equalCanonical,
+  type ReleaseBaseline,
   type RevisionContent,
   type StoredStack,
   stackId,
@@ -18,6 +19,7 @@ import {
   withNamedSubject,
 } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
+import type { Examinations } from '../comparison/examine.ts';
 import { compareStack, type ServiceChange } from '../revisions/compare.ts';
 import { withLatestRecord } from '../revisions/lookup.ts';
 import { servicesWithUntrackedData } from '../revisions/untracked-data.ts';
@@ -36,6 +38,7 @@ import { outageWarnings } from './outage-warnings.ts';
 import { previewFields } from './previews.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 import { planRegrouping } from './regrouping.ts';
+import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, newRevisions, revisionCreation } from './revision-history.ts';
 import { convertedDataWarnings, repeatedRunWarnings } from './rollback-warnings.ts';
@@ -44,6 +47,8 @@ export interface SubmitOptions extends WriteContext {
   readonly user: string | undefined;
   /** How long the deployment may make no progress, in milliseconds. */
   readonly timeoutMs?: number | undefined;
+  /** How the running versions of the changed services behave. */
+  readonly running?: Examinations | undefined;
   /** Whether a removal also deletes the records of the stack's volumes. */
   readonly forgetsVolumes?: boolean | undefined;
   /**
@@ -63,6 +68,8 @@ export interface Submission {
   readonly dataStops?: ReadonlyMap<string, string>;
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
+  /** How each changed service will be judged, in one line. */
+  readonly checks?: ReadonlyMap<string, string>;
   /** The services that each service will wait for. */
   readonly waits?: ReadonlyMap<string, string[]>;
   /** The number of the new revision, or that of the current one if there is nothing to do. */
@@ -113,9 +120,11 @@ export function decideSubmission(
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);
   // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
   const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
+  const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, options.running);
   const findings: Finding[] = [
     ...regroupings,
-    ...outageWarnings(view, name, changes),
+    ...gaps,
+    ...outageWarnings(view, name, changes, baselines),
     ...relevant.map(withNamedSubject),
   ];
   if (origin === 'rollback')
@@ -144,6 +153,7 @@ export function decideSubmission(
       Services: changes.map((change) => ({
         ...initialProgress(change, baseline.get(change.name)?.failing),
         ...touchedData(stored, fallback, change),
+        ...baselineField(baselines.get(change.name)),
       })),
       TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
@@ -171,8 +181,10 @@ export function decideSubmission(
   const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
   const dataStops = dataStopsOf(proposed, changes);
-  return { submission: { changes, dataStops, canaries, waits, revision, adopted, transaction }, findings };
+  return { submission: { changes, dataStops, canaries, checks, waits, revision, adopted, transaction }, findings };
 }
+
+const baselineField = (Baseline: ReleaseBaseline | undefined) => Baseline && { Baseline };
 
 /** Reports whether a deployment has nothing to do. A stack that is not ready is deployed anyway, so that the user gets a result. */
 function isAlreadyRunning(

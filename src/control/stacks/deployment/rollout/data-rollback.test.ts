@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { operationJob } from '../../../../../test/support/control/operation-job.ts';
-import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
+import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
+import { job, Labels, service } from '../../../../../test/support/control/stack-world.ts';
 import { MAX_OPERATION_VOLUMES, type ServiceSpec } from '../../../../model/index.ts';
 import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
@@ -25,12 +26,13 @@ const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
 const holdJob = snapshotHoldJob(() => expect.unreachable());
 
 /** The ID of each snapshot lists the images that were running when it was taken. */
-class DataWorld extends StackWorld {
+class DataWorld extends SiteWorld {
   failingJob: LeaderJob | undefined;
 
   constructor(services = [db('db:1')]) {
     super();
     this.agents.setBehavior('unready:1', { exitsAfterMs: 0, exitCode: 1 });
+    this.agents.setBehavior('server:1', { exposes: [3306] });
     this.deploy(services);
     for (const record of [...this.view.list('volumeRecord')])
       this.apply([putIfUnchanged('volumeRecord', { ...record, State: 'marked', IsPooled: true })]);
@@ -99,6 +101,17 @@ test.each([
   const world = new DataWorld();
   expect(world.deploy([db(image)]).State).toBe(state);
   expect(world.restored).toEqual([]);
+});
+
+test.each([
+  ['crashes before it listens', { ports: [], exitsAfterMs: 20_000, exitCode: 1 }, 'rolled-back', ['[]']],
+  ['crashes after it has listened', { exitsAfterMs: 1_000, exitCode: 1 }, 'failed', []],
+  ['runs until the deadline without listening', { ports: [] }, 'failed', []],
+])('the data of a database without a health check that %s is restored only if it is unused', (_case, behavior, state, restored) => {
+  const world = new DataWorld([db('server:1')]);
+  world.agents.setBehavior('server:2', { exposes: [3306], ...behavior });
+  expect(world.deploy([db('server:2')], { TimeoutSeconds: 60 }).State).toBe(state);
+  expect(world.restored).toEqual(restored);
 });
 
 test('a task that becomes ready after the decision to roll back keeps its data', () => {

@@ -20,7 +20,7 @@ import { compareStack, matches, type ServiceChange } from '../revisions/compare.
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
 import { adviseMembers } from './cluster-members.ts';
-import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
+import { describeUnusable, observePreReleaseSnapshots, withoutSnapshotsOfWorkers } from './pre-release-snapshots.ts';
 import { initialProgress, withDeployment } from './progress.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
@@ -56,16 +56,14 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     ({ name, live, desired }) =>
       started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
   );
-  const observed = observePreReleaseSnapshots(view, stack);
+  const observed = withoutSnapshotsOfWorkers(view, observePreReleaseSnapshots(view, stack), now);
   const Data = automaticDataRollback(observed);
   const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
   const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
   if (unprotected.length > 0) {
     const names = formatList(unprotected.map(({ name }) => name));
-    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data. Deploy a fix, or roll back anyway with "ruche stack rollback ${Name} ${RollbackTo}".`;
-    const hasSnapshots = latestRecord(stack).Snapshots?.every((snapshot) => snapshot.State === 'taken');
-    const restore = hasSnapshots ? ' Add --data to discard the writes since the start of the release.' : '';
-    return stopDeployment(explained, failure, note + restore);
+    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data.`;
+    return stopDeployment(explained, failure, `${note} ${describeManualRollback(stack)}`);
   }
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
@@ -86,6 +84,14 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   if (Data === undefined) return withDeployment(noted, { Rollback, ProgressAt: now });
   const limit = `The rollback does not undo what ${formatList(Data.Services)} changed in other services, such as a database.`;
   return withDeployment(withNote(noted, limit), { Rollback, Data, ProgressAt: now });
+}
+
+/** Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. */
+export function describeManualRollback(stack: StoredStack): string {
+  const { RollbackTo, Snapshots } = latestRecord(stack);
+  const advice = `Deploy a fix, or roll back anyway with "ruche stack rollback ${stack.Spec.Name} ${RollbackTo}".`;
+  const hasSnapshots = Snapshots?.every((snapshot) => snapshot.State === 'taken');
+  return hasSnapshots ? `${advice} Add --data to discard the writes since the start of the release.` : advice;
 }
 
 /** Warns, in the plan, of the services that would not be rolled back automatically if the release failed. */

@@ -22,7 +22,7 @@ import { describeMissingPrimary, isDirty, isPaused, isRolling } from '../../../r
 import { type Warning, warning } from '../../../runtime/write-context.ts';
 import { matches, type ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
-import { type Faults, findFaults } from '../revisions/readiness.ts';
+import { assessService, type Faults, findFaults } from '../revisions/readiness.ts';
 
 interface Release {
   readonly view: View;
@@ -49,11 +49,12 @@ export function takeBaseline(
     ({ name, live, desired }) =>
       kept?.has(name) || [desired, recorded.get(name)].every((version) => version && matches(live, version)),
   );
-  // If a deployment changes nothing, it can only report whether the routes respond and whether earlier updates finish.
+  // If a deployment changes nothing, it can only report whether the services run, whether their routes respond, and
+  // whether earlier updates finish.
   const isOnlyCheck = origin === 'deploy' && unchanged.length === changes.length;
   for (const { name, live, startsTasks } of unchanged) {
     if (live === undefined || (isJob(live.Spec) && startsTasks)) continue;
-    if (isOnlyCheck && !kept?.has(name) && (hasDeadRoute(view, live) || hasUpdateWithBudget(live))) continue;
+    if (isOnlyCheck && !kept?.has(name) && isOutOfOrder(view, live, now)) continue;
     baseline.set(name, findFaults(view, live, now));
   }
   return baseline;
@@ -111,6 +112,16 @@ export function faultAfterUpdate(view: View, service: Service): string | undefin
   const absent = budget.members.filter(({ state }) => state === 'absent');
   const isWorking = absent.length <= budget.limit && absent.length < budget.members.length;
   return isWorking && budget.unavailable(absent).length === 0 ? absent[0]?.description : undefined;
+}
+
+function isOutOfOrder(view: View, service: Service, now: Instant): boolean {
+  return hasNoWorkingReplica(view, service, now) || hasDeadRoute(view, service) || hasUpdateWithBudget(service);
+}
+
+function hasNoWorkingReplica(view: View, service: Service, now: Instant): boolean {
+  const { lost, failing } = findFaults(view, service, now);
+  const { desired } = assessService(view, service, now);
+  return !isJob(service.Spec) && desired > 0 && lost + failing >= desired;
 }
 
 function hasUpdateWithBudget(service: Service): boolean {

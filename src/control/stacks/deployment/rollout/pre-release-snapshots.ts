@@ -5,8 +5,11 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
+
+import type { Instant } from '../../../../base/index.ts';
 import {
   desiredReplicas,
+  endedOnItsOwn,
   hasSnapshots,
   isJob,
   isOfRelease,
@@ -78,9 +81,7 @@ export function planPreReleaseSnapshots(
     const { SpecVersion } = live.Internal;
     const EarlierTasks = Array.from(view.tasksOfService(live.ID), ({ ID }) => ID);
     preReleaseSnapshots.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
-    notes.push(
-      `If ${name} fails before it is ready, it is rolled back automatically, together with its data. Without a health check, a probe or a route, it is ready as soon as it starts.`,
-    );
+    notes.push(`If ${name} fails before it is ready, it is rolled back automatically, together with its data.`);
   }
   return { preReleaseSnapshots, notes };
 }
@@ -191,6 +192,32 @@ function findViolation(view: View, preRelease: PreReleaseSnapshot): string | und
   if (tasks.some((task) => isActive(task) && !isOfRelease(task, preRelease))) return 'its old version has run again';
   const isUnaccounted = Watched.some((id) => (view.get('task', id)?.Status.State ?? 'orphaned') === 'orphaned');
   return isUnaccounted ? 'it is unknown whether one of its tasks has been ready' : findDisturbance(view, Snapshot);
+}
+
+/**
+ * Marks a pre-release snapshot as unusable if a new task has kept running, and is unready only because it does not
+ * listen on a port as the previous release did. Call it when the release fails.
+ *
+ * The user has not defined that check, so failing it does not prove that the task has done no work. It may have become a
+ * worker that has been processing a queue until the deadline. Only a task that has exited before it listened, or that
+ * was started a moment ago, is known to have served nobody.
+ */
+export function withoutSnapshotsOfWorkers(view: View, stack: StoredStack, now: Instant): StoredStack {
+  const { Checkpoints } = stack.Deployment;
+  if (Checkpoints === undefined) return stack;
+  const review = (preRelease: PreReleaseSnapshot): PreReleaseSnapshot => {
+    const service = view.get('service', preRelease.ServiceID);
+    if (service === undefined || preRelease.Snapshot.State === 'unusable') return preRelease;
+    const mayHaveWorked = (task: Task) => {
+      if (!isOfRelease(task, preRelease) || task.Status.Probes?.Release === undefined || endedOnItsOwn(task))
+        return false;
+      return isTerminal(task.Status.State) || now - task.Internal.AppliedAt >= updatePolicy(service.Spec).monitorMs;
+    };
+    if (![...view.tasksOfService(service.ID)].some(mayHaveWorked)) return preRelease;
+    const reason = 'its new version has kept running, and may have done work without listening on a port';
+    return { ...preRelease, Snapshot: unusable(preRelease.Snapshot, reason) };
+  };
+  return withDeployment(stack, { Checkpoints: Checkpoints.map(review) });
 }
 
 /** Explains, for each of the given services, why its pre-release snapshot can no longer be restored automatically. */

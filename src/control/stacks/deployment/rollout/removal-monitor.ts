@@ -29,7 +29,9 @@ export function monitorRemaining(view: View, stack: StoredStack, now: Instant): 
   const remaining = [...servicesOfStack(view, stack.Spec.Name).values()].filter(({ Spec }) => !isJob(Spec));
   if (remaining.length === 0) return undefined;
   const periodMs = Math.max(...remaining.map(({ Spec }) => updatePolicy(Spec).monitorMs + detectionMs(Spec)));
-  return withDeployment(stack, { Phase: 'rollout', ProgressAt: now, MonitorUntil: now + periodMs });
+  // The routes are compared again, because they may have needed a removed service.
+  const { Verdict: _outdated, ...Deployment } = stack.Deployment;
+  return withDeployment({ ...stack, Deployment }, { Phase: 'rollout', ProgressAt: now, MonitorUntil: now + periodMs });
 }
 
 /** Returns how long the checks in a spec take to report a failure. */

@@ -16,6 +16,8 @@ import {
 import type { View } from '../../../../store/index.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { serviceRemoval } from '../../../services/writes/index.ts';
+import { readinessCheckOf } from '../comparison/baseline.ts';
+import { needsVerdict } from '../comparison/verdict.ts';
 import { failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
 import { closedGates, needsWrite, type Prerequisite, type Wait } from './gates.ts';
 import { isMonitoringRemoval, observeProgress, wasChangedByOthers } from './observe-services.ts';
@@ -28,6 +30,7 @@ import {
   withProgressTime,
   withState,
 } from './progress.ts';
+import { applyVerdict, expiredCheckRemoval } from './release-checks.ts';
 import {
   desiredOf,
   isOptional,
@@ -85,6 +88,7 @@ export class RolloutStep {
     const failed = this.#findFailure();
     if (failed !== undefined && state.kind === 'release') return this.#fail(failed);
 
+    for (const entry of this.#inState('rolling', 'done')) this.#removeExpiredCheck(entry);
     for (const { Name, Action } of this.#inState('waiting')) if (Action !== 'remove') this.#advance(Name);
     for (const name of state.handingOver) {
       const { size } = state.handingOver;
@@ -109,6 +113,15 @@ export class RolloutStep {
     if (readiness !== undefined) this.#state.readiness.set(entry.Name, readiness);
     if (isTolerated) this.#state.tolerated.add(entry.Name);
     this.scanned += readiness?.scanned ?? 0;
+  }
+
+  #removeExpiredCheck(entry: ServiceProgress): void {
+    const { view, live, tolerated } = this.#state;
+    const service = live.get(entry.Name);
+    // A service whose faults are tolerated counts as done, although its tasks may still fail the check.
+    if (service === undefined || entry.Action === 'remove' || tolerated.has(entry.Name) || this.#batch.isFull) return;
+    const removal = expiredCheckRemoval(view, service, entry);
+    if (removal !== undefined) this.#batch.add(removal);
   }
 
   /** Starts a waiting service, or records the first gate that is closed. */
@@ -161,7 +174,15 @@ export class RolloutStep {
   #write(entry: ServiceProgress, desired: RevisionService, isRollback: boolean): void {
     const { view, live, routeOrder } = this.#state;
     const restarts = entry.Action === 'restart';
-    const request = { live: live.get(entry.Name), desired, restarts, isRollback, routeOwners: routeOrder.owners };
+    const check = isRollback ? undefined : readinessCheckOf(entry.Baseline, desired.Spec);
+    const request = {
+      live: live.get(entry.Name),
+      desired,
+      restarts,
+      isRollback,
+      check,
+      routeOwners: routeOrder.owners,
+    };
     // The store checks all preconditions before it applies a change, so the write must not depend on the batch.
     this.#batch.add(writeService(view, request, this.#context).transaction);
     this.#set(entry);
@@ -201,12 +222,16 @@ export class RolloutStep {
     if (failed !== undefined) return this.#fail(failed);
     if ([...state.live.keys()].some((name) => isTransferDue(state, name)) || isMonitoringRemoval(state)) return stack;
 
+    const isCompared = state.kind === 'release' && needsVerdict(stack);
+    const { next: judged, hasPassed } = isCompared ? applyVerdict(stack, state.now) : { next: stack, hasPassed: true };
+    if (!hasPassed) return judged;
+
     const notes = this.#inState('failed').map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
     for (const { Name, Message, FailingBefore } of this.#all()) {
       const subject = FailingBefore === undefined ? Name : `the unchanged service ${Name}`;
       if (state.tolerated.has(Name)) notes.push(`Warning: ${subject} is not ready: ${Message}.`);
     }
-    return withDeployment(notes.reduce(withNote, stack), { Phase: 'removal', ProgressAt: state.now });
+    return withDeployment(notes.reduce(withNote, judged), { Phase: 'removal', ProgressAt: state.now });
   }
 
   #isOverdue({ Deployment }: StoredStack, unfinished: readonly ServiceProgress[]): boolean {

@@ -4,6 +4,7 @@ import {
   haveSameContainers,
   isUploadPin,
   pinOf,
+  type ReleaseCheck,
   type RevisionService,
   type Service,
   type ServiceId,
@@ -16,6 +17,7 @@ import type { Write, WriteContext } from '../../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../../services/update/index.ts';
 import { serviceCreation, serviceUpdate } from '../../../services/writes/index.ts';
 import { hasPin, specFor } from '../revisions/compare.ts';
+import { withReleaseCheck } from './release-checks.ts';
 
 export interface ServiceWrite {
   /** The service as it runs now. It is undefined if the service is to be created. */
@@ -26,6 +28,8 @@ export interface ServiceWrite {
   /** Whether the write is part of a rollback, which runs no jobs, has no canary, and does not resolve tags again. */
   readonly isRollback: boolean;
   readonly routeOwners?: RouteOwners | undefined;
+  /** What the new tasks must do before they are ready. */
+  readonly check?: ReleaseCheck | undefined;
 }
 
 /**
@@ -35,7 +39,7 @@ export interface ServiceWrite {
  */
 export function writeService(
   view: View,
-  { live, desired, restarts, isRollback, routeOwners }: ServiceWrite,
+  { live, desired, restarts, isRollback, routeOwners, check }: ServiceWrite,
   context: WriteContext,
 ): Write & { readonly service: Service } {
   const request = {
@@ -56,7 +60,8 @@ export function writeService(
       : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, isForced ? 1 : 0) }, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
-  const service = isRollback ? asRollback(view, put.object, live, desired) : put.object;
+  const written = isRollback ? asRollback(view, put.object, live, desired) : put.object;
+  const service = withReleaseCheck(written, check);
   const changes: Change[] = [{ ...put, object: service }, ...write.transaction.changes.slice(1)];
   return { ...write, service, transaction: { ...write.transaction, changes } };
 }

@@ -1,0 +1,139 @@
+/** The probes with which a release is compared with the one before it. See docs/design/release-checks.md. */
+import type { Instant } from '../../base/index.ts';
+import {
+  COMPARE_LABEL,
+  formatRouteRequest,
+  MAX_PROBE_MESSAGE,
+  type ProbeStatus,
+  type ReleaseCheck,
+  type RouteRequest,
+  type TaskExamination,
+  type TaskId,
+  type TaskQuery,
+} from '../../model/index.ts';
+import type { ProbeRequest, ProbeResult, Prober } from '../dependencies.ts';
+import type { ContainerInfo } from '../task/container-info.ts';
+import type { TaskPolicy } from '../task/events.ts';
+import { BROKEN_CHECK_WAIT_MS } from './port-tracker.ts';
+import { ProbeTracker } from './tracker.ts';
+
+/** How long a new task may take to respond, in milliseconds. Many applications fill their caches in the first request. */
+const RESPONSE_TIMEOUT_MS = 30_000;
+/** The check starts at the shorter interval, and slows down to the longer one. In milliseconds. */
+const MIN_INTERVAL_MS = 100;
+const MAX_INTERVAL_MS = 1_000;
+
+/** A running task that can be probed. */
+export interface ProbedTask {
+  readonly taskId: TaskId;
+  readonly container: ContainerInfo;
+  readonly policy: TaskPolicy;
+}
+
+/** Returns the part of a release's check that applies to a container, if any. Its own health check replaces all of it. */
+export function applicableCheck(check: ReleaseCheck | undefined, container: ContainerInfo): ReleaseCheck | undefined {
+  if (check === undefined || container.health !== 'none') return undefined;
+  const isExempt = check.Listener === 'if-exposed' && container.exposedPorts === undefined;
+  return isExempt ? undefined : check;
+}
+
+/** Reports how a running task behaves now. Resolves with a reason if the node cannot find that out. It never rejects. */
+export async function examineTask(
+  prober: Prober,
+  task: ProbedTask,
+  { requests, publishedPorts }: TaskQuery,
+  timeoutMs: number,
+): Promise<TaskExamination | string> {
+  const { container } = task;
+  const ports = [...(container.exposedPorts ?? []), ...publishedPorts];
+  const [listener, ...responses] = await Promise.all([
+    prober.probe(listenerProbe(task, ports)),
+    ...requests.map((request) => prober.probe(routeProbe(task, request, timeoutMs))),
+  ]);
+  const broken = [listener, ...responses].find(({ outcome }) => outcome === 'error');
+  if (broken !== undefined) return broken.message.slice(0, MAX_PROBE_MESSAGE);
+  return {
+    hasHealthCheck: container.health !== 'none',
+    isListening: listener.outcome === 'success',
+    responses: responses.map(({ status, message }) => status ?? message.slice(0, MAX_PROBE_MESSAGE)),
+  };
+}
+
+/** Runs the check of one new task until it passes. */
+export class ReleaseCheckRunner {
+  readonly #prober: Prober;
+  readonly #task: ProbedTask;
+  readonly #check: ReleaseCheck;
+  readonly #startedAt: Instant;
+  readonly #tracker: ProbeTracker;
+  /** Since when the node has been unable to run the probes. */
+  #brokenSince: Instant | undefined;
+
+  constructor(prober: Prober, task: ProbedTask, check: ReleaseCheck, now: Instant) {
+    this.#prober = prober;
+    this.#task = task;
+    this.#check = check;
+    this.#startedAt = now;
+    const thresholds = { failureThreshold: 1, successThreshold: 1 };
+    this.#tracker = new ProbeTracker(
+      { kind: 'Readiness', intervalMs: MAX_INTERVAL_MS, startPeriodMs: 0, ...thresholds },
+      now,
+    );
+  }
+
+  /** Returns the time until the next round, in milliseconds. It adds at most a quarter to the time that the task takes to start. */
+  delayMs(now: Instant): number {
+    return Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, (now - this.#startedAt) / 4));
+  }
+
+  /** Runs one round of probes, and returns the first result that is not a success. It never rejects. */
+  async probe(): Promise<ProbeResult> {
+    const { Listener, Requests = [] } = this.#check;
+    const results = await Promise.all([
+      ...(Listener === undefined ? [] : [this.#probeListener()]),
+      ...Requests.map((request) => this.#probeRoute(request)),
+    ]);
+    return results.find(({ outcome }) => outcome !== 'success') ?? { outcome: 'success', message: 'passed' };
+  }
+
+  /** Records the result of a round, and returns the new status if it must be reported. */
+  record(result: ProbeResult, now: Instant): ProbeStatus | undefined {
+    this.#brokenSince = result.outcome === 'error' ? (this.#brokenSince ?? now) : undefined;
+    // A fault of the node must not fail a release, so the task then starts unchecked.
+    const isAbandoned = this.#brokenSince !== undefined && now >= this.#brokenSince + BROKEN_CHECK_WAIT_MS;
+    return isAbandoned
+      ? { State: 'passing', Message: result.message, CannotRun: true }
+      : this.#tracker.record(result, now);
+  }
+
+  async #probeListener(): Promise<ProbeResult> {
+    const result = await this.#prober.probe(listenerProbe(this.#task));
+    if (result.outcome !== 'failure') return result;
+    const advice = `if that is intended, set the service label ${COMPARE_LABEL}=false`;
+    return { ...result, message: `${result.message}, unlike the previous release; ${advice}` };
+  }
+
+  async #probeRoute(request: RouteRequest): Promise<ProbeResult> {
+    const result = await this.#prober.probe(routeProbe(this.#task, request, RESPONSE_TIMEOUT_MS));
+    if (result.outcome === 'error') return result;
+    if (result.status !== undefined && result.status < 500) return { ...result, outcome: 'success' };
+    const problem = `GET ${formatRouteRequest(request)} worked in the previous release, and now fails: ${result.message}`;
+    return { outcome: 'failure', message: `${problem}; the label ruche.probe.readiness replaces this check` };
+  }
+}
+
+function listenerProbe({ taskId, container }: ProbedTask, ports?: readonly number[]): ProbeRequest {
+  return { taskId, sandbox: container.sandbox, target: { protocol: 'listener', ports }, timeoutMs: MAX_INTERVAL_MS };
+}
+
+/** The request goes to the address that the proxy uses, which is the task's address on the ingress network. */
+function routeProbe({ taskId, container, policy }: ProbedTask, request: RouteRequest, timeoutMs: number): ProbeRequest {
+  const { sandbox } = container;
+  return {
+    taskId,
+    sandbox: sandbox && { ...sandbox, address: policy.portCheck?.address ?? sandbox.address },
+    target: { protocol: 'http', port: request.Port, path: request.Path },
+    origin: request,
+    timeoutMs,
+  };
+}

@@ -1,0 +1,182 @@
+/** Finds out from the nodes how some services behave now. The same code examines a release before and after a deployment. */
+import { messageOf } from '../../../../base/index.ts';
+import {
+  isIngressNode,
+  type NodeExamination,
+  type NodeId,
+  type NodeQuery,
+  nameOf,
+  type RequestHistory,
+  type RouteRequest,
+  type Service,
+  type ServiceId,
+  type ServiceSpec,
+  type TaskExamination,
+  type TaskId,
+  type TaskQuery,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { isKnownReady, isLive, newestOf, roleOf } from '../../../replicas/tasks/index.ts';
+import { nameOfSpec } from '../revisions/lookup.ts';
+
+/** At most this many proxies are asked for their requests. They are a large enough sample of the visitors. */
+const MAX_PROXIES = 32;
+
+/** Sends a query to a node. It rejects within a bounded time if the node does not respond. */
+export type ExamineNode = (nodeId: NodeId, query: NodeQuery, signal: AbortSignal) => Promise<NodeExamination>;
+
+/** A service to examine. */
+export interface Subject {
+  readonly service: Service;
+  /** Its routes, each with the request to send, if any. */
+  readonly routes: ReadonlyArray<{ readonly Name: string; readonly Request?: RouteRequest | undefined }>;
+}
+
+/** What to ask the nodes. It is plain data, so that a leader job can notice when it changes. */
+export interface ExaminationPlan {
+  readonly services: ReadonlyArray<{
+    readonly name: string;
+    readonly id: ServiceId;
+    readonly routes: Subject['routes'];
+    /** One ready task, which stands for all. It is absent if the service has none. */
+    readonly task: { readonly nodeId: NodeId; readonly query: TaskQuery } | undefined;
+  }>;
+  readonly proxies: ReadonlyArray<{ readonly id: NodeId; readonly name: string }>;
+  /** How long a task may take to respond to a request, in milliseconds. */
+  readonly timeoutMs: number;
+}
+
+export interface RouteExamination {
+  /** The status of the response to the route's request, or what happened instead. It is absent if none was sent. */
+  readonly response: number | string | undefined;
+  /** The visitors' requests at all proxies. */
+  readonly requests: readonly RequestHistory[];
+}
+
+export interface ServiceExamination {
+  /** It is absent if the service has no ready task, or if that task could not be examined. */
+  readonly task: (Omit<TaskExamination, 'responses'> & { readonly id: TaskId }) | undefined;
+  /** By the name of the route. */
+  readonly routes: ReadonlyMap<string, RouteExamination>;
+  /** What could not be examined, and why. */
+  readonly gaps: readonly string[];
+}
+
+/** The examined services, by name. */
+export type Examinations = ReadonlyMap<string, ServiceExamination>;
+
+export function planExamination(view: View, subjects: readonly Subject[], timeoutMs: number): ExaminationPlan {
+  const services = subjects.map(({ service, routes }) => {
+    const serving = [...view.tasksOfService(service.ID)].filter(
+      (task) => isLive(task) && isKnownReady(view, task) && roleOf(view, task) !== 'standby',
+    );
+    const { ID: taskId, NodeID: nodeId } = newestOf(serving) ?? {};
+    const requests = routes.flatMap(({ Request }) => Request ?? []);
+    const publishedPorts = publishedTcpPorts(service.Spec);
+    const task = taskId && nodeId ? { nodeId, query: { taskId, requests, publishedPorts } } : undefined;
+    return { name: nameOfSpec(service.Spec), id: service.ID, routes, task };
+  });
+  const hasRoutes = subjects.some(({ routes }) => routes.length > 0);
+  return { services, proxies: hasRoutes ? runningProxies(view) : [], timeoutMs };
+}
+
+/** Returns the container's side of the TCP ports that a service publishes. */
+export function publishedTcpPorts({ EndpointSpec }: ServiceSpec): number[] {
+  const ports = (EndpointSpec?.Ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp');
+  return ports.flatMap(({ TargetPort }) => TargetPort ?? []);
+}
+
+function runningProxies(view: View): ExaminationPlan['proxies'] {
+  const settings = view.cluster()?.Spec;
+  const nodes = [...view.list('node')].filter(
+    (node) =>
+      node.Status.State === 'ready' && node.Description?.Internal?.Proxy !== undefined && isIngressNode(settings, node),
+  );
+  return nodes.slice(0, MAX_PROXIES).map((node) => ({ id: node.ID, name: nameOf('node', node) }));
+}
+
+/** Returns the one query that each node gets. */
+export function queriesOf({ services, proxies, timeoutMs }: ExaminationPlan): ReadonlyMap<NodeId, NodeQuery> {
+  const tasksByNode = Map.groupBy(
+    services.flatMap(({ task }) => task ?? []),
+    ({ nodeId }) => nodeId,
+  );
+  const proxyIds = new Set(proxies.map(({ id }) => id));
+  const routed = services.filter(({ routes }) => routes.length > 0).map(({ id }) => id);
+  const queryOf = (nodeId: NodeId): NodeQuery => ({
+    tasks: (tasksByNode.get(nodeId) ?? []).map(({ query }) => query),
+    timeoutMs,
+    trafficOf: proxyIds.has(nodeId) ? routed : [],
+  });
+  return new Map([...new Set([...tasksByNode.keys(), ...proxyIds])].map((nodeId) => [nodeId, queryOf(nodeId)]));
+}
+
+/** Queries all nodes of a plan at the same time. A node that does not respond is a gap in the result, and no error. */
+export async function examineServices(
+  plan: ExaminationPlan,
+  examineNode: ExamineNode,
+  signal: AbortSignal,
+): Promise<Examinations> {
+  const calls = Array.from(queriesOf(plan), async ([nodeId, query]) => {
+    const response = await examineNode(nodeId, query, signal).catch(messageOf);
+    return [nodeId, response] as const;
+  });
+  const responses = new Map(await Promise.all(calls));
+  signal.throwIfAborted();
+  return combineResponses(plan, responses);
+}
+
+/**
+ * Sorts the responses of the nodes by service.
+ *
+ * @param responses The response to each query of `queriesOf`, or the reason why there is none.
+ */
+export function combineResponses(
+  plan: ExaminationPlan,
+  responses: ReadonlyMap<NodeId, NodeExamination | string>,
+): Examinations {
+  const tasks = new Map<TaskId, TaskExamination | string | undefined>();
+  for (const [nodeId, query] of queriesOf(plan)) {
+    const response = responses.get(nodeId);
+    for (const [index, { taskId }] of query.tasks.entries())
+      tasks.set(taskId, typeof response === 'object' ? response.tasks[index] : response);
+  }
+  const ofProxies = plan.proxies.map(({ id, name }) => ({ name, response: responses.get(id) }));
+  const traffic = ofProxies.flatMap(({ response }) => (typeof response === 'object' ? response.traffic : []));
+  const proxyGaps = ofProxies.flatMap(({ name, response }) =>
+    typeof response === 'string' ? `cannot read the requests of the proxy on ${name}: ${response}` : [],
+  );
+
+  const examine = ({ id, routes, task }: ExaminationPlan['services'][number]): ServiceExamination => {
+    const result = task && tasks.get(task.query.taskId);
+    const examined = typeof result === 'object' ? result : undefined;
+    const requested = routes.filter(({ Request }) => Request !== undefined);
+    const examineRoute = (route: Subject['routes'][number]): RouteExamination => {
+      const ofRoute = traffic.filter((each) => each.serviceId === id && each.route === route.Name);
+      return {
+        response: examined?.responses[requested.indexOf(route)],
+        requests: mergeHistories(ofRoute.flatMap(({ requests }) => requests)),
+      };
+    };
+    const taskGaps = typeof result === 'string' ? [`cannot examine its task: ${result}`] : [];
+    return {
+      task: task && examined && { ...examined, id: task.query.taskId },
+      routes: new Map(routes.map((route) => [route.Name, examineRoute(route)])),
+      gaps: [...taskGaps, ...(routes.length > 0 ? proxyGaps : [])],
+    };
+  };
+  return new Map(plan.services.map((service) => [service.name, examine(service)]));
+}
+
+/** Combines the histories that several proxies have for the same request. */
+function mergeHistories(histories: readonly RequestHistory[]): RequestHistory[] {
+  return Array.from(
+    Map.groupBy(histories, ({ key }) => key),
+    ([key, same]) => ({
+      key,
+      successAgesMs: same.flatMap(({ successAgesMs }) => successAgesMs),
+      errorAgesMs: same.flatMap(({ errorAgesMs }) => errorAgesMs),
+      isUnavailable: same.some(({ isUnavailable }) => isUnavailable),
+    }),
+  );
+}

@@ -1,0 +1,182 @@
+// @slow
+
+/** `src/control/operations.test.ts` has the table of good and broken releases. These are the rules around it. */
+import { describe, expect, test } from 'vitest';
+import { routed } from '../../../../../test/support/control/route-world.ts';
+import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
+import { service } from '../../../../../test/support/control/stack-world.ts';
+import { LEVEL_0_5, type ServiceSpec } from '../../../../model/index.ts';
+import { releaseCheckOf } from '../../../replicas/tasks/index.ts';
+
+const STOP_FIRST = { UpdateConfig: { Order: 'stop-first' } } as const;
+const web = (image: string, options: Parameters<typeof service>[2] = {}) => routed('web', image, ['a.test/'], options);
+
+/** Returns a cluster that runs these services. The image `bad:1` responds with status 500, and `db:1` is a server. */
+function running(...services: Array<ReturnType<typeof service>>): SiteWorld {
+  const world = new SiteWorld();
+  world.agents.setBehavior('bad:1', { respond: () => 500 });
+  for (const image of ['db:1', 'db:2']) world.agents.setBehavior(image, { exposes: [3306] });
+  expect(world.deploy(services).State).toBe('succeeded');
+  return world;
+}
+
+test('a plan has one line about how each changed service is judged', () => {
+  const probed = { container: { Labels: { 'ruche.probe.readiness': 'tcp://:80' } } };
+  const checked = { container: { Healthcheck: { Test: ['CMD', 'true'] } } };
+  const stack = (version: number) => [
+    web(`web:${version}`),
+    service('db', `db:${version}`),
+    service('worker', `worker:${version}`),
+    service('probed', `db:${version}`, probed),
+    service('checked', `db:${version}`, checked),
+    service('unchanged', 'db:1'),
+  ];
+  const world = running(...stack(1));
+  world.visits = ['/cart'];
+  world.work(2);
+  expect(Object.fromEntries(world.start(stack(2)).checks ?? [])).toEqual({
+    shop_web:
+      "a new task must respond to GET a.test/ with a status below 500, and visitors' requests must not start to fail",
+    shop_db: 'a new task must listen on a port',
+    shop_worker: 'a new task must start and keep running',
+    shop_probed: 'a new task must pass its readiness probe',
+    shop_checked: 'a new task must pass its health check',
+  });
+});
+
+test('a first release that responds with errors only gets a warning', () => {
+  const world = running(web('bad:1'));
+  expect(world.record.Notes).toEqual(['Warning: shop_web: GET a.test/ fails: HTTP status 500.']);
+});
+
+test('a cluster with a node of version 0.5 compares nothing', () => {
+  const world = running(web('web:1'));
+  world.setFeatureLevel(LEVEL_0_5);
+  expect(world.deploy([web('bad:1')]).State).toBe('succeeded');
+});
+
+test('the check of new tasks is gone after the release, and a rollback has none', () => {
+  const world = running(service('db', 'db:1'));
+  world.start([service('db', 'db:2')]);
+  world.run(0.2);
+  expect(world.named('db').Internal.ReleaseCheck).toEqual({ Listener: 'if-exposed' });
+  world.finish();
+  expect(world.named('db').Internal.ReleaseCheck).toBeUndefined();
+  world.agents.setBehavior('db:1', { exposes: [3306], ports: [] });
+  expect(world.rollBack().State).toBe('succeeded');
+});
+
+test('a new task gets traffic in spite of its errors once the old task has stopped', () => {
+  const world = running(web('web:1'));
+  const old = world.assignedTask(world.named('web').ID);
+  world.start([web('bad:1')]);
+  world.work(5);
+  expect(world.get('a.test/')).toBe('web web:1');
+  world.agents.exit(old, 1);
+  world.work(3);
+  expect(world.get('a.test/')).toBe('web bad:1');
+  expect(world.finish().State).toBe('failed');
+});
+
+test('a task that fails its check does not become ready when its service changes again', () => {
+  const world = running(web('web:1'));
+  world.start([web('bad:1')]);
+  world.work(5);
+  const held = world.tasks(world.named('web').ID).at(-1) ?? expect.unreachable();
+  world.rollBackService(held.ServiceID);
+  expect(releaseCheckOf(world.view, held)).toEqual({ IsSuperseded: true });
+});
+
+test('the routes are judged after all services are updated', () => {
+  const stack = (version: number) => [
+    web(`web:${version}`),
+    service('db', `db:${version}`, { after: { web: 'healthy' }, ...STOP_FIRST }),
+  ];
+  const world = running(...stack(1));
+  world.agents.setBehavior('web:2', { respond: () => (world.images.db === 'db:2' ? 500 : 200) });
+  expect(world.deploy(stack(2))).toMatchObject({ State: 'failed', Failure: { Service: 'shop_web' } });
+});
+
+test('a stranger cannot fail a release through a page that works for others', () => {
+  const world = running(web('web:1'));
+  world.visits = ['/search'];
+  world.work(5);
+  // Only one request in each second has no malicious query.
+  let count = 0;
+  world.agents.setBehavior('web:2', { respond: (path) => (path === '/search' && ++count % 30 > 0 ? 500 : 200) });
+  world.visits = Array(30).fill('/search');
+  expect(world.deploy([web('web:2')]).State).toBe('succeeded');
+});
+
+describe('a release that has replaced the old task, and responds with errors', () => {
+  function failing(spec: ServiceSpec = {}) {
+    const world = running(web('web:1', STOP_FIRST));
+    world.start([web('bad:1', { ...STOP_FIRST, ...spec })]);
+    world.work(15);
+    return world;
+  }
+
+  test('shows them while it waits, and fails after a change of the leader', () => {
+    const world = failing();
+    expect(world.stack.Deployment.Services).toMatchObject([{ Message: expect.stringContaining('HTTP status 500') }]);
+    world.changeLeader();
+    world.work(30);
+    expect(world.record).toMatchObject({
+      State: 'failed',
+      Failure: { Message: expect.stringContaining('ruche.probe.readiness'), TaskID: expect.any(String) },
+    });
+    expect(world.rollBack().State).toBe('succeeded');
+    expect(world.get('a.test/')).toBe('web web:1');
+  });
+
+  test('gets the time in ruche.update.deadline to recover', () => {
+    const world = failing({ Labels: { 'ruche.update.deadline': '2m' } });
+    world.work(80);
+    world.agents.setBehavior('bad:1', {});
+    expect(world.finish().State).toBe('succeeded');
+  });
+
+  test('does not succeed because its node stops responding', () => {
+    const world = failing();
+    world.areNodesSilent = true;
+    expect(world.finish().State).toBe('failed');
+  });
+
+  test('can be replaced with a fix without a wait', () => {
+    expect(failing().deploy([web('web:2', STOP_FIRST)]).State).toBe('succeeded');
+  });
+
+  test('can be rolled back without a wait', () => {
+    expect(failing().rollBack().State).toBe('succeeded');
+  });
+
+  test('fails again if it is repeated, unless the comparison is turned off', () => {
+    const world = failing();
+    world.finish();
+    expect(world.deploy([web('bad:1', STOP_FIRST)]).State).toBe('failed');
+    expect(world.deploy([web('bad:1', { ...STOP_FIRST, Labels: { team: 'a' } })]).State).toBe('failed');
+    const Labels = { 'ruche.update.compare': 'false' };
+    expect(world.deploy([web('bad:1', { ...STOP_FIRST, Labels })]).State).toBe('succeeded');
+  });
+});
+
+test('nodes that do not respond cause warnings in the plan and in the result, but no failure', () => {
+  const world = running(web('web:1'));
+  world.areNodesSilent = true;
+  expect(world.start([web('web:2')]).warnings).toMatchObject([
+    { message: expect.stringContaining('not fully compared') },
+  ]);
+  expect(world.finish()).toMatchObject({
+    State: 'succeeded',
+    Notes: [expect.stringContaining('was not checked completely')],
+  });
+});
+
+test('a deployment that changes nothing fails if a service has no working replica', () => {
+  const world = running(service('worker', 'worker:1'));
+  world.agents.setBehavior('worker:1', { missing: true });
+  world.agents.exit(world.assignedTask(world.named('worker').ID), 1);
+  world.run(10);
+  const { State, Failure } = world.deploy([service('worker', 'worker:1')], { TimeoutSeconds: 60 });
+  expect([State, Failure?.Service]).toEqual(['rolled-back', 'shop_worker']);
+});

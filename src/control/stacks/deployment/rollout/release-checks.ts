@@ -1,0 +1,72 @@
+/**
+ * The part of a deployment that compares the release with the one before it. `../comparison/` has the rules, and
+ * docs/design/release-checks.md explains them.
+ */
+
+import type { Instant } from '../../../../base/index.ts';
+import type { ReleaseCheck, Service, ServiceProgress, StoredStack } from '../../../../model/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
+import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
+import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { latestRecord } from '../revisions/lookup.ts';
+import { describeManualRollback, stopDeployment, withNote } from './fail-deployment.ts';
+import { withActiveProgress, withDeployment, withState } from './progress.ts';
+
+/** Returns a service with another check for its new tasks, or without one. */
+export function withReleaseCheck(service: Service, check: ReleaseCheck | undefined): Service {
+  const { ReleaseCheck: _earlier, ...internal } = service.Internal;
+  return { ...service, Internal: { ...internal, ...(check && { ReleaseCheck: check }) } };
+}
+
+/**
+ * Returns the write that removes the check of a service's new tasks, if it has served its purpose. That is so once the
+ * service is updated, so that the check delays no later restart or failover. Requests also stop holding back a new task
+ * when no old one is left to take the traffic.
+ *
+ * A release that fails keeps its checks until the service changes again. Its broken tasks would otherwise become ready.
+ */
+export function expiredCheckRemoval(view: View, service: Service, { State }: ServiceProgress): Transaction | undefined {
+  const check = service.Internal.ReleaseCheck;
+  if (check === undefined) return undefined;
+  const isExpired =
+    State === 'done' || (State === 'rolling' && check.Requests !== undefined && !hasOldTask(view, service));
+  return isExpired ? putIfUnchanged('service', withReleaseCheck(service, undefined)) : undefined;
+}
+
+function hasOldTask(view: View, service: Service): boolean {
+  for (const task of view.tasksOfService(service.ID))
+    if (isLive(task) && task.Status.State === 'running' && isOutdated(view, service, task)) return true;
+  return false;
+}
+
+/**
+ * Requests the verdict on a release whose services are all updated, and acts on it. `releaseVerdictJob` provides it.
+ *
+ * @returns The updated stack, and whether the release has passed.
+ */
+export function applyVerdict(
+  stack: StoredStack,
+  now: Instant,
+): { readonly next: StoredStack; readonly hasPassed: boolean } {
+  const { Verdict = { State: 'pending', StartedAt: now, Regressions: [] }, Services } = stack.Deployment;
+  if (Verdict.State === 'passed') {
+    const notes = Verdict.Warnings.map((warning) => `Warning: ${warning}.`);
+    return { next: notes.reduce(withNote, stack), hasPassed: true };
+  }
+  const regressions = Verdict.State === 'failed' ? [Verdict.Regression] : Verdict.Regressions;
+  const entries = Services.map((entry) => {
+    const regression = regressions.find(({ Service: name }) => name === entry.Name);
+    if (regression === undefined) return entry;
+    return withState(entry, Verdict.State === 'failed' ? 'failed' : entry.State, { message: regression.Message });
+  });
+  const explained = withDeployment(withActiveProgress(stack, entries), { Verdict });
+  if (Verdict.State === 'pending') return { next: explained, hasPassed: false };
+
+  const { Service: name, Message, TaskID } = Verdict.Regression;
+  const reason = `The stack was not rolled back, because the new version of ${name} has served requests, and may have changed its data.`;
+  const note = latestRecord(stack).RollbackTo === undefined ? reason : `${reason} ${describeManualRollback(stack)}`;
+  return {
+    next: stopDeployment(explained, { Service: name, Message, ...(TaskID && { TaskID }) }, note),
+    hasPassed: false,
+  };
+}

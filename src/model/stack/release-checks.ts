@@ -1,0 +1,115 @@
+/**
+ * The data with which `ruche deploy` compares a release with the one before it. See docs/design/release-checks.md.
+ *
+ * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
+ */
+import type { Instant } from '../../base/index.ts';
+import type { ServiceId, TaskId } from '../ids.ts';
+import type { RouteRequest } from '../ingress/route-request.ts';
+
+/** The service label that turns the comparison off. */
+export const COMPARE_LABEL = 'ruche.update.compare';
+
+/** What a new task without a health check must do before it is ready, because the release before it did so. */
+export interface ReleaseCheck {
+  /**
+   * The task must listen on a TCP port that other machines can reach. With `if-exposed`, a container that exposes no
+   * port is exempt, because its new image may no longer be a server.
+   */
+  readonly Listener?: 'required' | 'if-exposed';
+  /** The task must respond to each of these with a status below 500. */
+  readonly Requests?: readonly RouteRequest[];
+  /** The service has changed again, so a task that has not passed yet never becomes ready. It is about to be replaced. */
+  readonly IsSuperseded?: true;
+}
+
+/** What one route of a new release is compared with. */
+export interface RouteBaseline {
+  /** The name of the route in the new release. */
+  readonly Name: string;
+  /** The request that Ruche sends to a new task. It is absent if the task has its own check, or must not get one. */
+  readonly Request?: RouteRequest;
+  /** The status with which the previous release responded to that request, if it did. */
+  readonly Status?: number;
+  /**
+   * The keys of the visitors' requests that the previous release served. Only their errors can fail the release. It is
+   * absent if there were no visitors, or if the route was already broken.
+   */
+  readonly WorkingRequests?: readonly string[];
+}
+
+/** What worked in a service just before a deployment changed it. */
+export interface ReleaseBaseline extends Pick<ReleaseCheck, 'Listener'> {
+  readonly Routes: readonly RouteBaseline[];
+}
+
+/** Something that worked before a release, and does not work now. */
+export interface Regression {
+  readonly Service: string;
+  readonly Message: string;
+  /** A task of the service, whose log may show the cause. */
+  readonly TaskID?: TaskId;
+  /** Set if the errors are those of an application that is still starting, such as status 503. */
+  readonly MayBeStarting?: true;
+  /** The store time since which the service has had this kind of regression without a break. */
+  readonly Since: Instant;
+}
+
+/** The comparison of a release's routes with their baselines, which starts when all its services are updated. */
+export type ReleaseVerdict =
+  /** `Regressions` has the findings of the last round. They may still go away. */
+  | { readonly State: 'pending'; readonly StartedAt: Instant; readonly Regressions: readonly Regression[] }
+  | { readonly State: 'passed'; readonly Warnings: readonly string[] }
+  | { readonly State: 'failed'; readonly Regression: Regression };
+
+/** Asks a node how one of its tasks behaves. */
+export interface TaskQuery {
+  readonly taskId: TaskId;
+  readonly requests: readonly RouteRequest[];
+  /** The TCP ports of the container that its service publishes. */
+  readonly publishedPorts: readonly number[];
+}
+
+export interface TaskExamination {
+  readonly hasHealthCheck: boolean;
+  /** Whether the task listens on a port that it exposes or publishes, other than on the loopback address. */
+  readonly isListening: boolean;
+  /** One entry for each request of the query: the HTTP status, or else what happened instead. */
+  readonly responses: ReadonlyArray<number | string>;
+}
+
+/** The limits of what a proxy remembers: the distinct requests of a route, and the outcomes of each type of one request. */
+export const MAX_REMEMBERED_REQUESTS = 64;
+export const MAX_REMEMBERED_OUTCOMES = 10;
+
+/** The latest outcomes of the visitors' requests with one method and one path, from the tasks that now serve a route. */
+export interface RequestHistory {
+  /** A hash of the method and the path, as eight hexadecimal digits. */
+  readonly key: string;
+  /** How long ago the responses with a status below 400 were sent, in milliseconds. */
+  readonly successAgesMs: readonly number[];
+  /** The same for the responses with a status of 5xx. */
+  readonly errorAgesMs: readonly number[];
+  /** Whether the latest error had a status that applications use while they start. */
+  readonly isUnavailable: boolean;
+}
+
+export interface RouteTraffic {
+  readonly serviceId: string;
+  readonly route: string;
+  readonly requests: readonly RequestHistory[];
+}
+
+/** Asks a node about some of its tasks, and about the requests that its proxy has sent to some services. */
+export interface NodeQuery {
+  readonly tasks: readonly TaskQuery[];
+  /** How long a task may take to respond to a request, in milliseconds. */
+  readonly timeoutMs: number;
+  readonly trafficOf: readonly ServiceId[];
+}
+
+export interface NodeExamination {
+  /** One entry for each task of the query. A string is the reason why the node cannot examine that task. */
+  readonly tasks: ReadonlyArray<TaskExamination | string>;
+  readonly traffic: readonly RouteTraffic[];
+}
