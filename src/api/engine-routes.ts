@@ -58,6 +58,8 @@ const endpoints = {
   'GET /distribution/{name:.*}/json': { resource: 'registry', verb: 'read' },
   'POST /commit': { resource: 'image', verb: 'create' },
   'POST /build': { resource: 'image', verb: 'build', response: 'stream' },
+  // This endpoint is Ruche's own. A Docker Engine responds with 404.
+  'POST /build/chunks': { resource: 'image', verb: 'build' },
   'POST /build/prune': { resource: 'image', verb: 'delete' },
   'POST /build/cancel': { resource: 'image', verb: 'build' },
   'POST /session': { resource: 'image', verb: 'build', response: 'upgrade' },

@@ -246,7 +246,7 @@ interface ProgressLine {
   readonly id?: string;
   readonly status?: string;
   readonly progress?: string;
-  readonly aux?: { readonly ID?: string };
+  readonly aux?: { readonly ID?: string; readonly HasMissingChunks?: boolean };
   readonly errorDetail?: { readonly message: string };
 }
 

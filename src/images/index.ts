@@ -14,6 +14,13 @@
 
 export { computeDigest, type Digest, digestHex, isDigest, parseDigest, shortId } from './digest.ts';
 export { BuildArguments, proxyEnvironment } from './dockerfile/arguments.ts';
+export {
+  assembleChunks,
+  type ChunkStore,
+  encodeChunk,
+  encodeChunkReference,
+  MAX_CHUNK_BYTES,
+} from './dockerfile/context-chunks.ts';
 export { contextSources } from './dockerfile/context-sources.ts';
 export { buildError, explainFailure } from './dockerfile/errors.ts';
 export { contentOf, type Ownership, parseBoolean, parseMount, type StepMount } from './dockerfile/mounts.ts';

@@ -21,6 +21,7 @@ import { isRemote, translateBuild } from './arguments.ts';
 import { refersTo, withBaseImages } from './base-images.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { readDockerfile, selectFiles } from './context.ts';
+import { ContextReader } from './context-reader.ts';
 import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
 import { BuildPlanner, type Decision, type InputFlags, type Inputs, ignoredFilesRecord, recordOf } from './inputs.ts';
@@ -43,6 +44,7 @@ interface Session {
   readonly stack: string;
   readonly builder: Builder;
   readonly checkout: Checkout;
+  readonly reader: ContextReader;
   readonly signal: AbortSignal;
   readonly log: BuildLog;
   /** The results so far. */
@@ -81,7 +83,8 @@ export async function buildStack(
   const nodes = await fetchApi<ListedNode[]>(cluster, '/nodes');
   const targets = targetsOf(stack, nodes);
   const builder = await chooseBuilder(cluster, flags, process.env);
-  const planner = new BuildPlanner(builder, checkout, await fetchApi(cluster, v1('GET /images')), flags);
+  const reader = new ContextReader();
+  const planner = new BuildPlanner(builder, checkout, reader, await fetchApi(cluster, v1('GET /images')), flags);
   const decisions = await Array.fromAsync(targets, (target) => planner.decide(target));
   const needed = await neededBuilds(decisions);
   const missingFromBases = await findMissingFromBases(needed);
@@ -97,7 +100,7 @@ export async function buildStack(
   const images: BuiltImage[] = [];
   const tags = new Map<string, string>();
   const tagsByName = new Map<string, string>();
-  const session = { cluster, stack: stack.name, builder, checkout, signal, images };
+  const session = { cluster, stack: stack.name, builder, checkout, reader, signal, images };
   try {
     for (const decision of decisions) {
       const { target } = decision;
@@ -106,7 +109,7 @@ export async function buildStack(
       const tag = isSkipped ? decision.tag : await buildWithLog(session, decision, flags);
       const missingFromBase = missingFromBases.get(decision) ?? [];
       checkLostFiles(checkout, decision, tag, missingFromBase);
-      await recordBuild(checkout, decision, tag, tagsByName, missingFromBase);
+      await recordBuild(session, decision, tag, tagsByName, missingFromBase);
       for (const { key } of target.services) tags.set(key, tag);
       for (const name of target.names) tagsByName.set(normalImageTag(name), tag);
     }
@@ -221,7 +224,7 @@ async function checkSubmodules({ repository, risks }: Checkout, { target, inputs
 
 /** @param tags The tags of the earlier targets, by their names. */
 async function recordBuild(
-  checkout: Checkout,
+  { checkout, reader }: Pick<Session, 'checkout' | 'reader'>,
   decision: Decision,
   tag: string,
   tags: ReadonlyMap<string, string>,
@@ -235,14 +238,19 @@ async function recordBuild(
   // The tag of a kept base does not describe a copy with missing files. A checkout that has them must build this image again.
   const isComparable = inputs !== undefined && inputs.rebuildCause === undefined && missingFromBase.length === 0;
   // If a file has changed or vanished during the build, it is unknown which version the image has.
-  const isKnown = isComparable && (await hasSameFiles(checkout, target, inputs).catch(() => false));
+  const isKnown = isComparable && (await hasSameFiles(checkout, reader, target, inputs).catch(() => false));
   const record = isKnown ? recordOf(target, inputs, tags) : ignoredFilesRecord(inputs?.context);
   for (const service of target.services)
     checkout.builds.set(service.spec.Name ?? '', { ...record, Image: taggedImageOf(service, tag) });
 }
 
-async function hasSameFiles({ repository }: Checkout, { build }: Target, inputs: Inputs): Promise<boolean> {
-  const context = await summarizeContext(build, repository, inputs.sources);
+async function hasSameFiles(
+  { repository }: Checkout,
+  reader: ContextReader,
+  { build }: Target,
+  inputs: Inputs,
+): Promise<boolean> {
+  const context = await summarizeContext(build, reader, repository, inputs.sources);
   return isDeepStrictEqual(context, inputs.context) && (await readDockerfile(build)) === inputs.dockerfileText;
 }
 

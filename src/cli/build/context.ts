@@ -1,23 +1,12 @@
 /** Reads the context of a build as the docker CLI does, except that tracked files get the same modes in every checkout. */
-import { constants, createReadStream, type Stats } from 'node:fs';
-import {
-  chmod,
-  copyFile,
-  lstat,
-  mkdir,
-  readdir,
-  readFile,
-  readlink,
-  realpath,
-  symlink,
-  utimes,
-  writeFile,
-} from 'node:fs/promises';
+import { constants, lstatSync, readdirSync } from 'node:fs';
+import { chmod, copyFile, mkdir, readFile, readlink, realpath, symlink, utimes, writeFile } from 'node:fs/promises';
 import { basename, join, relative, resolve } from 'node:path';
 import type { StackBuild } from '../../compose/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, PathPatterns, padding } from '../../images/tar/index.ts';
 import { readIfExists } from '../../os/index.ts';
 import type { Repository } from '../checkout/repository.ts';
+import { type Chunk, type ContextReader, type Entry, versionOf } from './context-reader.ts';
 import { deployBuildError } from './errors.ts';
 
 const IGNORE_FILE = '.dockerignore';
@@ -27,8 +16,8 @@ const ADDED_DOCKERFILE = '.dockerfile.ruche';
 export interface PackedContext {
   /** The path of the Dockerfile in the archive. */
   readonly dockerfile: string;
-  /** A tar archive. Reading it fails if a file is unreadable or shrinks. */
-  readonly archive: AsyncIterable<Buffer>;
+  /** Together, they are a tar archive. Some may be empty. */
+  readonly chunks: readonly Chunk[];
 }
 
 export type ContextKeys = Pick<StackBuild, 'context' | 'dockerfile' | 'dockerfile_inline'>;
@@ -47,19 +36,19 @@ export interface Selection {
   readonly added: Readonly<Record<string, string>>;
 }
 
-export interface Entry {
-  /** The raw path in the context. See `locate`. */
-  readonly name: string;
-  readonly path: Buffer;
-  readonly stats: Stats;
-  /** The permissions that the builder gets. */
-  readonly mode: number;
-  readonly isTracked: boolean;
-}
-
-export async function packContext(build: ContextKeys, repository?: Repository): Promise<PackedContext> {
+export async function packContext(
+  build: ContextKeys,
+  repository: Repository | undefined,
+  reader: ContextReader,
+): Promise<PackedContext> {
   const selection = await selectFiles(build);
-  return { dockerfile: selection.dockerfile, archive: pack(selection, repository) };
+  const added = Object.entries(selection.added).flatMap(([name, text]) => {
+    const bytes = Buffer.from(text);
+    return [encodeHeader({ ...BARE_HEADER, name, sizeBytes: bytes.length }), bytes, padding(bytes.length)];
+  });
+  const lastChunk = async () => Buffer.concat([...added, END_OF_ARCHIVE]);
+  const chunks = [...reader.chunks(listEntries(selection, repository)), lastChunk];
+  return { dockerfile: selection.dockerfile, chunks };
 }
 
 export async function readDockerfile(build: ContextKeys): Promise<string> {
@@ -80,7 +69,7 @@ export async function withNormalContext(
   readsOwnRules: boolean,
 ): Promise<StackBuild> {
   const selection = await selectFiles(build);
-  const entries = await Array.fromAsync(listEntries(selection, repository));
+  const entries = listEntries(selection, repository);
   // On Windows, the docker CLI chooses the modes itself.
   const hasOtherModes =
     process.platform !== 'win32' &&
@@ -142,19 +131,6 @@ function withDockerfile(root: string, rules: string, text: string): Selection {
   return { root, rules: `${rules}\n${addedNames}`, dockerfile: ADDED_DOCKERFILE, added };
 }
 
-async function* pack(selection: Selection, repository: Repository | undefined): AsyncGenerator<Buffer> {
-  for await (const entry of listEntries(selection, repository)) yield* packFile(entry, entry.stats.mtimeMs);
-  for (const [name, text] of Object.entries(selection.added)) {
-    const bytes = Buffer.from(text);
-    yield Buffer.concat([
-      encodeHeader({ ...BARE_HEADER, name, sizeBytes: bytes.length }),
-      bytes,
-      padding(bytes.length),
-    ]);
-  }
-  yield END_OF_ARCHIVE;
-}
-
 /** Returns where a file of the context is. A name need not be UTF-8, so `rawPath` has one character for each byte, as in a tar header. */
 function locate(root: string, rawPath: string): Buffer {
   return Buffer.concat([Buffer.from(`${root}/`), Buffer.from(rawPath, 'latin1')]);
@@ -165,31 +141,26 @@ export function decode(rawPath: string): string {
 }
 
 /** @param isWanted Gets each path in the context. A directory that it rejects is not read. */
-export async function* listEntries(
+export function listEntries(
   { root, rules }: Selection,
   repository: Repository | undefined,
   isWanted: PathFilter = () => true,
-): AsyncGenerator<Entry> {
-  for await (const name of listFiles(root, '', PathPatterns.ofIgnoreFile(rules), isWanted)) {
+): Entry[] {
+  return Array.from(listFiles(root, '', PathPatterns.ofIgnoreFile(rules), isWanted), (name) => {
     const path = locate(root, name);
-    const stats = await lstat(path);
+    const stats = lstatSync(path);
     const file = join(root, decode(name));
     const isTracked = repository?.tracks(file) ?? false;
     let mode = stats.mode & 0o7777;
     if (stats.isSymbolicLink()) mode = 0o777;
     else if (isTracked) mode = stats.isDirectory() || repository?.isExecutable(file, stats.mode) ? 0o755 : 0o644;
-    yield { name, path, stats, mode, isTracked };
-  }
+    return { name, path, stats, mode, isTracked, version: versionOf(path, stats) };
+  });
 }
 
 /** Yields the raw paths that are not ignored, each after its parents. It follows no symlinks. */
-async function* listFiles(
-  root: string,
-  directory: string,
-  ignored: PathPatterns,
-  isWanted: PathFilter,
-): AsyncGenerator<string> {
-  const entries = await readdir(locate(root, directory), { withFileTypes: true, encoding: 'buffer' });
+function* listFiles(root: string, directory: string, ignored: PathPatterns, isWanted: PathFilter): Generator<string> {
+  const entries = readdirSync(locate(root, directory), { withFileTypes: true, encoding: 'buffer' });
   for (const entry of entries.sort((a, b) => a.name.compare(b.name))) {
     const path = join(directory, entry.name.toString('latin1'));
     const text = decode(path);
@@ -197,28 +168,10 @@ async function* listFiles(
     let isListed = !ignored.matches(text);
     if (isListed) yield path;
     if (!entry.isDirectory() || ignored.matchesTree(text)) continue;
-    for await (const child of listFiles(root, path, ignored, isWanted)) {
+    for (const child of listFiles(root, path, ignored, isWanted)) {
       if (!isListed) yield path;
       isListed = true;
       yield child;
     }
   }
-}
-
-/** Sockets and devices are left out. */
-export async function* packFile({ name, path, stats, mode }: Entry, modifiedAtMs: number): AsyncGenerator<Buffer> {
-  const modifiedAt = String(Math.max(0, Math.floor(modifiedAtMs / 1000)));
-  const header = { ...BARE_HEADER, name, mode, modifiedAt };
-  if (stats.isDirectory()) yield encodeHeader({ ...header, kind: 'directory' });
-  if (stats.isFIFO()) yield encodeHeader({ ...header, kind: 'fifo' });
-  if (stats.isSymbolicLink())
-    yield encodeHeader({ ...header, kind: 'symlink', linkName: await readlink(path, 'latin1') });
-  if (!stats.isFile()) return;
-  yield encodeHeader({ ...header, sizeBytes: stats.size });
-  if (stats.size === 0) return;
-  const content = createReadStream(path, { end: stats.size - 1 });
-  yield* content;
-  if (content.bytesRead !== stats.size)
-    throw deployBuildError('deploy-build-stopped', { reason: `${path} changed while it was being read` });
-  yield padding(stats.size);
 }

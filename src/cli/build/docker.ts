@@ -25,7 +25,7 @@ export async function buildImage(
   builder: Builder,
   { key, build }: Target,
   platform: string,
-  { stack, repository, signal, log }: Pick<BuildRequest, 'stack' | 'repository' | 'signal' | 'log'>,
+  { stack, repository, reader, signal, log }: Omit<BuildRequest, 'build' | 'platform'>,
 ): Promise<string> {
   const failure = (reason: string) => deployBuildError('deploy-build-failed', { service: key, reason });
   const architecture = architectureOf(platform);
@@ -36,6 +36,7 @@ export async function buildImage(
     build,
     stack,
     repository,
+    reader,
     platform: isImplied ? undefined : platform,
     signal,
     log,

@@ -14,6 +14,7 @@ import { NOTHING_DEPLOYED } from '../checkout/checkout.ts';
 import { type ProjectFlags, readStack } from '../deploy-project.ts';
 import { type BuildFlags, buildStack } from './build-stack.ts';
 import { withNormalContext } from './context.ts';
+import { ContextReader } from './context-reader.ts';
 import { summarizeContext } from './summary.ts';
 import { type ListedNode, targetsOf } from './targets.ts';
 
@@ -134,7 +135,8 @@ test('keeps the image despite another umask, other times, ignored files and a mi
   const { repository } = first.checkout;
   const build = first.stack.services[0]?.build ?? expect.unreachable();
   const copy = await withNormalContext(build, repository, path('copy'), true);
-  expect(await summarizeContext(copy)).toEqual(await summarizeContext(build, repository));
+  const reader = new ContextReader();
+  expect(await summarizeContext(copy, reader)).toEqual(await summarizeContext(build, reader, repository));
 });
 
 test('reports a rebuild with an identical result in one line', async () => {

@@ -12,6 +12,7 @@ import { isRemote } from './arguments.ts';
 import { type BaseVersion, findBaseVersion, hasTriggers } from './base-versions.ts';
 import type { Builder } from './builder.ts';
 import { readDockerfile, selectFiles } from './context.ts';
+import type { ContextReader } from './context-reader.ts';
 import { type ContextSummary, readFilter, summarizeContext } from './summary.ts';
 import { taggedImageOf, tagOf } from './tags.ts';
 import type { Target } from './targets.ts';
@@ -54,15 +55,23 @@ type ProjectTags = ReadonlyMap<string, string | undefined>;
 export class BuildPlanner {
   readonly #builder: Builder;
   readonly #checkout: Checkout;
+  readonly #reader: ContextReader;
   readonly #catalog: readonly CatalogImage[];
   readonly #flags: InputFlags;
   readonly #projectTags = new Map<string, string | undefined>();
   readonly #lookups = new Map<string, Promise<BaseVersion>>();
   #projectHasTriggers = false;
 
-  constructor(builder: Builder, checkout: Checkout, catalog: readonly CatalogImage[], flags: InputFlags) {
+  constructor(
+    builder: Builder,
+    checkout: Checkout,
+    reader: ContextReader,
+    catalog: readonly CatalogImage[],
+    flags: InputFlags,
+  ) {
     this.#builder = builder;
     this.#checkout = checkout;
+    this.#reader = reader;
     this.#catalog = catalog;
     this.#flags = flags;
   }
@@ -113,7 +122,7 @@ export class BuildPlanner {
     );
     const mayReadAnything = this.#projectHasTriggers || external.basesHaveTriggers;
     const sources = mayReadAnything ? undefined : contextSources(dockerfileText);
-    const context = await summarizeContext(target.build, this.#checkout.repository, sources);
+    const context = await summarizeContext(target.build, this.#reader, this.#checkout.repository, sources);
     const missing = await this.#findMissing(target, sources);
     return { ...external, dockerfileText, sources, context, missing };
   }

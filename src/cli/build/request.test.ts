@@ -1,16 +1,18 @@
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, symlink, utimes, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { skipUnless } from '../../../test/support/skip.ts';
 import { uploadTo } from '../../client/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
 import { type BuildOptions, parseBuildOptions } from '../../engine/embedded/build/options.ts';
 import { type BuildSecrets, receiveSecrets } from '../../engine/embedded/build/secrets.ts';
-import { selectRegistryAuth } from '../../images/index.ts';
+import { assembleChunks, type ChunkStore, type Digest, selectRegistryAuth } from '../../images/index.ts';
 import { BARE_HEADER, encodeHeader, readTar } from '../../images/tar/index.ts';
 import { chooseBuilder } from './builder.ts';
+import { ContextReader } from './context-reader.ts';
 import { BuildLog } from './log.ts';
 import { requestBuild } from './request.ts';
 
@@ -26,6 +28,14 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
   const seen: { files: Record<string, string>; options?: BuildOptions; secrets?: BuildSecrets; logins?: string } = {
     files: {},
   };
+  const cache = { isSupported: true, chunks: new Map<Digest, Buffer>(), receivedBytes: 0 };
+  const store: ChunkStore = {
+    read: async (digest) => cache.chunks.get(digest),
+    keep: async (digest, bytes) => {
+      cache.chunks.set(digest, bytes);
+      cache.receivedBytes += bytes.length;
+    },
+  };
   const socket = join(directory, 'api.sock');
   const server = createServer(async (request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://localhost');
@@ -33,15 +43,21 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
       return void response.end(
         JSON.stringify({ Os: 'linux', Components: components.map((Name) => ({ Name, Version })) }),
       );
+    if (pathname === '/build/chunks') {
+      const { Digests } = (await json(request)) as { Digests: Digest[] };
+      const Present = Digests.filter((digest) => cache.chunks.has(digest));
+      return void response.writeHead(cache.isSupported ? 200 : 404).end(JSON.stringify({ Present }));
+    }
     response.flushHeaders();
+    const emit = (line: object) => response.write(`${JSON.stringify(line)}\r\n`);
     try {
       const options = parseBuildOptions(searchParams);
       const { secrets, archive } = await receiveSecrets(
         request.iterator({ destroyOnReturn: false }),
         options.secretsBytes,
       );
-      Object.assign(seen, { options, secrets, logins: request.headers['x-registry-config'] });
-      for await (const { header, body } of readTar(archive))
+      Object.assign(seen, { files: {}, options, secrets, logins: request.headers['x-registry-config'] });
+      for await (const { header, body } of readTar(options.isChunked ? assembleChunks(archive, store, emit) : archive))
         seen.files[Buffer.from(header.name, 'latin1').toString()] =
           header.linkName + Buffer.concat(await Array.fromAsync(body()));
       response.end('{"aux":{"ID":"id"}}\r\n');
@@ -62,16 +78,18 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
     const build = { image: 'web', context, secrets: [], location: { file: 'compose.yaml', line: 1, key: '' }, ...keys };
     const log = new BuildLog(process.stderr);
     log.flush();
+    cache.receivedBytes = 0;
     await requestBuild(await choose(), {
       log,
       build,
       stack: 'shop',
+      reader: new ContextReader(),
       platform: undefined,
       signal: new AbortController().signal,
     });
     return seen;
   }
-  return { context, socket, choose, send, seen };
+  return { context, socket, choose, send, seen, cache };
 }
 
 test('sends only what .dockerignore allows, and follows no symlink', async () => {
@@ -134,6 +152,39 @@ test('passes the options, the secrets and the logins', async () => {
   expect(options).toMatchObject({ ...common, stack: 'shop', alwaysPull: false, usesCache: false, hostConfig });
   expect([...(secrets ?? [])].map(String)).toEqual([`file,${large}`, 'variable,value']);
   expect(JSON.parse(atob(selectRegistryAuth(logins, 'example.com')))).toMatchObject({ username: 'a', password: 'b' });
+});
+
+const SMALL_FILES = Object.fromEntries(
+  Array.from({ length: 400 }, (_, index) => [`src/${index}`, `${index} `.repeat(250)]),
+);
+/** It has two chunks, and its size is not a multiple of a tar block. */
+const LARGE_FILE = { video: 'frame'.repeat(1_000_001) };
+
+test('sends only the chunks with new, changed and removed files', async () => {
+  const { context, send, cache } = await setUp({ ...SMALL_FILES, ...LARGE_FILE });
+  const before = { ...(await send()).files };
+  expect(before).toMatchObject({ ...SMALL_FILES, ...LARGE_FILE });
+  await send();
+  expect(cache.receivedBytes).toBe(0);
+
+  await writeFile(join(context, 'src/0'), 'changed');
+  await writeFile(join(context, 'src/00'), 'new');
+  await rm(join(context, 'src/1'));
+  await utimes(join(context, 'video'), 1, 1);
+  const { 'src/1': _removed, ...remaining } = before;
+  expect((await send()).files).toEqual({ ...remaining, 'src/0': 'changed', 'src/00': 'new' });
+  expect(cache.receivedBytes).toBeLessThan(200_000);
+});
+
+test('sends the whole context if the builder has a damaged chunk, or keeps none', async () => {
+  const { send, cache } = await setUp(SMALL_FILES);
+  await send();
+  const [chunk] = cache.chunks.values();
+  chunk?.fill(0);
+  expect((await send()).files).toMatchObject(SMALL_FILES);
+
+  cache.isSupported = false;
+  expect(await send()).toMatchObject({ files: SMALL_FILES, options: { isChunked: false } });
 });
 
 const requiresRawNames = skipUnless(process.platform === 'linux', 'other systems need valid Unicode in file names');

@@ -1,19 +1,10 @@
 /** Reduces the context of a build to digests that are the same in every checkout of a commit. See docs/design/checkouts.md. */
-import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { PathPatterns } from '../../images/tar/index.ts';
 import type { Repository } from '../checkout/repository.ts';
 import { gitOutput, hasRepository, runGit } from '../git.ts';
-import {
-  type ContextKeys,
-  decode,
-  type Entry,
-  listEntries,
-  type PathFilter,
-  packFile,
-  type Selection,
-  selectFiles,
-} from './context.ts';
+import { type ContextKeys, decode, listEntries, type PathFilter, type Selection, selectFiles } from './context.ts';
+import type { ContextReader, Entry } from './context-reader.ts';
 
 const GIT_DIRECTORY = '.git';
 /** These limits keep the record small. Further ignored paths count as tracked files do. */
@@ -36,6 +27,7 @@ export interface ContextSummary {
  */
 export async function summarizeContext(
   build: ContextKeys,
+  reader: ContextReader,
   repository?: Repository,
   sources?: readonly string[],
 ): Promise<ContextSummary> {
@@ -46,19 +38,20 @@ export async function summarizeContext(
   const counts = (path: string) =>
     !(isWorkingTree && path === GIT_DIRECTORY) &&
     (repository === undefined || repository.tracks(join(root, path)) || isRead(path));
-  const listed = await Array.fromAsync(listEntries(selection, repository, counts));
-  if (sources?.some((source) => followsLink(source, listed))) return summarizeContext(build, repository);
+  const listed = listEntries(selection, repository, counts);
+  if (sources?.some((source) => followsLink(source, listed))) return summarizeContext(build, reader, repository);
 
   const entries = listed.filter(({ name, stats }) => name !== dockerfile && !stats.isSocket());
   const untracked = repository === undefined ? [] : entries.filter(({ isTracked }) => !isTracked);
   const groups = await groupIgnored(root, untracked, repository);
   const ignored = new Map<string, string>();
-  for (const [path, group] of groups) ignored.set(path, (await digestOf(group)).slice(0, IGNORED_DIGEST_CHARACTERS));
+  for (const [path, group] of groups)
+    ignored.set(path, (await reader.digest(group)).slice(0, IGNORED_DIGEST_CHARACTERS));
   const grouped = new Set(groups.flatMap(([, group]) => group));
   const version = isWorkingTree && isRead(GIT_DIRECTORY) ? await describeHead(root) : '';
   const untrackedPaths = new Set(untracked.map(pathOf));
   return {
-    digest: await digestOf(
+    digest: await reader.digest(
       entries.filter((entry) => !grouped.has(entry)),
       version,
     ),
@@ -102,12 +95,6 @@ async function describeHead(root: string): Promise<string> {
   const line = await gitOutput(root, 'log', ['-1', '--format=%H, %D', 'HEAD', '--']);
   const [commit, ...names] = line.trim().split(', ');
   return [commit, ...names.filter((name) => name.startsWith('tag: ')).sort()].join();
-}
-
-async function digestOf(entries: readonly Entry[], suffix = ''): Promise<string> {
-  const digest = createHash('sha256');
-  for (const entry of entries) for await (const chunk of packFile(entry, 0)) digest.update(chunk);
-  return digest.update(suffix).digest('hex');
 }
 
 const pathOf = ({ name }: Entry) => decode(name);

@@ -145,7 +145,11 @@ describe('ruche deploy builds images', requiresDockerd, () => {
 
   test('on the cluster, if the client has no Docker', slow, async () => {
     await write('compose.yaml', composeFile({ dockerfile_inline: DOCKERFILE.replace('$', '$$$$') }));
-    const [first] = await release('root', 'blog');
+    await write('app/video', 'x'.repeat(5_000_000));
+    const [first, second] = await release('root', 'blog');
+    await rm(join(directory, 'app/video'));
+    expect(first).toMatch(/Sent the build context \([\d.]+ ?Mi?B\)/);
+    expect(second).toMatch(/Sent the build context \([\d.]+ ?(k|Ki)B\)/);
     expect(first).toContain('so the cluster builds the images');
     expect(first).not.toContain('Uploaded');
   });

@@ -12,6 +12,8 @@ import type { Document, LocalImages } from './local-images.ts';
 
 /** The body of `docker login` holds a user name, a password and tokens, which can be several KiB long. */
 const MAX_AUTH_BYTES = 256 * 1024;
+/** A client asks for up to 1,000 digests at a time. */
+const MAX_CHUNK_QUERY_BYTES = 128 * 1024;
 
 export function imageHandlers(images: LocalImages): EngineHandlers {
   return {
@@ -31,6 +33,10 @@ export function imageHandlers(images: LocalImages): EngineHandlers {
       if (query.get('version') === '2') throw apiError('buildkit-unsupported');
       const registryConfig = exchange.header('x-registry-config');
       return progress(images.build(exchange.bodyStream(), { query, registryConfig, signal }));
+    },
+    'POST /build/chunks': async (exchange) => {
+      const request = await exchange.readBody(MAX_CHUNK_QUERY_BYTES);
+      return json(await images.findContextChunks(exchange.query.get('stack') ?? '', Buffer.from(request).toString()));
     },
     'GET /images/get': (exchange) => archive(images.save(exchange.query.getAll('names'), exchange.signal)),
     'GET /images/{name:.*}/get': (exchange) => archive(images.save([exchange.param('name')], exchange.signal)),

@@ -31,6 +31,8 @@ export interface LocalImages {
       readonly signal: AbortSignal;
     },
   ): AsyncIterable<Document>;
+  /** Returns the response to the JSON body of `POST /build/chunks`: the parts of a stack's context that are in the build cache. */
+  findContextChunks(stack: string, request: string): Promise<Document>;
   /** Returns the `BuildCache` of `GET /system/df`. Sizes are in bytes. */
   buildCache(): Promise<ReadonlyArray<{ readonly Size: number }>>;
   /** Returns the response body of `POST /build/prune`. A cache smaller than `keepBytes` is kept. */

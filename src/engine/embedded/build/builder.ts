@@ -2,7 +2,19 @@ import { mkdir, mkdtemp, readdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { Images } from '../../../images/index.ts';
-import { type Digest, pruneCutoff, shortId } from '../../../images/index.ts';
+import {
+  assembleChunks,
+  type ChunkStore,
+  type Digest,
+  list,
+  parseDigest,
+  parseDocument,
+  pruneCutoff,
+  shortId,
+  struct,
+  text,
+} from '../../../images/index.ts';
+import { decompress } from '../../../images/layers/index.ts';
 import { isDiskFull, measureDisk, type ReclaimSpace, reclaimSpaceForRetry, removeTree } from '../../../os/index.ts';
 import { abortable } from '../../abortable.ts';
 import type { BuildLimits } from '../../build-limits.ts';
@@ -22,7 +34,10 @@ import { SpaceRetries } from './space-retries.ts';
 const MAX_CONCURRENT_BUILDS = 8;
 /** How much of the end of its output a quiet build shows if it fails. */
 const MAX_QUIET_OUTPUT_CHARACTERS = 64 * 1024;
+/** The part of the cache that one context may fill. A larger one would push out the layers, which save more time. */
+const MAX_CONTEXT_SHARE = 0.25;
 const CACHE_ID = 'build-cache';
+const chunkQuerySchema = struct({ Digests: list(text) });
 
 export interface BuildRequest extends BuildClient {
   /** The parameters of `POST /build`. */
@@ -139,6 +154,14 @@ export class Builder {
     await done.finally(() => this.#requests.delete(done));
   }
 
+  /** Responds to `POST /build/chunks`, whose body is `{"Digests": […]}`, with those that the next build of the stack can refer to. */
+  async findChunks(stack: string, request: string): Promise<{ readonly Present: readonly Digest[] }> {
+    const { Digests = [] } = parseDocument(chunkQuerySchema, request, 'the request');
+    const digests = Digests.map((digest) => parseDigest(digest, 'a chunk of the context'));
+    const isPresent = await Array.fromAsync(digests, (digest) => this.#cache.hasChunk(stack, digest));
+    return { Present: digests.filter((_, index) => isPresent[index]) };
+  }
+
   /** Returns the `BuildCache` of `GET /system/df`, which has one record for the whole cache. `Size` is in bytes. */
   async usage() {
     const stats = await ignoreMissing(stat(join(this.#cache.root, 'used')));
@@ -188,7 +211,10 @@ export class Builder {
       await writeFile(join(this.#cache.root, 'used'), id);
     });
     const cache = this.#cache;
-    const { secrets, archive } = await receiveSecrets(request.archive, options.secretsBytes);
+    const { secrets, archive: body } = await receiveSecrets(request.archive, options.secretsBytes);
+    const archive = options.isChunked
+      ? assembleChunks(decompress(body), this.#chunkStore(options.stack), request.emit)
+      : body;
     const write = (stream: string) => {
       emit({ stream });
       return abortable(request.drained(), signal);
@@ -222,6 +248,22 @@ export class Builder {
       return await this.#images.addBuilt(store, result.isStored ? result.id : result.config, options.tags);
     };
     return await this.#retries.run({ run: attempt, print, signal });
+  }
+
+  /** Returns the store for the chunks of one context. */
+  #chunkStore(stack: string): ChunkStore {
+    let remainingBytes = this.#limits.cacheBytes * MAX_CONTEXT_SHARE;
+    return {
+      read: async (digest) => {
+        const bytes = await this.#cache.readChunk(stack, digest);
+        remainingBytes -= bytes?.length ?? 0;
+        return bytes;
+      },
+      keep: async (digest, bytes) => {
+        remainingBytes -= bytes.length;
+        if (remainingBytes >= 0) await this.#cache.keepChunk(stack, digest, bytes);
+      },
+    };
   }
 
   /** Repeats a small write for as long as it fails for lack of space and the node can free more. */

@@ -1,18 +1,21 @@
 import { randomUUID } from 'node:crypto';
-import { mkdir, readdir, rename, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Semaphore } from '../../../base/index.ts';
 import { computeDigest, type Digest, digestHex } from '../../../images/index.ts';
-import { readIfExists, removeTree } from '../../../os/index.ts';
+import { isDiskFull, readIfExists, removeTree } from '../../../os/index.ts';
 import { ignoreMissing } from '../host/path-exists.ts';
 
 /** Increase this when the same inputs start to give another result, so that older records are no longer found. */
 const FORMAT_VERSION = 3;
 /** Even the smallest entry takes one block of the disk. */
 const MIN_ENTRY_BYTES = 4096;
+/** The directories whose entries are single files. */
+const FILE_KINDS = ['records', 'layers', 'chunks'];
 
 // <root>/records/<key>: JSON values, such as the results of steps
 // <root>/layers/<diff ID>: the layer archives of steps
+// <root>/chunks/<key>: the parts of the contexts that `ruche deploy` has sent
 // <root>/mounts/<key>: the directories of cache mounts
 // The modification time of an entry is that of its last use. A step sees only a subdirectory of its mount, so it cannot change that time.
 /** The build cache. Nothing is synced to disk, so a file may be incomplete after a power failure. */
@@ -71,6 +74,28 @@ export class BuildCache {
     this.#markChanged(this.#layerPath(diffId));
   }
 
+  /** Reports whether the cache has a chunk of a stack's context, and counts that as a use. Stacks share no chunks. */
+  hasChunk(stack: string, digest: Digest): Promise<boolean> {
+    return touch(this.#pathOf('chunks', [stack, digest]));
+  }
+
+  readChunk(stack: string, digest: Digest): Promise<Buffer | undefined> {
+    return ignoreMissing(readFile(this.#pathOf('chunks', [stack, digest])));
+  }
+
+  /** Does nothing if the disk is full. Readers verify a chunk, so it needs no atomic write. */
+  async keepChunk(stack: string, digest: Digest, bytes: Buffer): Promise<void> {
+    const path = this.#pathOf('chunks', [stack, digest]);
+    try {
+      await mkdir(dirname(path), { recursive: true });
+      await writeFile(path, bytes);
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      await rm(path, { force: true });
+    }
+    this.#markChanged(path);
+  }
+
   /**
    * Returns the directory of a cache mount, which is not evicted until `cleanup` is disposed of.
    *
@@ -125,7 +150,7 @@ export class BuildCache {
    */
   evictAll(createTrash: () => Promise<string>): Promise<boolean> {
     return this.#lock.run(async () => {
-      const files = [...(await this.#pathsOf('records')), ...(await this.#pathsOf('layers'))];
+      const files = (await Array.fromAsync(FILE_KINDS, (kind) => this.#pathsOf(kind))).flat();
       // The files go first, because creating the trash needs space.
       for (const path of files) await rm(path, { force: true });
       const mounts = (await this.#pathsOf('mounts')).filter((path) => !this.#mounted.includes(path));
@@ -148,7 +173,7 @@ export class BuildCache {
 
   async #idleEntries(unknownBytes: number): Promise<Array<{ readonly path: string; readonly bytes: number }>> {
     const entries = [];
-    for (const kind of ['records', 'layers', 'mounts']) {
+    for (const kind of [...FILE_KINDS, 'mounts']) {
       for (const path of await this.#pathsOf(kind)) {
         if (this.#mounted.includes(path)) continue;
         const size = this.#sizes.get(path) ?? (kind === 'mounts' ? await this.#measure(path) : (await stat(path)).size);

@@ -29,10 +29,12 @@ export interface BuildOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** The lowercase name of the last stage to build, or an empty string. */
   readonly target: string;
-  /** The stack that owns the cache mounts, or an empty string. This parameter and the next are Ruche's own. */
+  /** The stack that owns the cache mounts, or an empty string. This parameter and the next two are Ruche's own. */
   readonly stack: string;
   /** The length of the secrets at the start of the body. See `receiveSecrets`. */
   readonly secretsBytes: number;
+  /** Whether the context has the format that `assembleChunks` reads. */
+  readonly isChunked: boolean;
   readonly isQuiet: boolean;
   readonly alwaysPull: boolean;
   readonly usesCache: boolean;
@@ -83,6 +85,7 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
     target,
     stack: get('stack'),
     secretsBytes,
+    isChunked: isSet('chunked'),
     isQuiet: isSet('q'),
     alwaysPull: isSet('pull'),
     usesCache: !isSet('nocache'),

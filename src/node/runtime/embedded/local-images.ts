@@ -21,6 +21,7 @@ export function localImages(images: Images, builder: Builder, engine: EmbeddedEn
       streamProgress((onProgress) => images.push(reference, registryAuth, { onProgress, signal })),
     build: (archive, options) =>
       streamProgress((emit, drained) => builder.build({ ...options, archive, emit, drained })),
+    findContextChunks: (stack, request) => builder.findChunks(stack, request),
     buildCache: () => builder.usage(),
     pruneBuildCache: (filters, keepBytes) => builder.prune(filters, keepBytes),
     commit: (container, request) => engine.commitContainer(images, container, request),
