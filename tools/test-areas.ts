@@ -56,6 +56,7 @@ export const AREAS: readonly Area[] = [
       'sim-standby',
       'sim-failover',
       'sim-panic',
+      'sim-outages',
       'test/sim/failover',
       'test/sim/volume-operations',
       'install/standby',

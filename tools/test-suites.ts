@@ -94,6 +94,7 @@ const SIMULATIONS: Readonly<Record<string, Simulation>> = {
   'sim-snapshots': { args: '--plan snapshots', soakSeeds: 20 },
   'sim-standby': { args: '--plan standby', soakSeeds: 20 },
   'sim-failover': { args: '--plan failover', soakSeeds: 20 },
+  'sim-outages': { args: '--plan outages', soakSeeds: 20 },
   'sim-panic': { args: '--plan panic', soakSeeds: 20 },
   'sim-join-storm': { args: '--plan join-storm', soakSeeds: 3 },
   'sim-retained-tasks': { args: '--plan retained-tasks', soakSeeds: 3 },

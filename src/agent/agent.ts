@@ -4,6 +4,7 @@ import {
   type CertificateUpdate,
   type ContainerId,
   isTerminal,
+  MAX_LEASE_GRANTS,
   NODE_ID_LABEL,
   type NodeDescription,
   type NodeId,
@@ -69,6 +70,8 @@ export interface AgentOptions {
   /** The node's advertised address, without a port. If omitted, managers use the source address of its connection. */
   readonly address?: string | undefined;
   readonly clock: Clock;
+  /** Returns the milliseconds since the host has booted. The default is `clock`, for one that outlives the agent. */
+  readonly hostUptimeMs?: () => number;
   readonly random: Random;
   readonly log: AgentLog;
   readonly engine: Engine;
@@ -239,6 +242,7 @@ class NodeAgent implements Agent {
       bootId,
       clock,
       log,
+      hostUptimeMs: options.hostUptimeMs ?? (() => clock.now()),
       runner: this.#runner,
       probes: this.#probes,
       commands: new TaskCommands({ clock, log, exec: options.exec, checksHealth: options.engine.kind === 'docker' }),
@@ -250,6 +254,7 @@ class NodeAgent implements Agent {
       marks,
       save: () => this.#saver.save(),
       touch: () => this.#saver.touch(),
+      onLeaseGrants: () => this.checkDescription(),
       relist: (reason) => this.#engineWatcher.relist(reason),
     });
     this.#engineWatcher = new EngineWatcher({
@@ -424,7 +429,7 @@ class NodeAgent implements Agent {
         await applied;
       },
       needsLease: () => this.#taskManager.needsLease,
-      onConfirmed: (at) => this.#taskManager.renewLeases(at),
+      onConfirmed: (at, revoked) => this.#taskManager.renewLeases(at, revoked),
       onDrained: (tasks) => this.#taskManager.onDrained(tasks),
       onCertificates: this.#options.onCertificates,
       readLogs: (taskId, options, signal) => this.logs(taskId, options, signal),
@@ -479,7 +484,10 @@ class NodeAgent implements Agent {
   }
 
   #extend(engineDescription: NodeDescription): NodeDescription {
-    this.#description = { ...engineDescription, ...this.#options.extendDescription?.(engineDescription) };
+    const extended = { ...engineDescription, ...this.#options.extendDescription?.(engineDescription) };
+    const LeaseGrants = this.#taskManager.leaseGrants.slice(0, MAX_LEASE_GRANTS);
+    this.#description =
+      LeaseGrants.length === 0 ? extended : { ...extended, Internal: { ...extended.Internal, LeaseGrants } };
     return this.#description;
   }
 }

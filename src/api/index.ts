@@ -47,4 +47,5 @@ export { restoreStack } from './v1/stacks/trash.ts';
 export { readFindings } from './v1/status/routes.ts';
 export { describeLocalSnapshot } from './v1/volumes/local-snapshots.ts';
 export { volumeHandlers } from './v1/volumes/routes.ts';
+export { predictWithStandbys } from './v1/what-if/standbys.ts';
 export type { VolumesPort } from './volumes-port.ts';

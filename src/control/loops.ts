@@ -8,7 +8,7 @@ import {
   operationCreation,
   planDataRollback,
 } from './data/operations/index.ts';
-import { standbyLoop } from './data/standby/index.ts';
+import { leaseLoop, standbyLoop } from './data/standby/index.ts';
 import { allocateLoop } from './network/allocator/index.ts';
 import { affinityLoop } from './placement/affinity/index.ts';
 import { isolationLoop, stuckTaskLoop } from './placement/conditions/index.ts';
@@ -37,7 +37,7 @@ import { volumeRecordLoop } from './volumes/records/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Primaries, root CA rotation, the feature level, the
- * deployments of stacks, the transfers of routes, recoveries, conversions, standbys, their failovers and the expiry of one-off tasks and of the trash have separate loops.
+ * deployments of stacks, the transfers of routes, recoveries, conversions, standbys, their leases and failovers, and the expiry of one-off tasks and of the trash have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [
@@ -54,6 +54,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     recoveryLoop(),
     conversionLoop(),
     standbyLoop(),
+    leaseLoop(),
     failoverLoop(),
   ];
 }

@@ -437,6 +437,7 @@ export {
   type ChangedFile,
   type DataPath,
   type DiskPressure,
+  MAX_LEASE_GRANTS,
   MAX_UNMET_REQUIREMENTS,
   type ManagerProbe,
   type Node,
@@ -449,6 +450,8 @@ export {
   type NodeState,
   nodeDescriptionSchema,
   nodeSpecSchema,
+  POOL_TIMEOUT_MS,
+  type PoolHealth,
   type RecordingErrors,
   type UnreachablePeers,
 } from './node/node.ts';
@@ -587,7 +590,14 @@ export type {
 } from './service/container-spec.ts';
 export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
-export { checkExclusiveSpec, FENCING_DELAY_MS, isExclusive, TASK_LEASE_MS } from './service/exclusive.ts';
+export {
+  checkExclusiveSpec,
+  declinesLease,
+  FENCING_DELAY_MS,
+  isExclusive,
+  MIN_MANAGERS_FOR_LEASES,
+  TASK_LEASE_MS,
+} from './service/exclusive.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export { hostnamePatternOf, MAX_HOSTNAME_LENGTH, matchesHostname } from './service/hostname-pattern.ts';
 export {

@@ -1,7 +1,7 @@
 import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
 import type { Stopwatch } from '../base/index.ts';
 import type { LeaderIo } from '../control/index.ts';
-import type { NodeCopies } from '../volumes/index.ts';
+import type { NodeCopies, VolumePool } from '../volumes/index.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import type { NodeEngine } from './runtime/node-engine.ts';
 import type { SpaceRequests } from './space-requests.ts';
@@ -19,7 +19,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   /** Undefined for a simulated engine, which has no volumes. */
   readonly checkVolume?: CheckVolume;
   readonly projectMounts?: ProjectMounts;
-  readonly pool?: { readonly problem: string | undefined; readonly exists: boolean; readonly isSupported: boolean };
+  readonly pool?: Pick<VolumePool, 'problem' | 'exists' | 'isSupported' | 'monitor'>;
   readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'earlyDeletion' | 'freeSpace'>;
   /** Undefined for a simulated engine, which stores nothing. */
   readonly space?: SpaceRequests;

@@ -6,18 +6,20 @@ import {
   describeReturn,
   type FailoverGroup,
   failoverGroupsOn,
-  findAutomaticFailoverObstacle,
   findDepartureObstacle,
+  findFailoverObstacle,
   findLockHolder,
   findOperation,
   findStandbyGroup,
-  findStartObstacle,
   hostnameOfData,
   isPrimaryLost,
+  isRefusal,
   jobsToRepeat,
   listOperations,
   mainWriterOf,
   nameOfGroup,
+  outageOf,
+  poolHealthOf,
   type StandbyGroup,
   stackOf,
   standbyNodeOf,
@@ -125,10 +127,12 @@ function describeGroup(view: View, failoverGroup: FailoverGroup, now: Instant): 
   const host = primary === undefined ? record.Hostname : nameOf('node', primary);
   const subject = { Key: `failover/${record.ID}`, ...(Stack && { Stack }) };
   if (!isPrimaryLost(view, group)) {
-    const rejection = primary?.Spec.Availability === 'drain' ? findDepartureObstacle(view, group) : undefined;
-    if (rejection !== undefined)
-      return { ...subject, Message: `${names} cannot move from the drained node ${host} to the standby: ${rejection}` };
-    return undefined;
+    const isDrained = primary?.Spec.Availability === 'drain';
+    const mustMove = isDrained || poolHealthOf(primary) === 'failing';
+    const rejection = mustMove ? findDepartureObstacle(view, group) : undefined;
+    if (rejection === undefined) return undefined;
+    const source = isDrained ? `the drained node ${host}` : `the failing disk of ${host}`;
+    return { ...subject, Message: `${names} cannot move from ${source} to the standby: ${rejection}` };
   }
 
   const state = describeOutage(view, group, now);
@@ -137,7 +141,8 @@ function describeGroup(view: View, failoverGroup: FailoverGroup, now: Instant): 
     return { ...subject, Message: `the failover of ${names} from ${host} is waiting: ${state.reason}` };
   const { NodeID, FormerNodeID } = record.Standby ?? {};
   const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
-  const refusal = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, bring ${host} back, or else`;
+  const repair = outageOf(primary)?.cause === 'pool' ? `repair the disk of ${host}` : `bring ${host} back`;
+  const refusal = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, ${repair}, or else`;
   const toFormerPrimary = describeReturn(view, group);
   if (toFormerPrimary !== undefined) {
     const { advice, command } = toFormerPrimary;
@@ -175,28 +180,27 @@ export function describeOutage(
   now: Instant,
 ): { readonly kind: 'waiting' | 'refused'; readonly reason: string } | undefined {
   const primary = view.get('node', group.nodeId);
-  const standby = view.get('node', standbyNodeOf(group) ?? '');
   if (primary === undefined) return { kind: 'refused', reason: 'that node was removed' };
-  const { DownSince } = primary.Internal;
-  if (DownSince === undefined) return { kind: 'refused', reason: 'that node runs, but it lacks the data' };
+  const outage = outageOf(primary);
+  if (outage === undefined) return { kind: 'refused', reason: 'that node runs, but it lacks the data' };
 
   const decision = group.records[0]?.Standby?.Failover;
-  const startObstacle = standby && findStartObstacle(view, group, standby);
-  if (decision?.DownSince !== DownSince) {
-    const refusal = findAutomaticFailoverObstacle(view, group, primary);
-    if (refusal !== undefined) return { kind: 'refused', reason: refusal };
-    const remainingMs = DownSince + FENCING_DELAY_MS - now;
+  const obstacle = findFailoverObstacle(view, group);
+  if (decision?.DownSince !== outage.since) {
+    if (obstacle !== undefined && isRefusal(obstacle)) return { kind: 'refused', reason: obstacle.reason };
+    const remainingMs = outage.cause === 'node' ? outage.since + FENCING_DELAY_MS - now : 0;
     if (remainingMs > 0) return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
     return {
       kind: 'waiting',
-      reason: startObstacle ?? 'another volume operation is in progress; see: ruche volume history',
+      reason: obstacle?.reason ?? 'another volume operation is in progress; see: ruche volume history',
     };
   }
   if ('Refusal' in decision) return { kind: 'refused', reason: decision.Refusal };
   const operation = findOperation(view, decision.OperationID);
   if (operation === undefined || hasOperationEnded(operation))
     return { kind: 'refused', reason: operation?.Status.Error ?? 'its attempt has failed' };
-  return startObstacle === undefined ? undefined : { kind: 'waiting', reason: startObstacle };
+  const reason = obstacle?.reason ?? operation.Status.Error;
+  return reason === undefined ? undefined : { kind: 'waiting', reason };
 }
 
 /** Explains the wait of a task whose data is on a node that is down, or returns `undefined` unless that data has a standby. */

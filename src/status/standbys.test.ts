@@ -40,6 +40,35 @@ test('failing syncs are a problem before the copy lags', () => {
     });
 });
 
+test('a recent copy is not current while its syncs fail, or its pool is dead', () => {
+  const failing = new StandbyWorld();
+  failing.changeRecord({ Standby: { NodeID: failing.standby, PassError: 'the disk is full' } });
+  const dead = new StandbyWorld();
+  dead.changeNode(dead.standby, (node) => ({
+    ...node,
+    Description: { ...node.Description, Internal: { PoolHealth: 'dead' } },
+  }));
+  for (const world of [failing, dead])
+    expect(assess(world.withCopy(1_000))).toMatchObject({
+      State: 'behind',
+      isDegraded: true,
+      FailoverObstacle: expect.any(String),
+    });
+});
+
+test('a failover that is off is a problem, unless a user has chosen that', () => {
+  const assessWith = (labels: Record<string, string>) =>
+    assess(new StandbyWorld({ 'ruche.volume.standby': '10s', ...labels }).withCopy(1_000));
+  expect(assessWith({})).toMatchObject({
+    isDegraded: true,
+    FailoverObstacle: expect.stringContaining('three managers'),
+  });
+  expect(assessWith({ 'ruche.unreachable.action': 'keep' })).toMatchObject({
+    isDegraded: false,
+    warnings: [{ Message: expect.stringContaining('would not fail over') }],
+  });
+});
+
 test('a standby that fails, is down or is missing is a problem, and a slow response is not', () => {
   const world = new StandbyWorld();
   const source = world.withCopy(0);

@@ -2,12 +2,14 @@
 import { compareText, formatList, type Instant } from '../base/index.ts';
 import { type ClusterStatus, formatCopyAge, type StandbyStatus, type StandbySummary } from '../contract/index.ts';
 import {
+  type FailoverObstacle,
   findFailoverObstacle,
   findStandbyGroup,
-  findStartObstacle,
   hostnameOfData,
   isPrimaryLost,
   mainWriterOf,
+  outageOf,
+  poolHealthOf,
   type StandbyGroup,
   stackOf,
   standbyNodeOf,
@@ -42,6 +44,8 @@ export interface AssessedStandby {
   /** The records of the group that the caller may see. */
   readonly records: readonly VolumeRecord[];
   readonly summary: StandbySummary;
+  /** The kind of the summary's `FailoverObstacle`. */
+  readonly obstacleKind: FailoverObstacle['kind'] | undefined;
 }
 
 /** Describes the standby of each group with the label, including those that have no node for it yet. It scans the volume records. */
@@ -56,14 +60,14 @@ export function assessStandbys(source: ProtectionSource): AssessedStandby[] {
     const writerIds = new Set(records.flatMap(({ Claims }) => Claims.map(({ ServiceID }) => ServiceID)));
     const writers = services.filter(({ ID }) => writerIds.has(ID));
     const isWhollyVisible = records.length === group.records.length && services.length === group.services.length;
-    const status = standbyStatus(source, group);
+    const { status, obstacle } = assessStandby(source, group);
     const summary: StandbySummary = {
       Services: writers.map((service) => nameOf('service', service)).sort(),
       ...(first.Stack && { Stack: first.Stack }),
       Hostname: hostnameOfData(view, first),
       Standby: isWhollyVisible ? status : withoutNames(status),
     };
-    return { group, records, summary };
+    return { group, records, summary, obstacleKind: obstacle?.kind };
   });
   return standbys.sort((a, b) => compareText(a.summary.Services.join(), b.summary.Services.join()));
 }
@@ -75,23 +79,24 @@ export function standbysByRecord(source: ProtectionSource): Map<string, StandbyS
   );
 }
 
-/** Returns a problem for each standby that is missing, lagging or failing, and a note for each other one that would not be promoted. */
+/**
+ * Returns a problem for each standby that is missing, lagging or failing, or that would not take over by itself. The
+ * latter is only a note if a user has chosen that, or if the cause is about to go away.
+ */
 export function standbyWarnings(view: View, standbys: readonly AssessedStandby[]): ClusterStatus['Warnings'] {
-  return standbys.flatMap(({ group, summary: { Services, Stack, Hostname, Standby } }): ClusterStatus['Warnings'] => {
+  return standbys.flatMap(({ group, summary, obstacleKind }): ClusterStatus['Warnings'] => {
     // `failoverFindings` reports the outage.
     if (isPrimaryLost(view, group)) return [];
+    const { Services, Stack, Hostname, Standby } = summary;
     const names = formatList(Services);
-    if (Standby.Problem !== undefined) {
-      const Message = `there is no working standby for ${names}: ${Standby.Problem}`;
-      return [{ Key: `standby/${group.records[0]?.ID}`, Message, ...(Stack && { Stack }) }];
-    }
+    const Key = `standby/${group.records[0]?.ID}`;
+    const owner = Stack === undefined ? {} : { Stack };
+    if (Standby.Problem !== undefined)
+      return [{ Key, Message: `there is no working standby for ${names}: ${Standby.Problem}`, ...owner }];
     if (Standby.FailoverObstacle === undefined) return [];
-    return [
-      {
-        Message: `${names} would not fail over from ${Hostname}: ${Standby.FailoverObstacle}`,
-        ...(Stack && { Stack }),
-      },
-    ];
+    const Message = `${names} would not fail over from ${Hostname}: ${Standby.FailoverObstacle}`;
+    const isProblem = obstacleKind === 'final' || obstacleKind === 'blocked';
+    return [{ ...(isProblem && { Key }), Message, ...owner }];
   });
 }
 
@@ -119,25 +124,44 @@ function withoutNames({ Replica: _replica, ...status }: StandbyStatus): StandbyS
 
 /** Describes the standby of one group. It does not authorize. */
 export function standbyStatus(source: ProtectionSource, group: StandbyGroup): StandbyStatus {
-  const { view, now } = source;
-  const node = view.get('node', standbyNodeOf(group) ?? '');
+  return assessStandby(source, group).status;
+}
+
+function assessStandby(source: ProtectionSource, group: StandbyGroup) {
+  const node = source.view.get('node', standbyNodeOf(group) ?? '');
   const writer = mainWriterOf(group);
   const { defect, isTransient, ...copy } = assessCopy(source, group, node);
   const cause = storedProblem(group, node);
   const Problem = cause ?? (isTransient ? undefined : defect);
-  const outage = isPrimaryLost(view, group) ? describeOutage(view, group, now) : undefined;
-  const refusal = outage?.kind === 'refused' ? outage.reason : undefined;
-  const copyObstacle = defect && (cause ?? defect);
-  const FailoverObstacle =
-    refusal ?? copyObstacle ?? findFailoverObstacle(view, group) ?? (node && findStartObstacle(view, group, node));
-  return {
+  const obstacle = findObstacle(source, group, defect && (cause ?? defect));
+  const status: StandbyStatus = {
     ...copy,
     ...(node && { NodeID: node.ID, Hostname: nameOf('node', node) }),
     ...(writer && { Replica: `${nameOf('service', writer.service)}.${writer.slot}` }),
     IntervalMs: group.intervalMs,
     ...(Problem && { Problem }),
-    ...(FailoverObstacle && { FailoverObstacle }),
+    ...(obstacle && { FailoverObstacle: obstacle.reason }),
   };
+  return { status, obstacle };
+}
+
+/**
+ * Returns why a group would not fail over. The leader's own rules decide that, unless it has already refused, or the
+ * standby has no current copy to apply them to.
+ */
+function findObstacle(
+  { view, now, responses }: ProtectionSource,
+  group: StandbyGroup,
+  copyDefect: string | undefined,
+): FailoverObstacle | undefined {
+  const outage = isPrimaryLost(view, group) ? describeOutage(view, group, now) : undefined;
+  if (outage?.kind === 'refused') return { kind: 'final', reason: outage.reason };
+  // A defect that lasts is reported as the standby's `Problem`.
+  if (copyDefect !== undefined) return { kind: 'pending', reason: copyDefect };
+  const standbyId = standbyNodeOf(group);
+  const response = standbyId && responses.get(standbyId);
+  const observation = response && response.kind === 'inventory' ? { inventory: response.inventory, now } : undefined;
+  return findFailoverObstacle(view, group, observation);
 }
 
 interface CopyAssessment extends Pick<StandbyStatus, 'State' | 'CopiedAt' | 'AgeMs'> {
@@ -168,22 +192,27 @@ function assessCopy(
     return { State: 'copying', defect: `the copy on ${host} is not complete yet`, isTransient: true };
   }
   const age = { CopiedAt: timeOfDay(view, report.copy.confirmedAt), AgeMs: Math.ceil(report.ageMs) };
+  // A recent copy that cannot be updated is not current, even if its volume happens to be idle.
+  const areSyncsFailing = group.records[0]?.Standby?.PassError !== undefined && !isPrimaryLost(view, group);
+  if (areSyncsFailing || poolHealthOf(node) === 'dead')
+    return { State: 'behind', ...age, defect: `the copy on ${host} cannot be updated` };
   if (report.state === 'current') return { State: 'current', ...age };
   return { State: 'behind', ...age, defect: `the copy on ${host} has a lag of ${formatCopyAge(report.ageMs)}` };
 }
 
 /** Returns the store time at which the primary was lost, if it was. Tasks outlive their daemon, so that loss does not count. */
 function lostAt(view: View, { nodeId }: StandbyGroup): Instant | undefined {
-  const { DownSince, MarkedDown } = view.get('node', nodeId)?.Internal ?? {};
-  return MarkedDown?.HasLostDaemon ? undefined : DownSince;
+  const primary = view.get('node', nodeId);
+  return primary?.Internal.MarkedDown?.HasLostDaemon ? undefined : outageOf(primary)?.lostAt;
 }
 
-/** Returns what the leader has stored about a standby that does not work. */
+/** Returns what the store shows about a standby that does not work. */
 function storedProblem({ records }: StandbyGroup, node: Node | undefined): string | undefined {
   const { Obstacle, PassError, StartError } = records[0]?.Standby ?? {};
   // The errors of a node that is down only repeat that.
   if (Obstacle !== undefined || node?.Status.State !== 'ready') return Obstacle;
   const host = nameOf('node', node);
+  if (poolHealthOf(node) !== undefined) return `the volume pool of its standby ${host} has I/O errors`;
   if (PassError !== undefined) return `the copy on ${host} cannot be updated: ${PassError}`;
   return StartError && `its tasks could not start on ${host}: ${StartError}`;
 }

@@ -52,6 +52,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   CreatedAt: 5,
   Volumes: [{ ID: 'volume-record1', Name: 'data', Generation: 1, State: 'marked', IsRequired: true }],
   Hostname: '0123456789ab',
+  LeaseGrant: 'grant1',
   VolumeNotice: {
     Kind: 'moved',
     ServiceName: 'web',

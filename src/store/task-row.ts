@@ -62,7 +62,7 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy ?? internal.StoppingSince;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
   const readiness = internal.FirstUnreadyAt ?? internal.LastUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
-  const data = internal.VolumeNotice ?? internal.Volumes ?? internal.Hostname;
+  const data = internal.VolumeNotice ?? internal.Volumes ?? internal.Hostname ?? internal.LeaseGrant;
   if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? data) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };

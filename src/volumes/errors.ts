@@ -12,6 +12,10 @@ export const volumeDataError = defineErrors({
     kind: 'internal',
     message: ({ node, reason }: { node: string; reason: string }) => `on ${node}, ${reason}`,
   },
+  'standby-failed': {
+    kind: 'internal',
+    message: ({ reason }: { reason: string }) => reason,
+  },
   'volume-node-unreachable': {
     kind: 'unavailable',
     retryable: true,

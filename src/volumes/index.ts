@@ -19,6 +19,7 @@ export { dataGenerationOf, isTrashed, type VolumeMark, VolumeMarks } from './hos
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';
+export { PoolHealthMonitor } from './pool/health.ts';
 export { HoldReconciler, initialHolds } from './pool/holds.ts';
 export { removePooledData } from './pool/pooled-data.ts';
 export { intoTrash, type LocalSnapshot, outOfTrash } from './pool/retention.ts';

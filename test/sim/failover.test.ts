@@ -12,6 +12,14 @@ import {
   READY_MS,
   returnWithOlderDisk,
 } from './workload/failovers.ts';
+import {
+  CALM_MS,
+  deadDiskOfSlowDatabase,
+  deploymentBeforeThirdManager,
+  OUTAGE_MS,
+  restartsDuringPartition,
+  scriptedOutage,
+} from './workload/outages.ts';
 
 /** If a move of the set-up fails, or is refused because the previous one is slow, the wrong worker has the data. */
 function hasLostMove(counts: ReadonlyMap<string, number>): boolean {
@@ -102,6 +110,44 @@ test('only a user promotes a copy that is far behind', async () => {
 
 test('only a user promotes the copy of a service without a lease', async () => {
   await expectFailovers(afterSetUp([lossOfPrimary('partition'), promoteAfter(70_000)], false), { manual: 1 });
+});
+
+describe('a failure that is not a dead machine', () => {
+  /** Runs a plan under all invariants, and expects that it reaches a branch once. */
+  async function expectBranch(plan: Plan, branch: string): Promise<void> {
+    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
+    expect(failure).toBeUndefined();
+    expect(counts.get(`branch ${branch}`)).toBe(1);
+  }
+  const poolFault = (kind: 'poolDead' | 'poolReadOnly' | 'poolErrors', node: string, delayMs = 0): ScenarioEvent => ({
+    atMs: CALM_MS + delayMs,
+    fault: { kind, node, forMs: 2 * OUTAGE_MS - delayMs },
+  });
+
+  test('the standby takes over from a read-only pool', async () => {
+    await expectBranch(scriptedOutage([poolFault('poolReadOnly', 'primary')]), 'promised failover after poolReadOnly');
+  });
+
+  test('the standby takes over from a dead disk whose node cannot report a stop', async () => {
+    await expectBranch(deadDiskOfSlowDatabase(), 'promised failover after poolDead');
+  });
+
+  test('a pool with new errors hands over in a move', async () => {
+    await expectBranch(scriptedOutage([poolFault('poolErrors', 'primary')]), 'move through the standby');
+  });
+
+  test('the successor of a standby with a dead pool takes over', async () => {
+    const events = [poolFault('poolDead', 'standby'), poolFault('poolReadOnly', 'primary', OUTAGE_MS)];
+    await expectBranch(scriptedOutage(events), 'promised failover after poolReadOnly');
+  });
+
+  test.each([
+    ['its label', undefined],
+    ['the leader', deploymentBeforeThirdManager],
+  ])('restarts during a partition do not extend a lease that a task has from %s', async (_origin, setUp) => {
+    const plan = scriptedOutage(restartsDuringPartition(CALM_MS, 'primary'), setUp);
+    await expectBranch(plan, 'promised failover after partition');
+  });
 });
 
 describe('a primary that returns with an older disk', () => {

@@ -66,6 +66,8 @@ const STOP_ACK_TIMEOUT_MS = 3000;
 /** How long a leaving agent waits for its tasks to be drained, in milliseconds. A dead peer is marked down sooner. */
 const LEAVE_DRAIN_TIMEOUT_MS = 5000;
 
+type LeaseRenewal = NonNullable<Extract<ManagerMessage, { kind: 'heartbeatAck' }>['lease']>;
+
 export interface SessionOptions {
   readonly nodeId: NodeId;
   readonly bootId: string;
@@ -88,10 +90,10 @@ export interface SessionOptions {
   readonly onDrained: (tasks: readonly TaskId[]) => void;
   /** Called with the certificates of the HTTP proxy. They contain private keys, and must not be written to disk. */
   readonly onCertificates?: ((update: CertificateUpdate) => void) | undefined;
-  /** Reports whether the node has exclusive tasks. */
+  /** Reports whether the node has tasks with a lease. */
   readonly needsLease?: () => boolean;
-  /** Called with a time on `clock` at which the node was certainly not considered down. */
-  readonly onConfirmed?: (at: number) => void;
+  /** Called with a time on `clock` at which the node was certainly not considered down, and the tasks whose leases are revoked. */
+  readonly onConfirmed?: (at: number, revoked: readonly TaskId[]) => void;
   readonly readLogs: ReadTaskLogs;
   /** Returns whether a stopping agent leaves its tasks running for the next agent process. */
   readonly willRestart: () => boolean;
@@ -308,8 +310,8 @@ export class Session {
     this.#connection.expectMessageEvery?.(periodMs + extraTimeoutMs);
   }
 
-  #renewLease({ sentAt, confirmedAgoMs }: { readonly sentAt: number; readonly confirmedAgoMs: number }): void {
-    this.#options.onConfirmed?.(sentAt - confirmedAgoMs);
+  #renewLease({ sentAt, confirmedAgoMs, revoked = [] }: LeaseRenewal): void {
+    this.#options.onConfirmed?.(sentAt - confirmedAgoMs, revoked);
     if (confirmedAgoMs > MAX_CONFIRMATION_AGE_MS)
       this.#close("the manager cannot renew this node's lease, because it has no contact with a leader");
   }

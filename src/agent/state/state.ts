@@ -15,6 +15,8 @@ export interface TaskRecord {
   readonly status?: TaskStatus;
   /** Whether a manager has acknowledged `status`. */
   readonly isAcknowledged: boolean;
+  /** When the task's lease expires, in milliseconds since the host's boot. It is omitted while the lease is being renewed. */
+  readonly leaseEnd?: number;
 }
 
 export interface StateHead {

@@ -16,6 +16,7 @@ test('persists a template that arrives before its tasks, even if a snapshot is w
     assignments,
     getEntry: () => undefined,
     isPending: () => false,
+    leaseEndOf: () => undefined,
   });
   const later = { ...template(), SpecVersion: 7 };
   const first = complete(1, [task('a')]);

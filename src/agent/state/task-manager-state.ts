@@ -15,6 +15,7 @@ export interface TaskManagerStateOptions {
   readonly getEntry: (taskId: TaskId) => TaskEntry | undefined;
   /** Returns whether the task's status is still unacknowledged. */
   readonly isPending: (taskId: TaskId) => boolean;
+  readonly leaseEndOf: (taskId: TaskId) => number | undefined;
 }
 
 /** The task manager's persistent state: the assigned tasks and their statuses. */
@@ -31,7 +32,7 @@ export class TaskManagerState implements StateSource {
   }
 
   task(id: TaskId): TaskRecord | undefined {
-    const { assignments, getEntry, isPending } = this.#options;
+    const { assignments, getEntry, isPending, leaseEndOf } = this.#options;
     const latest = assignments.tasks.get(id);
     if (latest === undefined) return undefined;
     const isAcknowledged = !isPending(id);
@@ -40,7 +41,8 @@ export class TaskManagerState implements StateSource {
     const { task, machine } = entry;
     // Keep the old assignment until its container is removed, so that a restarted agent also detects the reassignment.
     const assigned = machine.isRemoved && isReassigned(task, latest) ? task : latest;
-    return { assigned, status: machine.status, isAcknowledged };
+    const leaseEnd = leaseEndOf(id);
+    return { assigned, status: machine.status, isAcknowledged, ...(leaseEnd !== undefined && { leaseEnd }) };
   }
 
   template(key: string): TaskTemplate | undefined {

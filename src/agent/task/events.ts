@@ -68,7 +68,8 @@ export type TaskEvent =
   /** The agent has received its full assignment set, so a step that was missing a secret can be retried immediately. */
   | { readonly kind: 'assignmentsComplete' }
   /** The cluster has confirmed the node, so an exclusive task may run until this time. */
-  | { readonly kind: 'leaseRenewed'; readonly until: Instant }
+  | { readonly kind: 'leaseStarted' | 'leaseRenewed'; readonly until: Instant }
+  | { readonly kind: 'leaseWithdrawn' }
   /** The deadline returned by `nextDeadline` has passed. */
   | { readonly kind: 'wake' };
 
@@ -145,7 +146,7 @@ export interface TaskMachine {
   /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */
   readonly drain: { readonly until: Instant; readonly hasRestarted?: true } | 'complete' | undefined;
   /**
-   * Only an exclusive task has a lease. Its end is final. Steps with a token below `firstToken` began before that, so they
+   * The lease of a task that must stop when its node is cut off. Its end is final. Steps with a token below `firstToken` began before that, so they
    * are canceled.
    */
   readonly lease:

@@ -42,7 +42,7 @@ export const DRAIN_TIMEOUT_MS = 32_000;
 export const OFFLINE_RESTART_DELAY_MS = 15_000;
 
 const LEASE_EXPIRED =
-  'the node lost contact with the managers, and the service has the label ruche.unreachable.action=stop';
+  'the node lost contact with the managers, and the service has a standby or the label ruche.unreachable.action=stop';
 
 /** Creates the state machine for a newly assigned or restored task. */
 export function newTask(start: {
@@ -50,8 +50,6 @@ export function newTask(start: {
   /** The agent's own last status if it has one, otherwise the manager's. */
   readonly status: TaskStatus;
   readonly policy: TaskPolicy;
-  /** The end of the first lease of an exclusive task. */
-  readonly leaseUntil?: Instant | undefined;
 }): TaskMachine {
   return {
     policy: start.policy,
@@ -74,7 +72,7 @@ export function newTask(start: {
     probes: start.status.Probes ?? pendingStatuses(start.policy.probes),
     healthDeadline: undefined,
     drain: undefined,
-    lease: start.leaseUntil === undefined ? undefined : { phase: 'held', until: start.leaseUntil },
+    lease: undefined,
     killedByReboot: false,
     offlineRestart: undefined,
   };
@@ -189,6 +187,11 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, policy: { ...machine.policy, releaseCheck: event.releaseCheck } };
     case 'drained':
       return { ...machine, drain: 'complete' };
+    case 'leaseStarted':
+      // A lease from the state file may have expired already.
+      return checkLease({ ...machine, lease: machine.lease ?? { phase: 'held', until: event.until } }, now);
+    case 'leaseWithdrawn':
+      return machine.lease?.phase === 'held' ? { ...machine, lease: undefined } : machine;
     case 'leaseRenewed':
       if (machine.lease?.phase !== 'held' || event.until <= machine.lease.until) return machine;
       return { ...machine, lease: { phase: 'held', until: event.until } };

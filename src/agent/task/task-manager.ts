@@ -12,14 +12,12 @@ import {
   type ContainerId,
   compareStates,
   equalCanonical,
-  isExclusive,
   isReady,
   isTerminal,
   type NetworkId,
   type NodeId,
   preStopTimeoutMs,
   SERVICE_NAME_LABEL,
-  TASK_LEASE_MS,
   type TaskId,
   type TaskStatus,
   type TaskTemplate,
@@ -48,6 +46,7 @@ import { TaskCleanup } from './cleanup.ts';
 import { toContainerInfo } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './events.ts';
 import { HealthPoller } from './health-poller.ts';
+import { TaskLeases } from './leases.ts';
 import { isToBeRemoved, shouldRun } from './observe.ts';
 import { predecessorError } from './predecessor.ts';
 import { StartProgress } from './start-progress.ts';
@@ -59,6 +58,7 @@ export interface TaskManagerOptions {
   readonly nodeId: NodeId;
   readonly bootId: string;
   readonly clock: Clock;
+  readonly hostUptimeMs: () => number;
   readonly log: AgentLog;
   readonly runner: StepRunner;
   readonly probes: TaskProbes;
@@ -75,6 +75,8 @@ export interface TaskManagerOptions {
   readonly save: () => Promise<void>;
   /** Schedules a save without waiting for it. */
   readonly touch: () => void;
+  /** Called when `leaseGrants` has changed. */
+  readonly onLeaseGrants: () => void;
   /** Requests a new container listing after a failed inspect. */
   readonly relist: (reason: string) => void;
 }
@@ -89,8 +91,8 @@ export class TaskManager {
   readonly #reports: StatusReporter;
   readonly #durability: Durability;
   readonly #entries = new Map<TaskId, TaskEntry>();
-  /** The entries that hold a lease. */
-  readonly #exclusive = new Set<TaskEntry>();
+  readonly #leases: TaskLeases;
+  #leaseGrants: readonly string[] = [];
   readonly #stopping = new AbortGroup();
   readonly #containers: ContainerIndex;
   readonly #cleanup: TaskCleanup;
@@ -118,6 +120,14 @@ export class TaskManager {
     this.starts = new StartProgress(options.clock);
     this.#resolutions = new ResolutionWaiters(options.clock);
     this.#durability = new Durability(options.clock, options.save);
+    this.#leases = new TaskLeases({
+      ...options,
+      dispatch: (entry, event) => this.#dispatch(entry, event),
+      save: (ids) => {
+        for (const id of ids) options.marks.markTask(id);
+        this.#durability.startSave();
+      },
+    });
     const common = { ...options, stopping: this.#stopping };
     this.#cleanup = new TaskCleanup(common);
     this.#containers = new ContainerIndex({
@@ -141,6 +151,7 @@ export class TaskManager {
       assignments: this.#assignments,
       getEntry: (id) => this.#entries.get(id),
       isPending: (id) => this.#reports.isPending(id),
+      leaseEndOf: (id) => this.#leases.storedEndOf(id),
     });
   }
 
@@ -160,10 +171,14 @@ export class TaskManager {
     const tasks = record.tasks.map(({ assigned }) => assigned);
     this.#assignments.restore(record.fence, tasks, record);
     this.#updateDataPlane();
-    for (const { assigned, status, isAcknowledged } of record.tasks) {
+    // A reboot has killed all containers, and an uptime from before it has no meaning.
+    const isSameBoot = record.bootId === this.#options.bootId;
+    for (const { assigned, status, isAcknowledged, leaseEnd } of record.tasks) {
       if (status !== undefined && !isAcknowledged) this.#reports.defer(assigned.ID, status);
-      this.#addTask(status === undefined ? assigned : { ...assigned, Status: status }, true);
+      const task = status === undefined ? assigned : { ...assigned, Status: status };
+      this.#addTask(task, { leaseEnd: isSameBoot ? leaseEnd : undefined });
     }
+    this.#leaseGrants = this.#leases.grants;
     this.#releaseNetworks();
   }
 
@@ -205,8 +220,20 @@ export class TaskManager {
    *
    * @throws {RucheError} A retryable error if they cannot be written.
    */
-  waitForDurable(signal: AbortSignal): Promise<void> {
-    return this.#durability.waitForSave(signal);
+  async waitForDurable(signal: AbortSignal): Promise<void> {
+    const { grants } = this.#leases;
+    await this.#durability.waitForSave(signal);
+    if (equalCanonical(grants, this.#leaseGrants)) return;
+    this.#leaseGrants = grants;
+    this.#options.onLeaseGrants();
+  }
+
+  /**
+   * The IDs of the leader's grants whose leases this node enforces. A grant is listed only once it is on disk, because
+   * the managers rely on it even if the daemon restarts.
+   */
+  get leaseGrants(): readonly string[] {
+    return this.#leaseGrants;
   }
 
   /** Returns the ID of a task's container, if any. The persisted ID is used until the first container listing. */
@@ -238,13 +265,12 @@ export class TaskManager {
   }
 
   get needsLease(): boolean {
-    return this.#exclusive.size > 0;
+    return !this.#leases.isEmpty;
   }
 
-  /** Extends the leases of the exclusive tasks, from a time at which the node was not considered down. */
-  renewLeases(confirmedAt: number): void {
-    const until = Math.min(confirmedAt, this.#options.clock.now()) + TASK_LEASE_MS;
-    for (const entry of [...this.#exclusive]) this.#dispatch(entry, { kind: 'leaseRenewed', until });
+  /** Extends the leases of all tasks but the revoked ones, from a time at which the node was not considered down. */
+  renewLeases(confirmedAt: number, revoked: readonly TaskId[]): void {
+    this.#leases.renew(confirmedAt, revoked);
   }
 
   sessionLost(): void {
@@ -328,6 +354,7 @@ export class TaskManager {
 
   /** Stops all activity in the task manager. Containers keep running. */
   stop(): void {
+    this.#leases.stop();
     this.#stopping.stop(agentError('agent-stopped'));
     this.#options.probes.stopAll();
     this.#health.stopAll();
@@ -360,6 +387,7 @@ export class TaskManager {
     // Remove the container first; the task then starts over.
     if (isReassigned(entry.task, task)) this.#unassign(task.ID);
     entry.template = this.#assignments.templateOf(task) ?? entry.template;
+    this.#leases.assign(entry, task);
     this.#dispatch(entry, { kind: 'desired', state: task.DesiredState });
     if (!equalCanonical(task.ReleaseCheck, entry.machine.policy.releaseCheck))
       this.#dispatch(entry, { kind: 'releaseCheckChanged', releaseCheck: task.ReleaseCheck });
@@ -393,20 +421,20 @@ export class TaskManager {
     }
   }
 
-  #addTask(task: AssignedTask, isRestored = false): void {
+  /** @param restored Set for a task from the state file. */
+  #addTask(task: AssignedTask, restored?: { readonly leaseEnd: number | undefined }): void {
     const template = this.#assignments.templateOf(task);
     const fixedPolicy = taskPolicy(task, template, this.#options.dataPlane !== undefined);
     const policy = {
       ...fixedPolicy,
       portCheck: portCheckOf(task, this.#assignments.endpointRecords, fixedPolicy.probes),
     };
-    const hasLease = isExclusive(template?.ServiceLabels) && !isTerminal(task.Status.State);
-    const leaseUntil = hasLease ? this.#options.clock.now() + TASK_LEASE_MS : undefined;
-    const machine = newTask({ desired: task.DesiredState, status: task.Status, policy, leaseUntil });
+    const isRestored = restored !== undefined;
+    const machine = newTask({ desired: task.DesiredState, status: task.Status, policy });
     const entry: TaskEntry = { task, isRestored, template, machine, stepAbort: undefined, cancelTimer: undefined };
     if (isTerminal(task.Status.State)) this.#cleanup.clearFiles(task.ID);
     this.#entries.set(task.ID, entry);
-    if (hasLease) this.#exclusive.add(entry);
+    this.#leases.assign(entry, task, restored?.leaseEnd);
     if (this.#containers.isListed) this.#dispatchListed(entry, false);
     else if (this.#outageReason !== undefined) this.#dispatch(entry, { kind: 'engineLost', text: this.#outageReason });
     else this.#dispatch(entry, { kind: 'wake' });
@@ -466,7 +494,7 @@ export class TaskManager {
         if (!entry.machine.isRemoved) this.#reports.report(entry.task.ID, entry.machine.status, entry.isRestored);
         return;
       case 'release':
-        this.#exclusive.delete(entry);
+        this.#leases.release(entry.task.ID);
         this.#cleanup.onFinished(entry.task.ID);
         this.#releaseNetworks();
         return;
@@ -543,7 +571,7 @@ export class TaskManager {
     const service = this.serviceNameOf(ID);
     entry.cancelTimer?.();
     this.#entries.delete(ID);
-    this.#exclusive.delete(entry);
+    this.#leases.release(ID);
     this.#containers.delete(ID);
     this.#cleanup.onRemoved(ID, service);
     this.#releaseNetworks();

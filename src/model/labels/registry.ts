@@ -231,7 +231,7 @@ export const labelRegistry = {
     privilege: 'none',
     default: 'keep',
     description:
-      'Controls what a node does with a task when it has lost the managers. With stop, it kills the task after 20 seconds, and the replacement waits for that, so that a replica never runs twice. A change replaces the tasks.',
+      'Controls what a node does with a task when it has lost the managers. With stop, it kills the task after 20 seconds, and the replacement waits for that, so that a replica never runs twice. A change replaces the tasks. A service with a standby stops in the same way, unless the label is set to keep.',
   },
   'ruche.unreachable.timeout': {
     scope: 'service',

@@ -1,4 +1,4 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
@@ -10,6 +10,8 @@ import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
   level: LEVEL_0_5,
+  features: ({ Internal: { PoolDeadSince, RevokedLeases } }) =>
+    (PoolDeadSince ?? RevokedLeases) === undefined ? [] : [{ name: 'the failover of a dead pool', level: LEVEL_0_6 }],
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
     tunnelKeyPrefix: ({ Description }) => {

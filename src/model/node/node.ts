@@ -1,7 +1,7 @@
 import type { Static } from 'typebox';
 import type { Instant } from '../../base/index.ts';
 import type { RucheVersion } from '../cluster/feature-level.ts';
-import type { NodeId } from '../ids.ts';
+import type { NodeId, TaskId } from '../ids.ts';
 import type { ProxyReport } from '../ingress/proxy-report.ts';
 import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -80,6 +80,10 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly EarlyDeletion?: 'snapshots' | 'trash';
     /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
     readonly PoolProblem?: string;
+    /** Set while the disk of the volume pool has failed, or is about to. */
+    readonly PoolHealth?: PoolHealth;
+    /** The `LeaseGrant` of each task whose lease the node has stored and enforces. */
+    readonly LeaseGrants?: readonly string[];
     /** Set if the node cannot have a volume pool, because it has no btrfs or uses the Docker Engine. */
     readonly PoolUnsupported?: true;
     /** The host is shutting down, and the daemon waits for its standbys to take over. Read it with `isShuttingDown`. */
@@ -103,6 +107,18 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly Runc?: RuncReport;
   };
 };
+
+/**
+ * - `failing`: the pool still works, but it has counted I/O errors or corruption since the daemon started.
+ * - `dead`: its test writes have failed or hung for `POOL_TIMEOUT_MS`, and not for lack of space.
+ */
+export type PoolHealth = 'failing' | 'dead';
+
+/** How long the test writes to a volume pool must fail or hang until it counts as dead. */
+export const POOL_TIMEOUT_MS = 10_000;
+
+/** Limits the size of a node's description. Further tasks have their leases, but the managers do not rely on them. */
+export const MAX_LEASE_GRANTS = 1_000;
 
 /** A single file of a project whose copy a running task has written to. The copy is not data, so nothing keeps the change. */
 export interface ChangedFile {
@@ -184,6 +200,10 @@ export interface NodeInternal extends InternalMeta {
   readonly IsIsolated?: true;
   /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
+  /** The store time of the first failed write to the node's volume pool. The leader sets it while that pool is dead. */
+  readonly PoolDeadSince?: Instant;
+  /** The tasks that have not confirmed their stop after the pool has died, and since when their leases are not renewed. */
+  readonly RevokedLeases?: ReadonlyArray<{ readonly TaskID: TaskId; readonly At: Instant }>;
   /** The store time at which the node last reconnected after it was down or disconnected. */
   readonly ReturnedAt?: number;
   /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */

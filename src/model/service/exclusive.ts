@@ -13,6 +13,17 @@ export const TASK_LEASE_MS = 20_000;
  */
 export const FENCING_DELAY_MS = TASK_LEASE_MS + 15_000;
 
+/**
+ * The fewest managers with which tasks get leases for an automatic failover. With fewer, the failure of one manager
+ * loses the quorum, and every lease would expire.
+ */
+export const MIN_MANAGERS_FOR_LEASES = 3;
+
+/** Reports whether a user has turned the automatic failover of a service off, so that its tasks get no lease. */
+export function declinesLease(Labels: Labels | undefined): boolean {
+  return Labels?.['ruche.unreachable.action'] === 'keep';
+}
+
 /** Reports whether a slot of the service must never have two running tasks, even during a partition. */
 export function isExclusive(Labels: Labels | undefined): boolean {
   return Labels?.['ruche.unreachable.action'] === 'stop';

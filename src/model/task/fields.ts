@@ -62,6 +62,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   VolumeNotice: LEVEL_0_5,
   Volumes: LEVEL_0_5,
   Hostname: LEVEL_0_6,
+  LeaseGrant: LEVEL_0_6,
 };
 
 /** Yields the fields of a task that are newer than the task kind itself. */

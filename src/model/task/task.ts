@@ -151,6 +151,11 @@ export interface TaskInternal extends InternalMeta {
   readonly Volumes?: readonly ExpectedVolume[];
   /** The hostname that the replica keeps with its data. It is set together with `Volumes`, unless the spec has a hostname. */
   readonly Hostname?: string;
+  /**
+   * A random ID, with which the leader gives a lease to a task that needs one to fail over, although its service has no
+   * label for that. The lease is in effect once the task's node lists this ID in its `LeaseGrants`.
+   */
+  readonly LeaseGrant?: string;
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

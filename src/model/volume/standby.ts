@@ -16,6 +16,10 @@ export interface StandbyAssignment {
   readonly FormerNodeID?: NodeId;
   /** Why several syncs in a row have failed. */
   readonly PassError?: string;
+  /** The standby is the node that fails those syncs, so another node may succeed. */
+  readonly IsAtFault?: true;
+  /** The earlier standbys that were replaced for failing their syncs, since the last sync that has succeeded. */
+  readonly FailedNodeIDs?: readonly NodeId[];
   /** Why the node could not start the tasks, such as an image that it cannot pull. */
   readonly StartError?: string;
   /** The earlier standbys that were replaced for a `StartError`, since the last one that had none. */
@@ -28,7 +32,7 @@ export function copyHolderOf({ Standby }: { readonly Standby?: StandbyAssignment
   return Standby?.FormerNodeID ?? (Standby?.HasCopy ? Standby.NodeID : undefined);
 }
 
-/** What the leader has decided about one outage of the primary, which is identified by the node's `DownSince`. */
+/** What the leader has decided about one outage of the primary, which is identified by the node's `DownSince` or `PoolDeadSince`. */
 export type FailoverDecision =
   | { readonly DownSince: Instant; readonly OperationID: string }
   | { readonly DownSince: Instant; readonly Refusal: string };
@@ -78,6 +82,8 @@ export interface StandbyInventory {
   readonly entries: readonly StandbyEntry[];
   /** The newest snapshots of each volume. They need not be sent, and they can be the parents of incremental streams. */
   readonly snapshotIds: readonly string[];
+  /** What on the node would prevent the promotion of a copy, such as a container that uses a volume of that name. */
+  readonly obstacles?: ReadonlyArray<{ readonly recordId: string; readonly reason: string }>;
 }
 
 /** How a node has responded to a manager's request for its inventory. */

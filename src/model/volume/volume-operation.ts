@@ -68,7 +68,7 @@ export interface StandbySource extends OperationNode {
   readonly Kind: 'standby';
   /** The name of a replica that writes to the volumes, such as `db.1`, or that of a volume if no service does. */
   readonly Replica: string;
-  /** When the primary was marked down. It is absent if a user has accepted a copy of any age. */
+  /** When the primary was marked down, or its pool has died. It is absent if a user has accepted a copy of any age. */
   readonly DownSince?: Instant;
 }
 

@@ -37,6 +37,7 @@ export class MemberMonitors {
   readonly #peerReport: PeerReport;
   readonly #requirements: RequirementReport;
   #disk: NodeDisk | undefined;
+  #unwatchPool: (() => void) | undefined;
 
   constructor(options: MemberMonitorsOptions) {
     const { context, nodeId, connections, agent } = options;
@@ -130,6 +131,7 @@ export class MemberMonitors {
       ...runtimeChecks(node),
       startsCheck(agent, this.#conditions),
     ]);
+    this.#unwatchPool = this.#options.context.pool?.monitor.onChange(() => agent.checkDescription());
     this.#peerReport.start(() => agent.checkDescription());
     // An engine that stores nothing runs no real containers, so it needs nothing from the host.
     if (node.storage !== undefined) void this.#requirements.run();
@@ -143,6 +145,7 @@ export class MemberMonitors {
   stopChecks(): void {
     this.#sampler.stop();
     this.#conditions.stop();
+    this.#unwatchPool?.();
     this.#peerReport.stop();
     this.#requirements.stop();
     this.devices.stop();

@@ -6,6 +6,7 @@ import {
   type NodeCondition,
   type NodeDescription,
   type NodeRange,
+  type PoolHealth,
   type ProxyReport,
   parseGenericResources,
   type RecordingErrors,
@@ -38,6 +39,7 @@ export interface InternalDetails {
   readonly isPoolUnsupported?: boolean;
   readonly isShuttingDown?: boolean;
   readonly poolProblem?: string | undefined;
+  readonly poolHealth?: PoolHealth | undefined;
   readonly unmetRequirements?: readonly string[];
   readonly devices?: DeviceReport;
 }
@@ -79,6 +81,7 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(details.hasTrash && { HasTrash: true }),
       ...(details.earlyDeletion !== undefined && { EarlyDeletion: details.earlyDeletion }),
       ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
+      ...(details.poolHealth !== undefined && { PoolHealth: details.poolHealth }),
       ...(details.isPoolUnsupported && { PoolUnsupported: true }),
       ...(details.isShuttingDown && { IsShuttingDown: true }),
       ...(UnmetRequirements.length > 0 && { UnmetRequirements }),

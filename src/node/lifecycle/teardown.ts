@@ -1,4 +1,5 @@
 import { rm } from 'node:fs/promises';
+import { uptime } from 'node:os';
 import { type Agent, type AgentOptions, createAgent, fileStateStorage } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { parseNodeCertificate, readKeyFile, type StoredIdentity } from '../../ca/index.ts';
@@ -28,6 +29,7 @@ export async function commonAgentOptions(
     clock,
     random,
     log,
+    hostUptimeMs: () => uptime() * 1000,
     bootId: (await readBoot(configuration.bootIdFile)).id,
     engine: node.engine,
     ...(volumes && { exec: (id, command, signal) => volumes.exec(id, command, signal) }),

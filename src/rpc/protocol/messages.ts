@@ -57,6 +57,8 @@ const assignedTask = object(
     Volumes: list(plainObject<ExpectedVolume>()),
     /** The hostname that the replica keeps with its data. */
     Hostname: text,
+    /** Set if the leader has given the task a lease, although its service has no label for that. */
+    LeaseGrant: text,
     /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
     /** What the task must do before it is first ready. */
@@ -73,6 +75,7 @@ export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
     a.SpecVersion === b.SpecVersion &&
     a.ServiceID === b.ServiceID &&
     a.Slot === b.Slot &&
+    a.LeaseGrant === b.LeaseGrant &&
     equalCanonical(a.NetworksAttachments, b.NetworksAttachments) &&
     equalCanonical(a.GenericResources, b.GenericResources) &&
     equalCanonical(a.ReleaseCheck, b.ReleaseCheck)
@@ -301,10 +304,13 @@ export const managerMessageSchemas = {
   ),
   /** Updates the cluster information that `session` carried. */
   cluster: object({ managers, role }, { trust, level }),
-  /** `lease` repeats the heartbeat's time, and says how long ago a quorum last confirmed that the node is not down. */
+  /**
+   * `lease` has the heartbeat's time, and how long ago a quorum last confirmed that the node is not down. It renews the
+   * leases of all tasks except those in `revoked`.
+   */
   heartbeatAck: object(
     { heartbeatPeriodMs: count },
-    { lease: object({ sentAt: count, confirmedAgoMs: count }), extraTimeoutMs },
+    { lease: object({ sentAt: count, confirmedAgoMs: count }, { revoked: list(taskId) }), extraTimeoutMs },
   ),
   assignments: object({ assignments }),
   /** No node sends new connections to these tasks anymore, so they can be stopped. */

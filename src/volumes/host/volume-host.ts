@@ -7,7 +7,7 @@
  */
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { type Clock, type Log, type Random, unreachable } from '../../base/index.ts';
+import { type Clock, type Log, type Random, RucheError, unreachable } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -16,6 +16,7 @@ import {
   isHostPath,
   isNodeLocal,
   STACK_LABEL,
+  taskIdOf,
   VOLUME_CLAIM_LABEL,
   VOLUME_NAME,
   type VolumeCheck,
@@ -38,6 +39,7 @@ import type {
 import { pack } from './archive.ts';
 import {
   describeContainer,
+  findTarget,
   type HostEngines,
   inspectUsers,
   probeHostPath,
@@ -266,6 +268,23 @@ export class VolumeHost {
     const writers = await inspectUsers(this.#engines, name, 'writers', signal);
     const running = writers.find(({ State }) => State.Running);
     if (running !== undefined) throw refused(`${describeContainer(running)} still uses volume ${name}`);
+  }
+
+  /**
+   * Returns why the data of a volume could not be replaced now, or `undefined` if it could. The containers of tasks do
+   * not count, because the managers stop those first.
+   */
+  async findSwapObstacle(volume: VolumeReference, signal: AbortSignal): Promise<string | undefined> {
+    try {
+      // The swap begins with this call, which rejects a volume of another stack, or one with a driver.
+      await findTarget(this.#engines, volume, signal);
+    } catch (error) {
+      if (error instanceof RucheError && error.code === 'volume-operation-refused') return error.message;
+      throw error;
+    }
+    const users = await inspectUsers(this.#engines, volume.Name, 'all', signal);
+    const standalone = users.find(({ State, Config }) => State.Running && taskIdOf(Config.Labels) === undefined);
+    return standalone && `${describeContainer(standalone)} uses volume ${volume.Name}; stop that container`;
   }
 
   async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {

@@ -64,14 +64,15 @@ export async function measurePendingBytes(sysfsDirectory: string): Promise<numbe
   return counters.reduce((sum, text) => sum + Number(text ?? 0), 0);
 }
 
-/** Reports whether a file system has counted I/O errors or corruption. Linux shows the counters since version 5.14. */
-export async function hasDeviceErrors(sysfsDirectory: string): Promise<boolean> {
+/** Returns how many I/O errors and corruptions a file system has ever counted. Linux shows the counters since version 5.14. */
+export async function countDeviceErrors(sysfsDirectory: string): Promise<number> {
   const devices = join(sysfsDirectory, 'devinfo');
+  let total = 0;
   for (const id of (await readdir(devices).catch(undefinedIfNotFound)) ?? []) {
-    const counters = await readIfExists(join(devices, id, 'error_stats'));
-    if (counters !== undefined && / [1-9]/.test(counters)) return true;
+    const counters = (await readIfExists(join(devices, id, 'error_stats'))) ?? '';
+    for (const [, count] of counters.matchAll(/ (\d+)$/gm)) total += Number(count);
   }
-  return false;
+  return total;
 }
 
 /**

@@ -5,20 +5,22 @@ import { type Clock, formatBytes, type Log, messageOf, type Random, Semaphore, s
 import { type DiskThresholds, type DiskUsage, measureDisk, type ReclaimSpace, spareBytes } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
+  countDeviceErrors,
   deleteSubvolume,
   findMount,
   findSysfsDirectory,
-  hasDeviceErrors,
   isBtrfsAvailable,
   type MountEntry,
   measurePendingBytes,
   runTool,
   waitForFreedSpace,
 } from './btrfs.ts';
+import { PoolHealthMonitor } from './health.ts';
 import { LoopFile } from './loop-file.ts';
 import type { LocalSnapshot } from './retention.ts';
 import { SnapshotStore } from './snapshot-store.ts';
 import { Inbox } from './streams.ts';
+import { hasTestWriteFailed } from './test-write.ts';
 
 const MIB = 1024 ** 2;
 /** The free space that a pool keeps. It must last until the next check has grown the pool. */
@@ -69,6 +71,7 @@ export interface PoolCleaner {
 export class VolumePool {
   readonly snapshots: SnapshotStore;
   readonly inbox: Inbox;
+  readonly monitor: PoolHealthMonitor;
   readonly #options: VolumePoolOptions;
   /** The file that contains the pool. It is undefined if the operator provides the file system. */
   readonly #file: LoopFile | undefined;
@@ -107,6 +110,12 @@ export class VolumePool {
     this.#root = join(this.#mountPoint, 'ruche');
     this.snapshots = new SnapshotStore(this.#root);
     this.inbox = new Inbox(this.#mountPoint, join(this.#root, 'incoming'));
+    this.monitor = new PoolHealthMonitor({
+      clock: options.clock,
+      hasWriteFailed: () => this.#hasWriteFailed(),
+      // A counter that cannot be read is reported by the maintenance, which reads it too.
+      countErrors: () => this.#countErrors().catch(() => undefined),
+    });
   }
 
   /** Mounts the pool if the node has one. A failure becomes its `problem`, because the node's other tasks must still run. */
@@ -130,6 +139,9 @@ export class VolumePool {
    * What is wrong with the pool, and what to do. The text has no sizes, because each change of it causes a Raft write.
    */
   get problem(): string | undefined {
+    // The maintenance hangs when the disk does, so it cannot be the one that reports that.
+    if (this.monitor.health === 'dead' && this.#isLoaded)
+      return `writes to ${this.#mountPoint} fail or hang, or it is read-only; check the kernel log and the disk, and then reboot the node`;
     return this.#problem;
   }
 
@@ -286,7 +298,7 @@ export class VolumePool {
     }
     if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, 0));
 
-    if (this.#sysfsDirectory !== undefined && (await hasDeviceErrors(this.#sysfsDirectory)))
+    if (((await this.#countErrors()) ?? 0) > 0)
       return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
     if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
     if ((await this.#missingBytes(0)) > (await this.#hostSpareBytes(0)))
@@ -298,9 +310,23 @@ export class VolumePool {
     return undefined;
   }
 
+  /** Makes a test write. A pool that exists but cannot be mounted counts as failed, because its volumes are unusable. */
+  async #hasWriteFailed(): Promise<boolean> {
+    if (this.#isLoaded) return await hasTestWriteFailed(join(this.#root, 'test-write'));
+    return this.#problem !== undefined && this.#file?.exists !== false;
+  }
+
+  async #countErrors(): Promise<number | undefined> {
+    return this.#sysfsDirectory === undefined ? undefined : await countDeviceErrors(this.#sysfsDirectory);
+  }
+
   async #watch(): Promise<void> {
-    const { clock } = this.#options;
     const { signal } = this.#closing;
+    await Promise.all([this.monitor.run(signal), this.#maintainRegularly(signal)]);
+  }
+
+  async #maintainRegularly(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
     let dueAt = clock.now();
     let isStuck = false;
     // If the pool cannot be measured, run the maintenance, which reports the reason.

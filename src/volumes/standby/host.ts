@@ -8,7 +8,7 @@ import { addAbortListener } from 'node:events';
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, Semaphore, unreachable, wallTime } from '../../base/index.ts';
-import { standbyHolder } from '../../model/index.ts';
+import { STACK_LABEL, type StandbyInventory, standbyHolder } from '../../model/index.ts';
 import { readIfExists, replaceFile } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { SPACE_CHECK_MS } from '../host/space.ts';
@@ -25,7 +25,7 @@ import { type LedgerState, StandbyLedger } from './ledger.ts';
 export interface StandbyHostOptions {
   readonly pool: VolumePool;
   readonly snapshots: Pick<SnapshotHost, 'take'>;
-  readonly host: Pick<VolumeHost, 'marks' | 'requireStopped'>;
+  readonly host: Pick<VolumeHost, 'marks' | 'requireStopped' | 'findSwapObstacle'>;
   readonly clock: Clock;
   readonly stateDirectory: string;
 }
@@ -78,7 +78,7 @@ export class StandbyHost {
   async *run(request: StandbyRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): OperationStream {
     switch (request.operation) {
       case 'standby-describe':
-        return await this.#ledger.describe(request.recordIds, signal);
+        return await this.#describe(request.recordIds, signal);
       case 'standby-take': {
         for (const name of request.stoppedVolumes ?? []) await this.#options.host.requireStopped(name, signal);
         const take = () => this.#options.snapshots.take(request.snapshots, 'automatic', signal);
@@ -98,6 +98,22 @@ export class StandbyHost {
       default:
         return unreachable(request);
     }
+  }
+
+  /** Returns this node's copies of some volumes, and what would keep it from promoting them. */
+  async #describe(recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
+    const { pool, host } = this.#options;
+    const inventory = await this.#ledger.describe(recordIds, signal);
+    const snapshots = new Map(pool.listSnapshots().map((snapshot) => [snapshot.id, snapshot]));
+    const obstacles: Array<{ recordId: string; reason: string }> = [];
+    for (const { recordId, snapshotId } of inventory.entries) {
+      const snapshot = snapshots.get(snapshotId);
+      if (snapshot === undefined) continue;
+      const Labels = snapshot.stack === undefined ? {} : { [STACK_LABEL]: snapshot.stack };
+      const reason = await host.findSwapObstacle({ Name: snapshot.volume, Labels }, signal);
+      if (reason !== undefined) obstacles.push({ recordId, reason });
+    }
+    return obstacles.length === 0 ? inventory : { ...inventory, obstacles };
   }
 
   async *#send(id: string, parentId: string | undefined, signal: AbortSignal): AsyncGenerator<Uint8Array> {

@@ -12,12 +12,13 @@ import {
   hasFeatureLevel,
   LEVEL_0_6,
   type NodeId,
+  nameOf,
   type StandbyCopy,
   type StandbyInventory,
   type StandbyVolume,
   type TaskTemplate,
 } from '../../model/index.ts';
-import { failed } from '../errors.ts';
+import { failed, volumeDataError } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { withStallTimeout } from '../streams.ts';
 import { previewOf } from '../task-preview.ts';
@@ -85,7 +86,8 @@ export class StandbyRunner implements StandbyIo {
    * Resolves when the standby durably has every write from before the call. It can run beside another sync of the same group, so it also
    * serves as the final sync after the tasks have stopped.
    *
-   * @throws {RucheError} An error of `VolumeTransport`. The standby's previous copy stays usable.
+   * @throws {RucheError} An error of `VolumeTransport`, or `standby-failed` if the standby could not store a full
+   *   stream. The standby's previous copy stays usable.
    */
   async sync(plan: SyncPlan, signal: AbortSignal): Promise<StandbyCopy> {
     const { transport } = this.#options;
@@ -181,9 +183,22 @@ export class StandbyRunner implements StandbyIo {
       const sizeBytes = await this.#call('measuring the snapshot', MEASURE_TIMEOUT_MS, signal, (inner) =>
         this.#options.transport.measureSnapshot(plan.from, id, inner),
       );
-      await this.#relay(plan, { volume, id, takenAt, sizeBytes }, signal);
+      await this.#relay(plan, { volume, id, takenAt, sizeBytes }, signal).catch((error: unknown) => {
+        throw this.#attribute(plan, error);
+      });
     };
     await this.#lane('full', plan).run(() => this.#fullStreams.run(sendAll, signal), signal);
+  }
+
+  /**
+   * Turns the error of a stream into `standby-failed` if the standby has raised it. The primary has read the snapshot
+   * then, so the cause is probably not in the data, and another standby may succeed.
+   */
+  #attribute({ to }: SyncPlan, error: unknown): unknown {
+    const standby = this.#options.manager().view().get('node', to);
+    if (standby === undefined || !(error instanceof RucheError) || error.code !== 'volume-node-failed') return error;
+    const isOfStandby = error.params.node === nameOf('node', standby) || error.params.node === to;
+    return isOfStandby ? volumeDataError('standby-failed', { reason: error.message }) : error;
   }
 
   #relay(plan: SyncPlan, request: StreamRequest, signal: AbortSignal): Promise<void> {

@@ -87,7 +87,7 @@ export function standbySteps({
       const primary = manager().view().get('node', NodeID);
       // Do not fail over from a host that still runs. The managers cannot tell a hanging daemon from a dead host, and a
       // hanging daemon does not stop its tasks when their leases expire, so there would be two writers.
-      if (DownSince !== undefined && primary !== undefined && (await isHostRunning(primary)))
+      if (DownSince !== undefined && primary?.Status.State === 'down' && (await isHostRunning(primary)))
         return { refusal: `the host of ${Hostname} still responds, so its tasks may still run` };
 
       const recordIds = Volumes.map(({ RecordID = '' }) => RecordID);

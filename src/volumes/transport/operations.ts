@@ -314,6 +314,8 @@ const syncSnapshotSchema = Type.Object({
 });
 export type SyncSnapshot = Type.Static<typeof syncSnapshotSchema>;
 
+/** The reason is shown to users, so it must be one line of printable characters. */
+const obstacleSchema = Type.Object({ recordId: text, reason: Type.String({ pattern: '^[ -~]{1,1000}$' }) });
 const inventorySchema = Type.Object({
   sequence: counterSchema,
   entries: Type.Array(
@@ -328,6 +330,7 @@ const inventorySchema = Type.Object({
     { maxItems: MAX_LISTED_VOLUMES },
   ),
   snapshotIds: Type.Array(snapshotIdSchema, { maxItems: MAX_LISTED_SNAPSHOTS }),
+  obstacles: Type.Optional(Type.Array(obstacleSchema, { maxItems: MAX_LISTED_VOLUMES })),
 });
 
 /** The result of each operation that has one. */

@@ -39,7 +39,7 @@ async function createNode(cleanup: AsyncDisposableStack) {
   const host = new StandbyHost({
     pool,
     snapshots: { take: unused },
-    host: { marks, requireStopped: unused },
+    host: { marks, findSwapObstacle: async () => undefined, requireStopped: unused },
     clock,
     stateDirectory,
   });

@@ -27,7 +27,7 @@ services:
     ports: ["8080:80"]
     volumes: [./www:/www:ro, ./data:/data]
     deploy:
-      labels: {ruche.volume.standby: 1h}
+      labels: {ruche.volume.standby: 1h, ruche.unreachable.action: keep}
   helper:
     image: busybox
     command: sleep 9999

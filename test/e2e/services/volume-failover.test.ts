@@ -353,4 +353,38 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
       await client.read();
     }
   });
+
+  test('what is in the way on the standby is named beforehand, and only delays the failover of a failed disk', async () => {
+    const standby = await waitUntilProtected();
+    const failed = primary;
+    const onStandby = commandsOn(() => swarm.socketOf(standby));
+    const mount = 'type=volume,source=shop_uploads,target=/uploads,volume-label=com.docker.stack.namespace=shop';
+    await expect.poll(() => volumesOn(standby), { timeout: OPERATION_TIMEOUT_MS }).toEqual([]);
+    await onStandby.docker('volume create --opt type=tmpfs --opt device=tmpfs shop_uploads');
+    await expect
+      .poll(status, { timeout: OPERATION_TIMEOUT_MS })
+      .toMatch(/would not fail over.*volume shop_uploads has a driver/);
+    await onStandby.docker('volume rm shop_uploads');
+    await onStandby.docker(`run -d --name visitor --mount ${mount} uploads:1 busybox sleep 9999`);
+    const obstacle = `on the standby ${standby}, container \\w+ uses volume shop_uploads`;
+    await expect
+      .poll(status, { timeout: OPERATION_TIMEOUT_MS })
+      .toMatch(new RegExp(`would not fail over.*${obstacle}`));
+
+    // The loop device reports an I/O error for each write to an immutable file.
+    const poolFile = join(hostPaths(swarm.lab, { name: failed }).state, 'pool.img');
+    await succeed('chattr', ['+i', poolFile]);
+    try {
+      await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS }).toMatch(new RegExp(`is waiting: ${obstacle}`));
+      await onStandby.docker('rm -f visitor');
+      const removedAt = Date.now();
+      for (const client of clients) {
+        await writeAfter(client, removedAt);
+        await client.read();
+      }
+      expect(await status()).toContain(`has failed over from ${failed} to ${standby}`);
+    } finally {
+      await succeed('chattr', ['-i', poolFile]);
+    }
+  });
 });

@@ -29,7 +29,7 @@ describe('a user who panics', { ...requiresBtrfs, ...requiresRestic }, () => {
   const stateOf = (name: string) => hostPaths(swarm.lab, { name }).state;
 
   function deployCommand(stack: string, service = 'db'): string {
-    const labels = { 'ruche.volume.standby': '1s' };
+    const labels = { 'ruche.volume.standby': '1s', 'ruche.unreachable.action': 'keep' };
     const placement = { constraints: ['node.role == worker'] };
     const definition = {
       image: 'busybox',

@@ -96,7 +96,9 @@ describe('a service with a standby', requiresBtrfs, () => {
   test('the volume list, the status and a prediction show the standby', async () => {
     const withAge = new RegExp(`${standby} \\(\\d+ s old\\)`);
     await expect.poll(() => ruche('volume ls --no-size')).toMatch(withAge);
-    expect(await ruche('status')).toMatch(withAge);
+    const { stdout } = await tryRuche('status');
+    expect(stdout).toMatch(withAge);
+    expect(stdout).toMatch(/^Cluster: degraded.*would not fail over.*needs three managers/s);
     expect(await ruche(`what-if --drain ${primary}`)).toContain(`new tasks on ${standby} (standby)`);
   });
 

@@ -1,4 +1,4 @@
-import type { LeaderJob } from '../../../src/control/index.ts';
+import { type LeaderJob, type Loop, putIfUnchanged } from '../../../src/control/index.ts';
 import { FENCING_DELAY_MS, type SnapshotHolder, type StandbyEntry } from '../../../src/model/index.ts';
 import type { LocalSnapshot } from '../../../src/volumes/index.ts';
 import { dataPlan, panicPlan, snapshotsPlan } from '../plan/named-plans.ts';
@@ -19,6 +19,14 @@ import {
   lossWithOldCopy,
   returnWithOlderDisk,
 } from '../workload/failovers.ts';
+import {
+  CALM_MS,
+  deadDiskOfSlowDatabase,
+  deploymentBeforeThirdManager,
+  OUTAGE_MS,
+  restartsDuringPartition,
+  scriptedOutage,
+} from '../workload/outages.ts';
 import type { Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { mapWrites } from './loop-wrappers.ts';
@@ -52,6 +60,23 @@ function copyBug(name: string, description: string, change: (entry: StandbyEntry
       },
     }),
   });
+}
+
+/** Makes a loop write each grant into the description of its task's node, as if that node had confirmed it. */
+function confirmingOwnGrants(loop: Loop): Loop {
+  return {
+    ...loop,
+    reconcile(view, context) {
+      const confirmations = [...view.list('node')].flatMap((node) => {
+        const LeaseGrants = [...view.tasksOfNode(node.ID)].flatMap(({ Internal }) => Internal.LeaseGrant ?? []);
+        const { Internal } = node.Description ?? {};
+        if (LeaseGrants.length === 0 || Internal?.LeaseGrants !== undefined) return [];
+        const Description = { ...node.Description, Internal: { ...Internal, LeaseGrants } };
+        return putIfUnchanged('node', { ...node, Description });
+      });
+      return [...loop.reconcile(view, context), ...confirmations];
+    },
+  };
 }
 
 /** Returns a plan that continues until the holds of some events have ended. */
@@ -255,6 +280,52 @@ export const dataBugs: readonly Bug[] = [
     plan: afterSetUp([lossOfPrimary('partition')]),
     seed: 3,
     symptom: 'while its task still runs',
+  },
+  {
+    ...dataBug('restart-renews-lease', 'the end of a lease is stored on a clock that starts again with each process', {
+      hostUptime: (uptimeMs) => {
+        const startedAt = uptimeMs();
+        return () => uptimeMs() - startedAt;
+      },
+    }),
+    plan: scriptedOutage(restartsDuringPartition(CALM_MS, 'primary')),
+    symptom: 'while its task still runs',
+  },
+  {
+    ...dataBug('revoked-lease-renewed', 'a renewal does not name the leases that the managers have revoked', {
+      toAgent: (message) =>
+        message.kind === 'heartbeatAck' && message.lease !== undefined
+          ? { ...message, lease: { ...message.lease, revoked: [] } }
+          : message,
+    }),
+    plan: deadDiskOfSlowDatabase(),
+    symptom: 'while its task still runs',
+  },
+  {
+    ...dataBug('grant-counts-unconfirmed', 'a granted lease counts as confirmed, although its node never got it', {
+      toAgent: (message) => {
+        if (message.kind !== 'assignments') return message;
+        const tasks = message.assignments.tasks.map(({ LeaseGrant: _grant, ...task }) => task);
+        return { ...message, assignments: { ...message.assignments, tasks } };
+      },
+      loops: (loops) => loops.map((loop) => (loop.name === 'leases' ? confirmingOwnGrants(loop) : loop)),
+    }),
+    plan: scriptedOutage(
+      [{ atMs: CALM_MS, fault: { kind: 'partition', node: 'primary', forMs: OUTAGE_MS } }],
+      deploymentBeforeThirdManager,
+    ),
+    symptom: 'while its task still runs',
+  },
+  {
+    ...dataBug('dead-pool-unreported', 'the managers do not learn that the pool of a node is dead', {
+      toManager: (message) => {
+        if (message.kind !== 'description') return message;
+        const { PoolHealth: _health, ...Internal } = message.description.Internal ?? {};
+        return { ...message, description: { ...message.description, Internal } };
+      },
+    }),
+    plan: scriptedOutage([{ atMs: CALM_MS, fault: { kind: 'poolReadOnly', node: 'primary', forMs: OUTAGE_MS } }]),
+    symptom: 'has not failed over',
   },
   {
     ...dataBug('failover-of-live-host', 'a host whose daemon hangs counts as dead', { hostProbe: () => false }),

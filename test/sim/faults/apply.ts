@@ -46,6 +46,7 @@ function injectFault(world: World, host: Host, fault: Fault): void {
   const node = host.name;
   world.count(`fault ${kind}`);
   world.trace.record(node, `fault ${kind} ${JSON.stringify(parameters)}`);
+  for (const observer of world.observers) observer.onFault?.(host, fault);
   const duration: Micros = 'forMs' in fault ? ms(fault.forMs) : 0;
   if (kind !== 'startsHang') host.otherFaultsUntil = Math.max(host.otherFaultsUntil, world.timeline.now + duration);
   if (isRoutine(world, fault)) host.markBusyUntil(world.timeline.now + duration);
@@ -195,6 +196,17 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
     case 'diskFails':
       host.disk.faults = { ...host.disk.faults, failSync: 'batch' };
       return undefined;
+    case 'poolDead':
+      return killDisk(host);
+    case 'poolReadOnly':
+      host.data.pool.readOnlyFaults++;
+      return () => host.data.pool.readOnlyFaults--;
+    case 'poolErrors':
+      host.data.pool.errorCount++;
+      return () => host.data.pool.errorCount--;
+    case 'poolFull':
+      host.data.pool.fullUntil = host.wall() + fault.forMs;
+      return undefined;
     case 'backup':
       return takeBackup(world, host);
     case 'forceNewCluster':
@@ -204,6 +216,15 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
     default:
       return unreachable(fault);
   }
+}
+
+function killDisk({ data, agentFile }: Host): () => void {
+  const reopenPool = data.pool.disk.close();
+  const reopenFile = agentFile.disk.close();
+  return () => {
+    reopenPool();
+    reopenFile();
+  };
 }
 
 function pauseThreads(threads: readonly Process[]): () => void {

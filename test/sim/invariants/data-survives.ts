@@ -74,6 +74,7 @@ function ledgerUsers({ engine }: Host) {
 function appendAndCheckLedgers(world: World, view: View | undefined, host: Host): void {
   const { acknowledged, lastEntries } = world.data;
   for (const { volume, taskId, isDatabase } of ledgerUsers(host)) {
+    if (host.data.isPooled(volume) && !host.data.pool.isWritable) continue;
     const { entries } = host.data.open(volume);
     if (isDatabase) entries.push(world.timeline.now);
     const task = view?.get('task', taskId);

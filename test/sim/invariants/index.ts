@@ -36,6 +36,7 @@ import { onlyFailuresUseAttempts } from './only-failures-use-attempts.ts';
 import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
 import { placementMatchesSpec } from './placement-matches-spec.ts';
 import { previewsLeaveNothing } from './previews-leave-nothing.ts';
+import { promisedFailoversHappen } from './promised-failovers-happen.ts';
 import { reservationsFit } from './reservations-fit.ts';
 import { restartsMatchPolicy } from './restarts-match-policy.ts';
 import { runningMeansHealthy } from './running-means-healthy.ts';
@@ -70,6 +71,7 @@ export const invariants: readonly Invariant[] = [
   dataSurvives,
   holdsMatchNeeds,
   standbysAreSound,
+  promisedFailoversHappen,
   uniqueAllocations,
   vxlanIdCooldown,
   noStuckWaiter,

@@ -38,8 +38,8 @@ export const writesStayReachable: Invariant = {
     'a host keeps each acknowledged write that it has until the trash expires, is purged or is full, and a command can restore or promote it',
   observe: (world) => {
     const disks = new WeakMap<HostVolumes, DiskState>();
-    /** The last time at which the current data of each record was available. */
-    const availableAt = new Map<string, Micros>();
+    /** Since when a leader has known that the current data of a record is unreachable. No node can know that earlier. */
+    const unreachableSince = new Map<string, Micros>();
     /** The node that could take over each record, as last seen while its primary worked. */
     const standbys = new Map<string, { readonly nodeId: NodeId; readonly generation: number }>();
     let ticks = 0;
@@ -57,7 +57,7 @@ export const writesStayReachable: Invariant = {
 
       const mayBeDeleted = (copy: CopyOnDisk) => {
         const isNeeded = view?.get('volumeRecord', copy.recordId) !== undefined;
-        if (isNeeded && now - (availableAt.get(copy.recordId) ?? now) > TOLERANCE) return false;
+        if (isNeeded && now - (unreachableSince.get(copy.recordId) ?? now) > TOLERANCE) return false;
         const hasExpired = now - (previous.trashedAt.get(copy.key) ?? now) >= ms(SIMULATED_TRASH_MS) - TOLERANCE;
         return hasExpired || (previous.wasPoolFull && copy.isPooled && copy.isHistory && !copy.hasLostWrites);
       };
@@ -73,12 +73,13 @@ export const writesStayReachable: Invariant = {
     function checkPromotion(view: View, record: VolumeRecord): void {
       const { ID, Generation: generation } = record;
       if (!isDataUnreachable(view, record)) {
-        availableAt.set(ID, world.timeline.now);
+        unreachableSince.delete(ID);
         const { NodeID, HasCopy } = record.Standby ?? {};
         if (NodeID !== undefined && HasCopy && !isLeftBehind(record)) standbys.set(ID, { nodeId: NodeID, generation });
         else standbys.delete(ID);
         return;
       }
+      unreachableSince.getOrInsert(ID, world.timeline.now);
       const standby = standbys.get(ID);
       const target = standby?.generation === generation ? view.get('node', standby.nodeId) : undefined;
       if (target === undefined || !hasSyncedCopy(world, target.ID, record)) return;

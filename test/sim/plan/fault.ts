@@ -82,6 +82,14 @@ export const faultSchema = Type.Union([
   fault('diskFull', { forMs }),
   /** Fails the next WAL sync. The daemon must exit and recover from the data on disk. */
   fault('diskFails', {}),
+  /** Makes all I/O of the volume pool fail, and its test write hang. The agent cannot write its state either, so it reports no exit. */
+  fault('poolDead', { forMs }),
+  /** Makes the volume pool reject all writes, as btrfs does after an I/O error. It can still be read. */
+  fault('poolReadOnly', { forMs }),
+  /** Raises the error counter of a volume pool that keeps working. An operator resets it after `forMs`. */
+  fault('poolErrors', { forMs }),
+  /** Makes the volume pool take no new snapshots of other nodes, and delete all the history that it may. */
+  fault('poolFull', { forMs }),
   /** Takes a backup of the manager's state. */
   fault('backup', {}),
   /**

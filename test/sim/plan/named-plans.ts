@@ -149,8 +149,8 @@ export const standbyPlan: Plan = {
 };
 
 /**
- * The same with leases, and with outages that outlast them. No daemon crashes, because one that restarts during a partition gives its
- * tasks a new lease.
+ * The same with leases, and with outages that outlast them. No daemon crashes, because one that stays dead during a partition enforces
+ * no lease. The plan `outages` has short restarts.
  */
 export const failoverPlan: Plan = {
   ...standbyPlan,
@@ -162,6 +162,8 @@ export const failoverPlan: Plan = {
     { kind: 'powerLoss', everyMs: 90_000, on: 'workers', forMs: [20_000, 90_000] },
     { kind: 'powerLoss', everyMs: 150_000, on: 'leader', forMs: [2_000, 60_000] },
     { kind: 'shutdown', everyMs: 120_000, on: 'any', forMs: [5_000, 60_000] },
+    { kind: 'poolReadOnly', everyMs: 150_000, on: 'any', forMs: [5_000, 90_000] },
+    { kind: 'poolErrors', everyMs: 200_000, on: 'any', forMs: [5_000, 90_000] },
     { kind: 'delay', everyMs: 120_000, on: 'workers', forMs: [2_000, 30_000], byMs: [20, 2_500] },
   ],
 };
@@ -173,6 +175,15 @@ export const panicPlan: Plan = {
   cluster: withWorkers(3),
   faultPhaseMs: 660_000,
   workload: { everyMs: 1_000_000, services: 0, panics: true },
+};
+
+/** A database with a standby loses a node or a volume pool three times, and must fail over as promised. The workload brings its own faults. */
+export const outagesPlan: Plan = {
+  ...basePlan,
+  name: 'outages',
+  cluster: withWorkers(3),
+  faultPhaseMs: 660_000,
+  workload: { everyMs: 10_000_000, services: 0, hasOutages: true },
 };
 
 /** The default workload and faults, with affinity rules. */
@@ -197,6 +208,7 @@ export const namedPlans: readonly Plan[] = [
   standbyPlan,
   failoverPlan,
   panicPlan,
+  outagesPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

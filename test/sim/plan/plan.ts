@@ -104,6 +104,8 @@ export const planSchema = Type.Object(
         failsOver: Type.Optional(Type.Boolean()),
         /** Whether a database with a standby has outages, in which its user tries commands at random. */
         panics: Type.Optional(Type.Boolean()),
+        /** Whether a database with a standby has outages of its nodes and their pools, one at a time, and no user intervenes. */
+        hasOutages: Type.Optional(Type.Boolean()),
         /** Whether replicated services prefer to run with, or apart from, each other. */
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */

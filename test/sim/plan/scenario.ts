@@ -3,6 +3,7 @@ import { randomBetween, randomStream } from '../virtual/index.ts';
 import { generateDataActions } from '../workload/data.ts';
 import { generateRequests } from '../workload/generate.ts';
 import { generateMembershipChanges } from '../workload/membership.ts';
+import { generateOutages } from '../workload/outages.ts';
 import { generatePanics } from '../workload/panic.ts';
 import { generateStackActions } from '../workload/stacks.ts';
 import { applyMix, withoutMixes } from './mix.ts';
@@ -26,6 +27,7 @@ export function generateScenario(plan: Plan, seed: number): Scenario {
     ...generateMembershipChanges(sized, hosts, seed),
     ...generateStackActions(sized, seed),
     ...generateDataActions(sized, [...hosts.managers, ...hosts.workers], seed),
+    ...generateOutages(sized, seed),
     ...generatePanics(sized, hosts.workers, seed),
   ];
   return { seed, plan: sized, events: events.sort((a, b) => a.atMs - b.atMs) };

@@ -146,6 +146,9 @@ export function poolOperationUnderFault(
   ];
 }
 
+/** A database that ignores the request to stop, and has a grace period of three minutes. */
+export const slowToStop: ServiceParams = { ...params, image: imageReference('stubborn', 0), graceMs: 180_000 };
+
 export function deploymentWith(options: Partial<StackMember>): StackAction {
   return { ...deployment, services: deployment.services.map((member) => ({ ...member, ...options })) };
 }

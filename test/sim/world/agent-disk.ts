@@ -1,6 +1,7 @@
 import type { AgentStateStorage } from '../../../src/agent/index.ts';
 import type { Random } from '../../../src/base/index.ts';
 import { type Micros, ms, type Process, randomBetween, withProbability } from '../virtual/index.ts';
+import { Gate } from './gate.ts';
 
 /** Write latencies. An append needs one sync, and a replacement needs two syncs and a rename. */
 const APPEND_LATENCY: readonly [Micros, Micros] = [ms(0.3), ms(2)];
@@ -15,6 +16,8 @@ const COMPLETION_DELAY: readonly [Micros, Micros] = [0, ms(1)];
 
 /** The agent's state file on a host's disk. It survives process crashes and power loss. */
 export class AgentFile {
+  /** Writes hang while it is closed. */
+  readonly disk = new Gate();
   /** The content is stored as chunks because it grows with every status update but is read only at startup. */
   #chunks: Uint8Array[] | undefined;
 
@@ -52,12 +55,14 @@ export function agentStorage(file: AgentFile, process: Process, random: Random):
     read: () => process.receive(Promise.resolve(file.content)),
     replace: async (chunks) => {
       const content = Buffer.concat([...chunks]);
+      if (file.disk.isClosed) await process.receive(file.disk.opened());
       await wait(randomBetween(random, REPLACE_LATENCY));
       file.replace(content);
       await maybeDelayCompletion();
     },
     append: async (chunks) => {
       const added = Buffer.concat([...chunks]);
+      if (file.disk.isClosed) await process.receive(file.disk.opened());
       // Until the sync completes, only a prefix of the data is durable.
       const complete = file.append(added.subarray(0, random.below(added.length + 1)));
       await wait(randomBetween(random, APPEND_LATENCY));

@@ -294,6 +294,7 @@ async function swapStaged(
   const pending = volumes.filter(({ Name }) => data.staged.has(`${ID}/${Name}`));
   if (pending.some(({ Name }) => isInUse(host, Name))) return { refusal: 'a container still uses the volume' };
 
+  if (pending.some(({ IsPooled }) => IsPooled)) data.pool.requireIo('write');
   const trashReplaced = data.copies.startReplacement();
   const heldBy = Spec.Source.Kind === 'dump' ? ID : undefined;
   for (const { Name, IsPooled = false } of pending) {

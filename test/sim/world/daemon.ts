@@ -25,6 +25,7 @@ import {
   nodeRole,
 } from '../../../src/rpc/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
+import { PoolHealthMonitor } from '../../../src/volumes/index.ts';
 import { createClock, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
 import { issueCertificate, SimulatedIdentity } from './certificates.ts';
@@ -51,6 +52,8 @@ export interface DaemonOptions {
   readonly members: MemberNetwork;
   readonly calls: ManagerCalls;
   readonly data: ClusterData;
+  /** Whether the daemon probes its volume pool. Runs without faults of a pool save that work. */
+  readonly monitorsPool: boolean;
   /** Called when this manager becomes the leader. */
   readonly onServing: (manager: Manager) => void;
   readonly onLeading: (term: number) => void;
@@ -89,6 +92,8 @@ export class Daemon {
   readonly #renewer: CertificateRenewer;
   readonly #roles: RoleReconciler<SimulatedComponent>;
   readonly #conditions: ConditionMonitor;
+  readonly #poolMonitor: PoolHealthMonitor;
+  readonly #stopPoolMonitor = new AbortController();
   #component: SimulatedComponent | undefined;
   #agent: Agent | undefined;
   #remoteConnection: AgentConnection | undefined;
@@ -121,6 +126,12 @@ export class Daemon {
       log,
       onChange: () => this.#agent?.checkDescription(),
     });
+    this.#poolMonitor = new PoolHealthMonitor({
+      clock: this.#clock,
+      hasWriteFailed: () => this.process.receive(host.data.pool.hasWriteFailed()),
+      countErrors: async () => host.data.pool.errorCount,
+    });
+    this.#poolMonitor.onChange(() => this.#agent?.checkDescription());
   }
 
   get threads(): readonly Process[] {
@@ -155,6 +166,7 @@ export class Daemon {
     await Promise.allSettled([this.#started]);
     this.#isStopping = true;
     this.#roles.freeze();
+    this.#stopPoolMonitor.abort();
     await this.#agent?.stop();
     this.#renewer.stop();
     this.#conditions.stop();
@@ -183,6 +195,7 @@ export class Daemon {
     this.#agent = this.#createAgent(engine);
     await this.#agent.start();
     this.#conditions.start([engineCheck(engine), startsCheck(this.#agent, this.#conditions)]);
+    if (this.#options.monitorsPool) void this.#poolMonitor.run(this.#stopPoolMonitor.signal);
     this.#renewer.check();
   }
 
@@ -296,6 +309,7 @@ export class Daemon {
     return createAgent({
       nodeId: host.nodeId,
       bootId: host.bootId,
+      hostUptimeMs: seams.hostUptime(() => Math.floor(this.#options.timeline.now / 1000)),
       clock: this.#clock,
       random,
       log,
@@ -311,12 +325,14 @@ export class Daemon {
         const Conditions = this.#conditions.conditions;
         const pool = host.data.pool.exists && { HasPool: true as const };
         const trash = host.data.copies.hasTrashedVolumes && { HasTrash: true as const };
+        const PoolHealth = this.#poolMonitor.health;
         const shutdown = this.#isHostShuttingDown && { IsShuttingDown: true as const };
         return {
           Internal: {
             Ruche: host.version,
             ...(Conditions.length > 0 && { Conditions }),
             ...pool,
+            ...(PoolHealth && { PoolHealth }),
             ...trash,
             ...shutdown,
           },

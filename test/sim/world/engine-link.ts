@@ -9,7 +9,7 @@ import type {
 } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
 import type { Process } from '../virtual/index.ts';
-import type { StartGate } from './start-gate.ts';
+import type { Gate } from './gate.ts';
 
 /** Controls whether a host's engine events are dropped. Set by the `engineDropsEvents` fault. */
 export interface EventFilter {
@@ -19,7 +19,7 @@ export interface EventFilter {
 
 interface EngineFaults {
   readonly eventFilter: EventFilter;
-  readonly startGate: StartGate;
+  readonly startGate: Gate;
 }
 
 /**
@@ -32,7 +32,7 @@ export class EngineLink implements Engine {
   readonly #engine: Engine;
   readonly #process: Process;
   readonly #eventFilter: EventFilter;
-  readonly #startGate: StartGate;
+  readonly #startGate: Gate;
   readonly #onStopping: (id: ContainerId) => void;
 
   constructor(

@@ -9,6 +9,7 @@ import {
   outOfTrash,
   volumeDataError,
 } from '../../../src/volumes/index.ts';
+import { Gate } from './gate.ts';
 
 /** A snapshot lives for a second instead of each minute of its retention, so that some expire within a run. */
 const RETENTION_SCALE = 60;
@@ -25,6 +26,11 @@ export class HostPool {
   exists = false;
   /** Until this wall time, the pool gives up all the history that it may, and takes no new data. */
   fullUntil: Instant = 0;
+  /** It is closed while the disk under the pool is dead. */
+  readonly disk = new Gate();
+  /** The number of active faults that make the pool read-only. */
+  readOnlyFaults = 0;
+  errorCount = 0;
   readonly #wall: () => Instant;
   #holds = new HoldReconciler();
   #taken = 0;
@@ -38,6 +44,22 @@ export class HostPool {
     return this.#wall() < this.fullUntil;
   }
 
+  get isWritable(): boolean {
+    return !this.disk.isClosed && this.readOnlyFaults === 0;
+  }
+
+  /** Throws what a node reports if its pool cannot do this kind of I/O. */
+  requireIo(kind: 'read' | 'write'): void {
+    if (kind === 'read' ? this.disk.isClosed : !this.isWritable)
+      throw volumeDataError('volume-operation-failed', { reason: `the volume pool has failed a ${kind}` });
+  }
+
+  /** Makes the test write of the pool's monitor, and reports whether it has failed. */
+  async hasWriteFailed(): Promise<boolean> {
+    if (this.disk.isClosed) await this.disk.opened();
+    return this.readOnlyFaults > 0;
+  }
+
   /** Forgets what the daemon had only in its memory. */
   reopen(): void {
     this.#holds = new HoldReconciler();
@@ -49,6 +71,7 @@ export class HostPool {
     reason: SnapshotReason,
     retentionMs: number,
   ): SimulatedLocalSnapshot {
+    this.requireIo('write');
     const takenAt = this.#wall();
     const { recordId, generation } = identity;
     const ancestry = generation && nextAncestry(this.list(), { recordId, generation }, `start ${this.#starts}`);

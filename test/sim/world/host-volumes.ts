@@ -176,6 +176,7 @@ export class HostVolumes {
 
   /** Does what the real pool does every few seconds. */
   async maintainPool(): Promise<void> {
+    if (!this.pool.isWritable) return;
     await this.copies.applyRetention();
     if (this.pool.isFull) await this.copies.freeSpace('pool');
   }

@@ -10,12 +10,12 @@ import { createClock, type Micros, Process, type Timeline, WALL_START } from '..
 import { AgentFile } from './agent-disk.ts';
 import type { SimulatedCertificate } from './certificates.ts';
 import type { EventFilter } from './engine-link.ts';
+import { Gate } from './gate.ts';
 import { describeHardware } from './hardware.ts';
 import { HostVolumes, volumeNamesOf } from './host-volumes.ts';
 import { containerBehavior, fillRegistry } from './images.ts';
 import { healthyLink, type Link } from './link.ts';
 import { LoadBalancers } from './load-balancers.ts';
-import { StartGate } from './start-gate.ts';
 import type { DiskFaultState } from './timed-disk.ts';
 
 export interface HostOptions {
@@ -66,7 +66,7 @@ export class Host {
   data = new HostVolumes(() => this.wall());
   readonly diskFaults: DiskFaultState = { extraLatency: 0, hangs: 0, blockedSyncs: [], syncTriggers: new Map() };
   readonly eventFilter: EventFilter;
-  readonly startGate = new StartGate();
+  readonly startGate = new Gate();
   disk: SimulatedDisk;
   /** Offset of the host's wall clock, in milliseconds. */
   wallOffsetMs = 0;

@@ -1,6 +1,7 @@
 import type { ContainerEvent } from '../../../src/engine/index.ts';
 import type { TaskId } from '../../../src/model/index.ts';
 import type { Commit, View } from '../../../src/store/index.ts';
+import type { Fault } from '../plan/fault.ts';
 import type { Host } from './host.ts';
 
 /** Observes a run. Callbacks are invoked as each event happens, before any simulated component can react to it. */
@@ -11,6 +12,8 @@ export interface Observer {
   onContainerEvent?(host: Host, event: ContainerEvent): void;
   /** Called when an agent stops a task's container. */
   onTaskStopping?(host: Host, taskId: TaskId): void;
+  /** Called immediately before a fault is injected into a host. */
+  onFault?(host: Host, fault: Fault): void;
   /** Called when `swarm leave` has finished on a host. */
   onLeft?(host: Host): void;
   /** Called when a manager starts serving as the leader. `before` is the last state of the previous leader, if any. */

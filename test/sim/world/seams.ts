@@ -45,6 +45,8 @@ export interface Seams {
   readonly queryManager: (query: QueryManager) => QueryManager;
   /** Wraps the clock that a daemon uses for time and timers. */
   readonly clock: (clock: Clock) => Clock;
+  /** Wraps the time since the host's boot, as one process of the daemon reads it. */
+  readonly hostUptime: (uptimeMs: () => number) => () => number;
   /** The barrier that a reader awaits before it reads a manager's state. */
   readonly readBarrier: (manager: Manager) => Promise<void>;
   /** Injects a bug that acknowledges a request before it is committed. */
@@ -75,6 +77,7 @@ export const defaultSeams: Seams = {
   toManager: identity,
   queryManager: identity,
   clock: identity,
+  hostUptime: identity,
   readBarrier: (manager) => manager.readBarrier(),
   respondsEarly: false,
   recordsRenewals: true,

@@ -38,6 +38,7 @@ export function simulatedStandbyTransport(
       }),
     cloneSnapshot: (nodeId, id, { operationId, volume }, signal) =>
       call(nodeId, signal, (data) => {
+        data.pool.requireIo('write');
         const { entries } = data.pool.require(id);
         const receipt = data.stage(operationId, volume.Name, entries);
         onCloned(receipt, entries);
@@ -45,9 +46,13 @@ export function simulatedStandbyTransport(
       }),
     async relaySnapshot({ from, to }, { volume, id, parentId }, _onBytes, signal) {
       await call(to, signal, (data) => data.standby.admit(volume, signal));
-      const snapshot = await call(from, signal, (data) => data.pool.require(id));
+      const snapshot = await call(from, signal, (data) => {
+        data.pool.requireIo('read');
+        return data.pool.require(id);
+      });
       await sleep(clock, 1 + random.below(MAX_STREAM_MS[parentId === undefined ? 'full' : 'incremental']), signal);
       await call(to, signal, async ({ pool, standby }) => {
+        pool.requireIo('write');
         if (pool.isFull) throw failure('the volume pool is full');
         if (parentId !== undefined) pool.require(parentId);
         if (parentId !== undefined && withProbability(random, REJECTION_PROBABILITY))

@@ -77,6 +77,8 @@ class ScriptedManager {
   /** The assignments to send when a session opens. */
   assignments: Assignments | undefined;
   sessions = 0;
+  /** The tasks whose leases are not renewed. */
+  revoked: readonly TaskId[] = [];
   #connection: ManagerConnection | undefined;
 
   readonly transport = memoryTransport((connection) => {
@@ -138,7 +140,9 @@ class ScriptedManager {
       if (this.assignments?.kind === 'complete')
         connection?.send({ kind: 'assignments', assignments: this.assignments });
     } else if (message.kind === 'heartbeat') {
-      connection?.send({ kind: 'heartbeatAck', heartbeatPeriodMs: 5000 });
+      const { sentAt } = message;
+      const lease = sentAt !== undefined && { lease: { sentAt, confirmedAgoMs: 0, revoked: this.revoked } };
+      connection?.send({ kind: 'heartbeatAck', heartbeatPeriodMs: 5000, ...lease });
     } else if (message.kind === 'statuses') {
       this.statuses.push(...message.statuses);
       if (this.acknowledges) connection?.send({ kind: 'statusesAck', batch: message.batch });

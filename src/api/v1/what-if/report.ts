@@ -207,7 +207,7 @@ function describeLostData(name: string, replicas: readonly ReplicaOutcome[], isD
 }
 
 function outageFix({ service, replicas }: ServiceOutcome, hasQuorum: boolean): string {
-  if (!hasQuorum && isExclusive(service.Spec.Labels)) return 'Keep the quorum.';
+  if (!hasQuorum && (isExclusive(service.Spec.Labels) || hasStandby(service.Spec))) return 'Keep the quorum.';
   if (!hasQuorum) return 'Keep the quorum, or run replicas on several nodes.';
   if (replicas.some(({ kind }) => kind === 'pending')) return CAPACITY_FIX;
   if (service.Spec.Mode?.Global !== undefined) return "Add a node that satisfies the service's constraints.";

@@ -48,7 +48,7 @@ test('a standby that lags or is lost too is not promoted', async () => {
 
 test('without a lease, the standby takes over only in a drain', async () => {
   const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
-  expect(await predict(world, { lose: [world.primary] })).toMatchObject(goesDown('ruche.unreachable.action=stop'));
+  expect(await predict(world, { lose: [world.primary] })).toMatchObject(goesDown('needs three managers'));
   expect(await predict(world, { drain: [world.primary] })).toMatchObject({ Risks: [] });
 });
 

@@ -3,7 +3,7 @@ import type { StandbyStatus } from '../../../contract/index.ts';
 import {
   type Forecast,
   findDepartureObstacle,
-  findStartObstacle,
+  findFailoverObstacle,
   type Prediction,
   planDeparture,
   planFailover,
@@ -78,7 +78,7 @@ function planRelocation(
   const obstacle =
     kind === 'move'
       ? findDepartureObstacle(view, group)
-      : (standby.FailoverObstacle ?? findStartObstacle(view, group, target));
+      : (standby.FailoverObstacle ?? findFailoverObstacle(view, group)?.reason);
   if (obstacle !== undefined) return { obstacle };
   const plan = kind === 'move' ? planDeparture(view, group) : planFailover(view, group, target);
   return plan?.spec ?? missing;

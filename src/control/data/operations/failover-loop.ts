@@ -1,13 +1,13 @@
 /**
- * Starts a failover or a move to the standby when its primary is lost, drained or shutting down. See
- * docs/design/standby.md.
+ * Starts a failover or a move to the standby when its primary is lost, drained, shutting down or has a failing
+ * disk. See docs/design/standby.md.
  *
  * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
  * its node is connected to the managers.
  *
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
-import { type Instant, RucheError } from '../../../base/index.ts';
+import { assert, type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
   FENCING_DELAY_MS,
@@ -27,8 +27,16 @@ import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { findLockHolder, listOperations, RecordWrites } from '../../volumes/records/index.ts';
-import { type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
-import { findAutomaticFailoverObstacle, planFailover } from './failover-plan.ts';
+import {
+  type Outage,
+  outageOf,
+  poolHealthOf,
+  type StandbyGroup,
+  standbyGroupsOn,
+  standbyNodeOf,
+} from '../standby/index.ts';
+import { findFailoverObstacle, isRefusal } from './failover-obstacles.ts';
+import { planFailover } from './failover-plan.ts';
 import { planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 import type { OperationPlan } from './steps.ts';
@@ -46,7 +54,10 @@ const NEXT_GROUP_MS = 50;
 /** After a move has failed or was canceled, a drain waits this long before it starts another. */
 const MOVE_RETRY_MS = 60_000;
 
-/** Creates the loop that starts a failover for each group on a node that is down, and a move for each one on a node that is drained or shutting down. */
+/**
+ * Creates the loop that starts a failover for each group on a node that is down or has a dead pool. It starts a move
+ * for each group on a node that is drained, is shutting down, or has a pool with new errors.
+ */
 export function failoverLoop(): Loop {
   const keys = new Worklist<string>('failover');
   const loop = keyedLoop({
@@ -63,25 +74,26 @@ export function failoverLoop(): Loop {
 }
 
 function isLostOrLeaving(node: Node): boolean {
-  return node.Status.State === 'down' || node.Spec.Availability === 'drain' || isShuttingDown(node);
+  const isLeaving = node.Spec.Availability === 'drain' || isShuttingDown(node) || poolHealthOf(node) === 'failing';
+  return isLeaving || outageOf(node) !== undefined;
 }
 
 function decide(view: View, id: string, context: LoopContext): Decision {
   const node = view.get('node', id);
   if (node === undefined || !isLostOrLeaving(node)) return settled;
-  const { DownSince } = node.Internal;
+  const outage = outageOf(node);
   const isDecided = ({ Standby }: VolumeRecord) =>
-    DownSince !== undefined && Standby?.Failover?.DownSince === DownSince;
+    outage !== undefined && Standby?.Failover?.DownSince === outage.since;
   const groups = standbyGroupsOn(view, node.ID).filter(({ records }) => !records.some(isDecided));
   if (groups.length === 0) return settled;
   // Wait until the primary's leases have expired. Before that, it may still run its tasks, and no write is lost if it
-  // comes back online.
-  const leasesEndAt = DownSince === undefined ? 0 : DownSince + FENCING_DELAY_MS;
+  // comes back online. A node with a dead pool is still connected, so the failover itself stops its tasks.
+  const leasesEndAt = outage?.cause === 'node' ? outage.since + FENCING_DELAY_MS : 0;
   if (context.now < leasesEndAt) return { transactions: [], recheckAt: leasesEndAt };
 
   for (const group of groups) {
     const write = unlessRejected(() =>
-      DownSince === undefined ? startMove(view, group, context) : decideFailover(view, group, node, context),
+      outage === undefined ? startMove(view, group, context) : decideFailover(view, group, outage, context),
     );
     if (write === undefined) continue;
     const guard = { preconditions: [unchanged('node', node)], changes: [] };
@@ -102,19 +114,23 @@ function unlessRejected<T>(plan: () => T | undefined): T | undefined {
 /**
  * Starts a failover, or refuses it. The decision is stored in the volume records, so each outage is decided only once.
  * A refusal must be final: a task that was not known to have stopped may have written for any length of time since, and
- * a later failover would lose those writes.
+ * a later failover would lose those writes. It returns `undefined` while the failover must wait.
  */
-function decideFailover(view: View, group: StandbyGroup, primary: Node, context: LoopContext): Transaction {
-  const { DownSince = 0 } = primary.Internal;
+function decideFailover(
+  view: View,
+  group: StandbyGroup,
+  { since: DownSince }: Outage,
+  context: LoopContext,
+): Transaction | undefined {
   const writes = new RecordWrites(view, context);
   const store = (Failover: FailoverDecision) => {
     for (const record of group.records) writes.update(record, { Standby: { ...record.Standby, Failover } });
     return allOf(writes.transactions());
   };
-  const Refusal = findAutomaticFailoverObstacle(view, group, primary);
+  const obstacle = findFailoverObstacle(view, group);
+  if (obstacle !== undefined) return isRefusal(obstacle) ? store({ DownSince, Refusal: obstacle.reason }) : undefined;
   const standby = view.get('node', standbyNodeOf(group) ?? '');
-  if (Refusal !== undefined || standby === undefined)
-    return store({ DownSince, Refusal: Refusal ?? 'it has no standby' });
+  assert(standby !== undefined, 'a group without a failover obstacle has a standby');
 
   const OperationID = newId(context.random);
   const creation = operationCreation(view, OperationID, planFailover(view, group, standby, DownSince), context.now);
@@ -137,7 +153,7 @@ function planNextMove(view: View, group: StandbyGroup, now: Instant): OperationP
  * running, as in any other move. If the group cannot move, the drain stops the task, so that the node still becomes empty.
  */
 export function awaitsDeparture(view: View, { NodeID, ServiceID }: Task, now: Instant): boolean {
-  if (NodeID === undefined || view.get('node', NodeID)?.Status.State === 'down') return false;
+  if (NodeID === undefined || outageOf(view.get('node', NodeID)) !== undefined) return false;
   // A move cannot stop the task of a job, so the drain must not wait for one.
   const group = standbyGroupsOn(view, NodeID).find(({ services }) =>
     services.some(({ ID, Spec }) => ID === ServiceID && !isJob(Spec)),

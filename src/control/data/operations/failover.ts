@@ -10,10 +10,9 @@
  * that data is moved or replaced. Store time is the clock that the managers share through Raft, in milliseconds. Unlike
  * a wall clock, it never jumps.
  */
-import { formatMs, type Instant } from '../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import {
   equalCanonical,
-  findCompleteCopy,
   findCopy,
   type StandbyCopy,
   type StandbyInventory,
@@ -21,11 +20,15 @@ import {
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { fencedAt } from '../../replicas/tasks/index.ts';
 import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
+import { holdStatus } from '../../volumes/holds/index.ts';
 import { dataRelocation } from '../../volumes/records/index.ts';
-import { type FailoverGroup, findFailoverGroup, findStandbyGroup, standbyReport } from '../standby/index.ts';
-import { findStartObstacle, isPrimaryLost } from './failover-plan.ts';
+import { type FailoverGroup, findFailoverGroup, findStandbyGroup, outageOf } from '../standby/index.ts';
+import { impossible } from './errors.ts';
+import { findFailoverObstacle, findStartObstacle, isRefusal } from './failover-obstacles.ts';
+import { isPrimaryLost } from './failover-plan.ts';
 import type { Verdict } from './steps.ts';
 
 type Specified = Pick<VolumeOperation, 'Spec'>;
@@ -50,16 +53,28 @@ export function findLoss(view: View, operation: VolumeOperation): string | undef
   if (group === undefined) return GROUP_HAS_CHANGED;
   if (view.get('node', operation.Spec.Target.NodeID) === undefined) return 'the standby was removed';
   const primary = view.get('node', NodeID);
-  // If the primary came back and went down again, it has run its tasks in between, and may have data that is newer than
-  // the plan assumed.
-  const isOtherOutage = DownSince !== undefined && primary !== undefined && primary.Internal.DownSince !== DownSince;
+  const outage = outageOf(primary);
+  // If the primary came back and failed again, it has run its tasks in between, and may have data that is newer than the
+  // plan assumed. If it went down after its pool had died, its leases must expire first. Either gets its own failover.
+  const isOtherOutage = DownSince !== undefined && primary !== undefined && outage?.since !== DownSince;
+  if (isOtherOutage && outage !== undefined) return `${Hostname} has failed in another way since`;
   return isOtherOutage || !isPrimaryLost(view, group) ? `${Hostname} is back online` : undefined;
+}
+
+/**
+ * Returns the store time from which the held tasks are known to have stopped, or `undefined` to wait for a report. A
+ * primary with a dead pool may never send one, so the expiry of a revoked lease counts too.
+ */
+export function whenFenced(view: View, operation: VolumeOperation): Instant | undefined {
+  const times = (holdStatus(view, operation.ID)?.stopping ?? []).map((task) => fencedAt(view, task));
+  return times.every((time) => time !== undefined) ? Math.max(0, ...times) : undefined;
 }
 
 /**
  * Decides whether an operation may promote what its target has.
  *
  * @param now The current store time.
+ * @throws {RucheError} `volume-operation-impossible` if an automatic failover must wait, and be tried again.
  */
 export function chooseCopy(
   view: View,
@@ -73,9 +88,8 @@ export function chooseCopy(
   if (group === undefined) return { refusal: GROUP_HAS_CHANGED };
   const { records } = group;
   const recordIds = records.map(({ ID }) => ID);
-  // An automatic failover needs all volumes from one sync. A manual one also accepts volumes that were synced
-  // separately, because they were not one group before the outage.
-  const copy = (DownSince === undefined ? findCopy : findCompleteCopy)(inventory, recordIds);
+  // A manual failover also accepts volumes that were synced separately, because they were not one group before the outage.
+  const copy = findCopy(inventory, recordIds);
   if (copy === undefined) return { refusal: `${Hostname} has no complete copy` };
   // Refuse a copy whose generation is ahead of its record. The promotion would reuse a generation number that already
   // stands for other data.
@@ -85,12 +99,10 @@ export function chooseCopy(
 
   const synced = records[0] && findStandbyGroup(view, records[0]);
   if (synced === undefined) return { refusal: GROUP_HAS_CHANGED };
-  const report = standbyReport(synced, inventory, now, DownSince);
-  if (report.state === 'current') return copy;
-  if (report.state === 'behind')
-    return { refusal: `the copy on ${Hostname} had a lag of ${formatMs(report.ageMs)} when the node was lost` };
-  const time = timeOfDay(view, copy.confirmedAt);
-  return { refusal: `the copy on ${Hostname} is from ${time}, and a restore or a move has replaced that data` };
+  const obstacle = findFailoverObstacle(view, synced, { inventory, now });
+  if (obstacle === undefined) return copy;
+  if (isRefusal(obstacle)) return { refusal: obstacle.reason };
+  throw impossible(obstacle.reason);
 }
 
 /** Promotes the copy by giving it the next generation, in the same transaction that lets the tasks start. */

@@ -7,12 +7,9 @@ export { conversionLoop } from './conversion-loop.ts';
 export { impossible } from './errors.ts';
 export { chooseCopy } from './failover.ts';
 export { awaitsDeparture, failoverLoop } from './failover-loop.ts';
+export { type FailoverObstacle, findFailoverObstacle, findMissingData, isRefusal } from './failover-obstacles.ts';
 export {
   describeReturn,
-  findAutomaticFailoverObstacle,
-  findFailoverObstacle,
-  findMissingData,
-  findStartObstacle,
   isPrimaryLost,
   type PromotionSubject,
   planFailover,

@@ -7,8 +7,9 @@ import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import { changedOperation, findOperation, listOperations } from '../../volumes/records/index.ts';
 import { storedError } from '../backups/index.ts';
+import { impossible } from './errors.ts';
 import type { StepInput, StepResult, VolumeOperationIo } from './steps.ts';
-import { transitionOf } from './transitions.ts';
+import { type Transition, transitionOf } from './transitions.ts';
 import { abandonment, operationAbort, phaseCompletion, phaseFailure, statusUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
@@ -16,7 +17,7 @@ const HISTORY_MS = 24 * HOUR_MS;
 const AWAITED_TABLES: readonly string[] = ['task', 'node', 'service', 'volumeRecord'];
 
 type Action =
-  | { readonly name: 'proceed'; readonly phase: OperationPhase; readonly io: keyof VolumeOperationIo | undefined }
+  | ({ readonly name: 'proceed'; readonly phase: OperationPhase } & Pick<Transition, 'io' | 'retriesRefusal'>)
   | { readonly name: 'fail' | 'abandon'; readonly reason: string }
   | { readonly name: 'discard' | 'expire' };
 
@@ -42,7 +43,10 @@ export function volumeOperationJob(
     },
     async perform({ action, input }, signal) {
       if (action.name === 'discard') return await io.discard(input, signal);
-      return action.name === 'proceed' && action.io !== undefined ? await io[action.io](input, signal) : undefined;
+      if (action.name !== 'proceed' || action.io === undefined) return undefined;
+      const result = await io[action.io](input, signal);
+      if (action.retriesRefusal && result?.refusal !== undefined) throw impossible(result.refusal);
+      return result;
     },
     record(view, id, outcome, context) {
       const operation = findOperation(view, id);
@@ -71,11 +75,12 @@ function actionOf(view: View, operation: VolumeOperation): Action {
   const { Spec, Status } = operation;
   const hasTarget = view.get('node', Spec.Target.NodeID) !== undefined;
   if (hasOperationEnded(operation)) return { name: Status.NeedsCleanup && hasTarget ? 'discard' : 'expire' };
-  const { onFailure, findLoss, io } = transitionOf(operation);
+  const { onFailure, findLoss, io, retriesRefusal } = transitionOf(operation);
   if (!hasTarget && isChangingData(operation))
     return { name: onFailure === 'abort' ? 'fail' : 'abandon', reason: `${Spec.Target.Hostname} was removed` };
   const reason = findLoss?.(view, operation);
-  return reason === undefined ? { name: 'proceed', phase: Status.Phase, io } : { name: 'fail', reason };
+  if (reason !== undefined) return { name: 'fail', reason };
+  return { name: 'proceed', phase: Status.Phase, ...(io && { io }), ...(retriesRefusal && { retriesRefusal }) };
 }
 
 function dueAt(view: View, operation: VolumeOperation): Instant | undefined {

@@ -7,6 +7,7 @@ import {
   dataMounts,
   dataNameOf,
   describeVolumes,
+  hasSnapshots,
   hasStandby,
   isApiSocket,
   isHostPath,
@@ -48,6 +49,7 @@ import {
   findStandbyGroup,
   mainWriterOf,
   planSync,
+  poolHealthOf,
   type StandbyGroup,
   type SyncPlan,
   standbyNodeOf,
@@ -380,6 +382,8 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
 function placementRejection(view: View, group: Group, target: Node): string | undefined {
   if (isShuttingDown(target)) return `${nameOf('node', target)} is shutting down`;
   const services = group.replicas.map(({ service }) => service);
+  if (poolHealthOf(target) !== undefined && services.some(({ Spec }) => hasSnapshots(Spec)))
+    return `the volume pool of ${nameOf('node', target)} has I/O errors`;
   const { followers, unbound } = group;
   const stuck = [...followers, ...unbound].find(({ service }) =>
     dataMounts(service.Spec).map(dataNameOf).some(isHostPath),

@@ -32,6 +32,8 @@ export interface Transition {
   readonly io?: keyof VolumeOperationIo;
   /** How often the I/O is tried after temporary errors. Without a limit, it is repeated after any error. */
   readonly attempts?: number;
+  /** The I/O is also repeated if the target refuses it, as when a container still uses a volume. */
+  readonly retriesRefusal?: true;
   /** Returns why the phase must fail now, even in the middle of its I/O. */
   readonly findLoss?: (view: View, operation: VolumeOperation) => string | undefined;
   /** Decides the outcome of the phase, once it is due and its I/O has succeeded. By default, the next phase follows. */
@@ -62,8 +64,8 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     // Each outage gets only one failover, so its steps are retried until the primary is back online or a user cancels
     // it.
     staging: { ...onStandby, io: 'promote', next: 'stopping' },
-    stopping: { ...onStandby, dueAt: whenStopped, next: 'swapping' },
-    swapping: { ...onStandby, io: 'swap', conclude: failover.handOver, next: 'starting' },
+    stopping: { ...onStandby, dueAt: failover.whenFenced, next: 'swapping' },
+    swapping: { ...onStandby, io: 'swap', retriesRefusal: true, conclude: failover.handOver, next: 'starting' },
     starting,
   },
   conversion: {

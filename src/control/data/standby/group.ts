@@ -21,6 +21,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { describeSnapshots, findGroup, type Group } from '../../placement/groups/index.ts';
 import { canSnapshot, writersOfRecord } from '../../volumes/records/index.ts';
+import { poolHealthOf } from './outage.ts';
 
 /** The members of a group whose volumes are promoted together. */
 export type FailoverGroup = Group;
@@ -141,6 +142,8 @@ export function planSync(view: View, group: StandbyGroup): SyncPlan | undefined 
   const { nodeId: from, records } = group;
   const to = standbyNodeOf(group);
   if (to === undefined || [from, to].some((id) => view.get('node', id)?.Status.State !== 'ready')) return undefined;
+  // A sync of an idle volume writes nothing, so it would succeed even on a dead pool, and confirm a copy that is unusable.
+  if (poolHealthOf(view.get('node', to)) === 'dead') return undefined;
   const isReady = (record: VolumeRecord) =>
     canSnapshot(record) && record.State === 'marked' && record.Standby?.Obstacle === undefined;
   if (!records.every(isReady)) return undefined;

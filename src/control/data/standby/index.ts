@@ -17,6 +17,8 @@ export {
   templatesOfStandby,
 } from './group.ts';
 export { type StandbyIo, standbyImageJob, standbySyncJob } from './jobs.ts';
+export { declinesFailover, hasManagersForLeases, leaseLoop } from './lease-loop.ts';
 export { fitsOnStandby, standbyLoop } from './loop.ts';
+export { type Outage, outageOf, poolHealthOf } from './outage.ts';
 export { type StandbyReport, standbyReport } from './report.ts';
 export { planRetirement, type Retirement, retirementJob } from './retirement.ts';

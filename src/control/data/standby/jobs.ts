@@ -7,8 +7,15 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Store time
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
-import type { Instant } from '../../../base/index.ts';
-import type { NodeId, StandbyAssignment, TaskTemplate, VolumeRecord } from '../../../model/index.ts';
+import { type Instant, RucheError } from '../../../base/index.ts';
+import {
+  hasFeatureLevel,
+  LEVEL_0_6,
+  type NodeId,
+  type StandbyAssignment,
+  type TaskTemplate,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import { nodesAffectedBy } from '../../placement/groups/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
@@ -51,7 +58,10 @@ const PULL_TIMEOUT_MS = 70 * 60_000;
 
 /** The I/O of the standby jobs. Both methods are idempotent. */
 export interface StandbyIo {
-  /** Resolves when the standby durably has every write from before the call. */
+  /**
+   * Resolves when the standby durably has every write from before the call. It rejects with the code `standby-failed`
+   * if the standby could not store the sync.
+   */
   sync(plan: SyncPlan, signal: AbortSignal): Promise<unknown>;
   /** Pulls the images of future tasks on a node. It rejects if the node could not start one of these tasks. */
   prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void>;
@@ -81,17 +91,25 @@ export function standbySyncJob(io: StandbyIo): LeaderJob<SyncPlan> {
     },
     perform: (plan, signal) => io.sync(plan, signal),
     record(view, id, outcome, context) {
-      if (outcome.kind === 'succeeded')
-        return changeAssignment(view, id, context, ({ PassError: _error, FormerNodeID: _former, ...rest }) => ({
-          ...rest,
-          HasCopy: true,
-        }));
+      if (outcome.kind === 'succeeded') return changeAssignment(view, id, context, afterSync);
       // Store the error only once. Its message can differ in each attempt, which would cause a write to the store every
       // time.
       if (outcome.failures !== REPORTED_FAILURES) return undefined;
-      return changeAssignment(view, id, context, (stored) => ({ ...stored, PassError: storedError(outcome.error) }));
+      const { error } = outcome;
+      const isAtFault = error instanceof RucheError && error.code === 'standby-failed';
+      return changeAssignment(view, id, context, ({ IsAtFault: _earlier, ...stored }) => ({
+        ...stored,
+        PassError: storedError(error),
+        ...(isAtFault && hasFeatureLevel(view, LEVEL_0_6) && { IsAtFault: true }),
+      }));
     },
   };
+}
+
+/** Returns an assignment whose standby has a complete copy, so that neither failures nor the former standby matter. */
+function afterSync(stored: StandbyAssignment): StandbyAssignment {
+  const { PassError: _error, IsAtFault: _fault, FailedNodeIDs: _failed, FormerNodeID: _former, ...rest } = stored;
+  return { ...rest, HasCopy: true };
 }
 
 /**

@@ -15,7 +15,7 @@ import {
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { findRejection } from '../../placement/scheduler/index.ts';
+import { type FilterName, findRejection } from '../../placement/scheduler/index.ts';
 import { isLive } from '../../replicas/tasks/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
@@ -23,6 +23,7 @@ import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { findVolumeRecord, hasVolumeHost, isLeftBehind, RecordWrites } from '../../volumes/records/index.ts';
 import { type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
+import { outageOf, poolHealthOf } from './outage.ts';
 
 /**
  * How often a group's standby is checked again. Whether the group fits on a node depends on all tasks of that node, so
@@ -34,9 +35,11 @@ const RECHECK_MS = 15_000;
  * one gets time for a reboot or an upgrade.
  */
 const REPLACEMENT_DELAY_MS = 5 * 60_000;
+/** The same for a standby whose pool is broken. Only a disk that has hung for a moment recovers by itself. */
+const BROKEN_POOL_DELAY_MS = 30_000;
 /**
- * The most nodes that are tried as a standby after they could not start the group's tasks. If more fail, the cause is
- * not the node, and further full copies would be wasted.
+ * The most nodes that are tried as a standby after they could not start the group's tasks, or store its syncs. If more
+ * fail, the cause is not the node, and further full copies would be wasted.
  */
 const MAX_REJECTED_NODES = 3;
 
@@ -85,7 +88,9 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   if (records.find(isTracked)?.ID !== id) return { transactions: [], recheckAt };
   // While the primary is down or its data has a problem, the standby's copy may be all that is left. The assignment
   // then stays, unless a user has discarded that data.
-  const isInDoubt = view.get('node', record.NodeID)?.Status.State !== 'ready' || records.some(({ Problem }) => Problem);
+  const primary = view.get('node', record.NodeID);
+  const isInDoubt =
+    primary?.Status.State !== 'ready' || outageOf(primary) !== undefined || records.some(({ Problem }) => Problem);
   if (isInDoubt && !isLeftBehind(record)) return { transactions: [], recheckAt };
 
   const Standby = group === undefined ? keptAssignment(view, record) : assign(view, group, context);
@@ -117,21 +122,27 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
 
   const node = view.get('node', current.NodeID ?? '');
   const tasks = tasksOf(view, group);
-  const isFit = node !== undefined && fits(view, group, tasks, node);
-  if (isFit && current.StartError === undefined) return current;
-  // If the current standby has room but could not start the tasks, remember it as rejected, so that it is not chosen
-  // again.
-  const RejectedNodeIDs = isFit ? [...(current.RejectedNodeIDs ?? []), node.ID] : [];
-  const isDue = node === undefined || context.now >= UnfitSince + REPLACEMENT_DELAY_MS;
-  const isSuitable = (other: Node) => !RejectedNodeIDs.includes(other.ID) && fits(view, group, tasks, other);
-  const mayReplace = isDue && RejectedNodeIDs.length <= MAX_REJECTED_NODES;
+  const isUsable = (candidate: Node) => poolHealthOf(candidate) === undefined && fits(view, group, tasks, candidate);
+  const isFit = node !== undefined && isUsable(node);
+  if (isFit && current.StartError === undefined && !current.IsAtFault) return current;
+
+  // Remember a standby that fits but could not start the tasks or store the syncs, so that it is not chosen again.
+  const RejectedNodeIDs = isFit && current.StartError ? [...(current.RejectedNodeIDs ?? []), node.ID] : [];
+  const FailedNodeIDs = isFit && current.IsAtFault ? [...(current.FailedNodeIDs ?? []), node.ID] : [];
+  const triedNodeIds = [...new Set([...RejectedNodeIDs, ...FailedNodeIDs])];
+  const delayMs = poolHealthOf(node) === undefined ? REPLACEMENT_DELAY_MS : BROKEN_POOL_DELAY_MS;
+  const isDue = node === undefined || context.now >= UnfitSince + delayMs;
+  const isSuitable = (other: Node) => !triedNodeIds.includes(other.ID) && isUsable(other);
+  const mayReplace = isDue && triedNodeIds.length <= MAX_REJECTED_NODES;
   const successor = mayReplace ? rankNodes(view, context).find(isSuitable)?.ID : undefined;
   if (successor === undefined) return node === undefined ? { Obstacle: NO_NODE } : { ...current, UnfitSince };
+
   const FormerNodeID = current.HasCopy ? current.NodeID : current.FormerNodeID;
   return {
     NodeID: successor,
     ...(FormerNodeID !== undefined && FormerNodeID !== successor && { FormerNodeID }),
-    ...(isFit && { RejectedNodeIDs }),
+    ...(RejectedNodeIDs.length > 0 && { RejectedNodeIDs }),
+    ...(FailedNodeIDs.length > 0 && { FailedNodeIDs }),
   };
 }
 
@@ -170,12 +181,22 @@ function tasksOf(view: View, { nodeId, services }: FailoverGroup): Service[] {
   });
 }
 
-/** Reports whether all tasks of a group could start on another node now. */
-export function fitsOnStandby(view: View, group: FailoverGroup, node: Node): boolean {
-  return fits(view, group, tasksOf(view, group), node);
+/**
+ * Reports whether all tasks of a group could start on another node now.
+ *
+ * @param ignored The filters of the scheduler that do not count.
+ */
+export function fitsOnStandby(view: View, group: FailoverGroup, node: Node, ignored: readonly FilterName[]): boolean {
+  return fits(view, group, tasksOf(view, group), node, ignored);
 }
 
-function fits(view: View, { nodeId, records }: FailoverGroup, tasks: readonly Service[], node: Node): boolean {
+function fits(
+  view: View,
+  { nodeId, records }: FailoverGroup,
+  tasks: readonly Service[],
+  node: Node,
+  ignored: readonly FilterName[] = [],
+): boolean {
   if (node.ID === nodeId || !hasVolumeHost(node)) return false;
   // A node has one volume of each name, so the group could not start where other data has or may get that name.
   const isNameTaken = ({ ID, Name }: VolumeRecord) => {
@@ -185,7 +206,7 @@ function fits(view: View, { nodeId, records }: FailoverGroup, tasks: readonly Se
       (other) => other.ID !== ID && other.Standby?.NodeID === node.ID,
     );
   };
-  return !records.some(isNameTaken) && findRejection(view, node, tasks) === undefined;
+  return !records.some(isNameTaken) && findRejection(view, node, tasks, { ignored }) === undefined;
 }
 
 /**

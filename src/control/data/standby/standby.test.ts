@@ -296,7 +296,7 @@ test('never fails over from a node that has lost only its daemon', () => {
 });
 
 test.each([
-  ['has no lease', specOf('db', STANDBY, [volume('data')]), 'ruche.unreachable.action=stop'],
+  ['has no lease', specOf('db', STANDBY, [volume('data')]), 'needs three managers'],
   [
     'reads a volume without a copy',
     specOf('db', LEASED, [volume('data'), { ...volume('fonts'), ReadOnly: true }]),

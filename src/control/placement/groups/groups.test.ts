@@ -5,8 +5,14 @@ import { stackOf } from '../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { stackRequestOf } from '../../../compose/index.ts';
 import { hasStandby, isExclusive, type Service, volumesOfSnapshot } from '../../../model/index.ts';
-import { findFailoverObstacle, planFailover } from '../../data/operations/failover-plan.ts';
-import { operationCreation, planDeparture, planMove, planRestore } from '../../data/operations/index.ts';
+import {
+  findFailoverObstacle,
+  operationCreation,
+  planDeparture,
+  planFailover,
+  planMove,
+  planRestore,
+} from '../../data/operations/index.ts';
 import { planDataRollback } from '../../data/operations/rollback-plan.ts';
 import { snapshotJob } from '../../data/snapshots/snapshot-job.ts';
 import { findStandbyGroup, planSync } from '../../data/standby/index.ts';
@@ -222,7 +228,7 @@ describe('a member without data', () => {
     });
     expect(isExclusive(world.named('cache').Spec.Labels)).toBe(true);
     const advice = expect.stringMatching(/^shop_cache .* not follow the data.* ruche.placement.with=shop_db$/);
-    expect(findFailoverObstacle(world.view, world.standbyGroup('db'))).toEqual(advice);
+    expect(findFailoverObstacle(world.view, world.standbyGroup('db'))?.reason).toEqual(advice);
     expect(world.planMove('db').warnings).toMatchObject([{ message: advice }]);
   });
 });
@@ -264,7 +270,9 @@ describe('a restore on another node', () => {
     });
     world.commit(operationCreation(world.view, 'op', planElsewhere(world), world.now));
     world.work(90);
-    expect(findFailoverObstacle(world.view, world.standbyGroup('app'))).toMatch(/ruche volume move shop_db \w+$/);
+    expect(findFailoverObstacle(world.view, world.standbyGroup('app'))?.reason).toMatch(
+      /ruche volume move shop_db \w+$/,
+    );
   });
 
   test('names a reader that stays with its own data', () => {

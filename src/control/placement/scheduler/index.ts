@@ -15,5 +15,6 @@ export {
   type NodeExplanation,
   type VolumeExplanation,
 } from './explain.ts';
+export type { FilterName } from './filters.ts';
 export { scheduleLoop } from './loop.ts';
 export { VOLUME_WAIT_MS } from './volume-affinity.ts';

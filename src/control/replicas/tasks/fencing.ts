@@ -26,11 +26,12 @@ export function findUnfencedTasks(view: View, service: Service, task: Task): Unf
 }
 
 /**
- * Reports whether only its node may declare that a task has exited. A terminal state lets the next task of an exclusive slot start, so
- * a control loop must request a shutdown instead of writing such a state.
+ * Reports whether only its node may declare that a task has exited. A terminal state lets the next task of an exclusive slot start, or
+ * a failover proceed, so a control loop must request a shutdown instead of writing such a state.
  */
 export function needsStopReport(service: Service, task: Task): boolean {
-  return isExclusive(service.Spec.Labels) && mayHaveStarted(task);
+  const isFenced = isExclusive(service.Spec.Labels) || task.Internal.LeaseGrant !== undefined;
+  return isFenced && mayHaveStarted(task);
 }
 
 function mayHaveStarted(task: Task): boolean {
@@ -56,9 +57,31 @@ export function findUnstoppedWriter(
 function obstacleOf(view: View, task: Task): UnfencedTask | undefined {
   if (!mayHaveStarted(task)) return undefined;
   const node = view.get('node', task.NodeID ?? '');
-  const { DownSince, MarkedDown } = node?.Internal ?? {};
-  // Only a running daemon enforces the lease, and only for a task that had the label when it was created.
-  const hasLease = isExclusive(view.template(task.ServiceID, task.Internal.SpecVersion)?.ServiceLabels);
-  const isEnforced = hasLease && node?.Status.State === 'down' && MarkedDown?.HasLostDaemon !== true;
-  return isEnforced && DownSince !== undefined ? { node, stoppedBy: DownSince + FENCING_DELAY_MS } : { node };
+  const stoppedBy = fencedAt(view, task);
+  return stoppedBy === undefined ? { node } : { node, stoppedBy };
+}
+
+/**
+ * Reports whether a task's node is known to enforce a lease for it. Either its service had the label
+ * `ruche.unreachable.action=stop` when the task was created, or its node has confirmed a later grant.
+ */
+export function hasLease(view: View, { ServiceID, NodeID, Internal }: Task): boolean {
+  if (isExclusive(view.template(ServiceID, Internal.SpecVersion)?.ServiceLabels)) return true;
+  const confirmed = view.get('node', NodeID ?? '')?.Description?.Internal?.LeaseGrants ?? [];
+  return Internal.LeaseGrant !== undefined && confirmed.includes(Internal.LeaseGrant);
+}
+
+/**
+ * Returns the store time by which a task's node must have killed it, because the managers no longer renew its lease.
+ * They stop doing so when the node is down, or when they have revoked that lease. Returns `undefined` if the lease is
+ * still renewed, or if nothing enforces it, which takes a running daemon.
+ */
+export function fencedAt(view: View, task: Task): Instant | undefined {
+  const node = view.get('node', task.NodeID ?? '');
+  if (node === undefined || !hasLease(view, task)) return undefined;
+  const { DownSince, MarkedDown, RevokedLeases } = node.Internal;
+  let lastRenewedAt: Instant | undefined;
+  if (node.Status.State === 'down' && !MarkedDown?.HasLostDaemon) lastRenewedAt = DownSince;
+  if (node.Status.State === 'ready') lastRenewedAt = RevokedLeases?.find(({ TaskID }) => TaskID === task.ID)?.At;
+  return lastRenewedAt === undefined ? undefined : lastRenewedAt + FENCING_DELAY_MS;
 }

@@ -9,6 +9,7 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { fencedAt } from './fencing.ts';
 import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
 
@@ -88,7 +89,11 @@ export function checkStartDelay(view: View, task: Task, now: Instant): StartDela
   if (StartAt !== undefined && now < StartAt) return { due: false, until: StartAt };
   const predecessor = StartAfter === undefined ? undefined : view.get('task', StartAfter);
   const deadline = StartBy ?? StartAt ?? now;
-  if (mayStillRun(view, predecessor)) return now < deadline ? { due: false, until: deadline } : { due: true };
+  if (predecessor !== undefined && mayStillRun(view, predecessor)) {
+    // A predecessor whose lease was revoked is killed without its grace period, and its node may never report that.
+    const until = Math.min(deadline, fencedAt(view, predecessor) ?? deadline);
+    return now < until ? { due: false, until } : { due: true };
+  }
   const downNode =
     predecessor === undefined || isTerminal(predecessor.Status.State)
       ? undefined

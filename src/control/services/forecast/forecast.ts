@@ -1,11 +1,11 @@
 import type { Instant, Random } from '../../../base/index.ts';
-import { isExclusive, type Node, type NodeId, type ServiceId, type VolumeOperation } from '../../../model/index.ts';
+import type { Node, NodeId, ServiceId, VolumeOperation } from '../../../model/index.ts';
 import { Store, type Transaction, type View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { ForecastRun } from './forecast-run.ts';
-import { captureService, compareService, type ServiceOutcome, type ServiceState } from './outcomes.ts';
+import { captureService, compareService, hasLeases, type ServiceOutcome, type ServiceState } from './outcomes.ts';
 import { completedRelocation } from './relocation.ts';
 
 /** Changes that happen at the same time. */
@@ -84,7 +84,7 @@ export class Forecast {
     const affected = new Set<ServiceId>();
     for (const id of lost) yield* eachInSteps(store.tasksOfNode(id), ({ ServiceID }) => affected.add(ServiceID));
     if (!quorum.holds)
-      yield* eachInSteps(store.list('service'), ({ ID, Spec }) => isExclusive(Spec.Labels) && affected.add(ID));
+      yield* eachInSteps(store.list('service'), (service) => hasLeases(store, service) && affected.add(service.ID));
 
     const run = new ForecastRun(store, this.#now, this.#random);
     const { now } = run.context;

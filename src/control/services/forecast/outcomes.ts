@@ -14,7 +14,7 @@ import { isKnownToRun, isLive, isNewer, type SlotKey, slotKeyOf, slotRefOf } fro
 import { eachInSteps } from '../../runtime/steps.ts';
 import { findVolumeLocation, hasUsedLocalVolumes, recordsOfSlot } from '../../volumes/records/index.ts';
 
-const LEASE_REASON = 'ruche.unreachable.action=stop stops it without a quorum';
+const LEASE_REASON = 'its lease expires without a quorum';
 
 /** What happens to one replica. A replica that stays where it is has no outcome. */
 export interface ReplicaOutcome {
@@ -54,6 +54,12 @@ export interface ServiceState {
   readonly replicas: ReadonlyMap<SlotKey, Replica>;
 }
 
+/** Reports whether a service's tasks have leases, through its label or from the leader. They stop without a quorum. */
+export function hasLeases(view: View, { ID, Spec }: Service): boolean {
+  const hasGrant = (task: Task) => isLive(task) && task.Internal.LeaseGrant !== undefined;
+  return isExclusive(Spec.Labels) || [...view.tasksOfService(ID)].some(hasGrant);
+}
+
 /** Reads the state of a service in steps. The view must not change between them. */
 export function* captureService(view: View, id: ServiceId): Generator<undefined, ServiceState> {
   const replicas = new Map<SlotKey, Replica>();
@@ -91,7 +97,8 @@ export function* compareService(
   const service = after.service ?? before.service;
   if (service === undefined) return undefined;
   const isShrunk = after.service === undefined || replicasOf(after.service) < replicasOf(before.service);
-  const losesLeases = !hasQuorum && isExclusive(service.Spec.Labels);
+  const hasGrants = [...before.replicas.values()].some(({ task }) => task.Internal.LeaseGrant !== undefined);
+  const losesLeases = !hasQuorum && (isExclusive(service.Spec.Labels) || hasGrants);
   const outcomeOf = (old: Replica | undefined, current: Replica | undefined): ReplicaOutcome | undefined => {
     const from = old?.runsOn;
     const to = current?.runsOn;

@@ -198,7 +198,7 @@ function snapshotWarnings(spec: ServiceSpec): readonly string[] {
 function standbyWarnings(spec: ServiceSpec): readonly string[] {
   if (!hasStandby(spec) || isJob(spec) || spec.Labels?.['ruche.unreachable.action'] !== undefined) return [];
   return [
-    'the standby takes over only with "ruche volume move --accept-data-loss"; an automatic failover needs three managers and the label ruche.unreachable.action=stop, which "ruche deploy" then adds',
+    'the standby takes over by itself only with three managers, and the tasks then stop if those lose their quorum; with fewer, the cluster is degraded; to fail over only by hand, set the service label ruche.unreachable.action=keep',
   ];
 }
 

@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import { isExclusive, isTerminal, type Node, type NodeId } from '../../../model/index.ts';
+import { isExclusive, isTerminal, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** These status messages match SwarmKit's. */
@@ -42,9 +42,9 @@ export function markedDown(
 
 /** Whether the node may be running a task that needs a lease. */
 export function hasExclusiveTask(view: View, nodeId: NodeId): boolean {
-  return [...view.tasksOfNode(nodeId)].some(
-    ({ ServiceID, Status }) => !isTerminal(Status.State) && isExclusive(view.get('service', ServiceID)?.Spec.Labels),
-  );
+  const needsLease = ({ ServiceID, Internal }: Task) =>
+    Internal.LeaseGrant !== undefined || isExclusive(view.get('service', ServiceID)?.Spec.Labels);
+  return [...view.tasksOfNode(nodeId)].some((task) => !isTerminal(task.Status.State) && needsLease(task));
 }
 
 /** Whether the node must neither wait for admission nor be moved to another manager. */

@@ -176,9 +176,12 @@ export class SessionManager {
   #acknowledgeHeartbeat(session: Session, sentAt: number | undefined): void {
     const { liveness, view, confirmedAgoMs: readAge } = this.#options;
     const confirmedAgoMs = sentAt === undefined ? undefined : readAge?.();
+    const node = view.get('node', session.nodeId);
     // A node that is stored as down may already have replacements that are counting from that moment.
-    const isUp = (view.get('node', session.nodeId)?.Status.State ?? 'down') !== 'down';
-    const lease = sentAt !== undefined && confirmedAgoMs !== undefined && isUp && { lease: { sentAt, confirmedAgoMs } };
+    const isUp = node !== undefined && node.Status.State !== 'down';
+    const revoked = node?.Internal.RevokedLeases?.map(({ TaskID }) => TaskID);
+    const isRenewed = sentAt !== undefined && confirmedAgoMs !== undefined && isUp;
+    const lease = isRenewed && { lease: { sentAt, confirmedAgoMs, ...(revoked && { revoked }) } };
     session.send({ kind: 'heartbeatAck', ...liveness.nextHeartbeat(session), ...lease });
   }
 

@@ -412,5 +412,6 @@ function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
     ...(task.GenericResources === undefined ? {} : { GenericResources: task.GenericResources }),
     ...(Volumes?.length ? { Volumes } : {}),
     ...(task.Internal.Hostname !== undefined && { Hostname: task.Internal.Hostname }),
+    ...(task.Internal.LeaseGrant !== undefined && { LeaseGrant: task.Internal.LeaseGrant }),
   };
 }

@@ -10,15 +10,19 @@ import {
   checkExclusiveSpec,
   couldUseStandby,
   countsAsWritable,
+  declinesLease,
   desiredReplicas,
+  hasFeatureLevel,
   hasSnapshots,
   hasStandby,
   isExclusive,
   isHostPath,
   isIgnoredMount,
   isJob,
+  LEVEL_0_6,
   labelValue,
   localVolumeMounts,
+  MIN_MANAGERS_FOR_LEASES,
   type Mount,
   parentStackOf,
   potentialDataMounts,
@@ -39,11 +43,6 @@ import { isGlobal, listNames } from './single-host-needs.ts';
 const LABEL = 'ruche.volume.standby';
 const ACTION_LABEL = 'ruche.unreachable.action';
 const MANUAL_ADVICE = `to fail over only by hand, set the service label ${ACTION_LABEL}=keep`;
-/**
- * The fewest managers with which tasks get leases for an automatic failover. With fewer, the failure of one manager
- * loses the quorum, and every lease would expire.
- */
-const MIN_MANAGERS_FOR_LEASES = 3;
 
 /**
  * Adds `ruche.volume.standby` to each service with data that shares its node with a service that has this label, so
@@ -88,8 +87,12 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     for (const [name, spec] of chooseClaimants(proposed, [origin, ...companions])) claimants.set(name, spec);
 
     const members = [origin, ...companions].filter((spec) => !isJob(spec));
-    if (managers < MIN_MANAGERS_FOR_LEASES || members.some(({ Labels }) => Labels?.[ACTION_LABEL] === 'keep')) continue;
-    const unleased = members.filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec));
+    if (members.some(({ Labels }) => declinesLease(Labels))) continue;
+    const liveSpecOf = (spec: ServiceSpec) => liveServices.get(nameOfSpec(spec))?.Spec;
+    const hadStandby = hasStandby(liveSpecOf(origin) ?? {}) && hasFeatureLevel(view, LEVEL_0_6);
+    const unleased = members
+      .filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec))
+      .filter((spec) => getsLeaseLabel(hadStandby ? liveSpecOf(spec) : undefined, managers));
     for (const spec of unleased) leased.add(spec);
     const isNew = unleased.some((spec) => !isExclusive(liveServices.get(nameOfSpec(spec))?.Spec.Labels));
     if (isNew) notes.push(describeLeases(unleased));
@@ -109,6 +112,19 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   ];
   const findings = [...findingsAbout('note', stack, { placement: notes }), ...warnings];
   return withFindings({ ...proposed, content: { ...content, Services } }, findings);
+}
+
+/**
+ * Decides whether a member of a standby group gets the label `ruche.unreachable.action=stop`.
+ *
+ * A change of that label replaces the tasks, so a running member keeps what it has. One with the label keeps it while
+ * one of three managers is being replaced. One without it gets its lease from the leader once there are three.
+ *
+ * @param live The member's current spec, if its group already has a standby.
+ */
+function getsLeaseLabel(live: ServiceSpec | undefined, managers: number): boolean {
+  if (live === undefined || declinesLease(live.Labels)) return managers >= MIN_MANAGERS_FOR_LEASES;
+  return isExclusive(live.Labels) && managers >= MIN_MANAGERS_FOR_LEASES - 1;
 }
 
 /**

@@ -1,5 +1,5 @@
-/** Holds up the container starts of a host while a `startsHang` fault lasts. */
-export class StartGate {
+/** Holds up some work of a host, such as its container starts or its writes, while a fault lasts. */
+export class Gate {
   #faults = 0;
   #waiting: Array<() => void> = [];
 

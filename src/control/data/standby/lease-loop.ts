@@ -1,0 +1,146 @@
+/**
+ * Grants and revokes the leases that a failover depends on. A task with a lease is killed by its node when the managers
+ * have not renewed that lease for 20 seconds. See docs/design/standby.md.
+ *
+ * A group is a set of services that must run on one node, with their volumes there. Store time is the clock that the
+ * managers share through Raft, in milliseconds.
+ */
+import type { Instant } from '../../../base/index.ts';
+import {
+  declinesLease,
+  equalCanonical,
+  hasFeatureLevel,
+  isExclusive,
+  isJob,
+  isTerminal,
+  LEVEL_0_6,
+  MIN_MANAGERS_FOR_LEASES,
+  type Node,
+  newId,
+  POOL_TIMEOUT_MS,
+  type Task,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { hasLease, isLive, replaceTask } from '../../replicas/tasks/index.ts';
+import { keyedLoop } from '../../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../../runtime/loop.ts';
+import { eachInSteps } from '../../runtime/steps.ts';
+import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
+import { type FailoverGroup, standbyGroupsOn } from './group.ts';
+import { poolHealthOf } from './outage.ts';
+
+/** How often a primary is examined for what no change of its own shows, such as the labels and the number of managers. */
+const RECHECK_MS = 5_000;
+
+/** Creates the loop that keeps the leases of each node's tasks as its standbys need them, and records the death of its pool. */
+export function leaseLoop(): Loop {
+  const keys = new Worklist<string>('leases');
+  /** The nodes that had a standby group, a grant or a dead pool when they were last examined. */
+  const tracked = new Set<string>();
+  const loop = keyedLoop({
+    name: 'leases',
+    keys,
+    *start(view) {
+      tracked.clear();
+      yield* eachInSteps(view.list('node'), (node) => isInvolved(node) && keys.mark(node.ID));
+      yield* eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID));
+    },
+    mark({ table, id, after }) {
+      if (table === 'node' && after !== undefined && isInvolved(after)) keys.mark(id);
+      if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(after.NodeID);
+      if (table === 'task' && after?.NodeID !== undefined && tracked.has(after.NodeID)) keys.mark(after.NodeID);
+    },
+    decide(view, id, context) {
+      const decision = decide(view, id, context);
+      if (decision === settled) tracked.delete(id);
+      else tracked.add(id);
+      return decision;
+    },
+  });
+  return {
+    ...loop,
+    dependsOn: ({ table, after }) =>
+      table === 'node' || table === 'volumeRecord' || (table === 'task' && tracked.has(after?.NodeID ?? '')),
+  };
+}
+
+function isInvolved(node: Node): boolean {
+  const { PoolDeadSince, RevokedLeases } = node.Internal;
+  const stored = PoolDeadSince ?? RevokedLeases ?? node.Description?.Internal?.LeaseGrants;
+  return stored !== undefined || poolHealthOf(node) === 'dead';
+}
+
+function decide(view: View, id: string, context: LoopContext): Decision {
+  const node = view.get('node', id);
+  if (node === undefined) return settled;
+  const groups = standbyGroupsOn(view, node.ID);
+  if (groups.length === 0 && !isInvolved(node)) return settled;
+  const recheckAt = context.now + RECHECK_MS;
+  // The description of a node without a session is stale, and such a node could not confirm a grant.
+  if (node.Status.State !== 'ready' || !hasFeatureLevel(view, LEVEL_0_6)) return { transactions: [], recheckAt };
+
+  const tasks = [...view.tasksOfNode(node.ID)].filter(({ Status }) => !isTerminal(Status.State));
+  const transactions = [
+    ...updatePoolState(view, node, tasks, context.now),
+    ...updateGrants(view, groups, tasks, context),
+  ];
+  return { transactions, recheckAt };
+}
+
+/**
+ * Stores since when a node's pool is dead, and revokes the leases of the tasks that are to stop on that node.
+ *
+ * A dead disk can keep a node from reporting a stop, because the agent first writes that status to disk. The revocation
+ * bounds the wait for the report. It lasts until the task has exited, even if the pool recovers, because a successor
+ * may be counting on it.
+ */
+function updatePoolState(view: View, node: Node, tasks: readonly Task[], now: Instant): Transaction[] {
+  const { PoolDeadSince = now - POOL_TIMEOUT_MS, RevokedLeases: earlier = [], ...others } = node.Internal;
+  const isDead = poolHealthOf(node) === 'dead';
+  const RevokedLeases = tasks.flatMap((task) => {
+    const revocation = earlier.find(({ TaskID }) => TaskID === task.ID);
+    if (revocation !== undefined) return revocation;
+    return isDead && !isLive(task) && hasLease(view, task) ? { TaskID: task.ID, At: now } : [];
+  });
+  const Internal = { ...others, ...(isDead && { PoolDeadSince }), ...(RevokedLeases.length > 0 && { RevokedLeases }) };
+  const isUnchanged = Internal.PoolDeadSince === node.Internal.PoolDeadSince && equalCanonical(RevokedLeases, earlier);
+  return isUnchanged ? [] : [putIfUnchanged('node', { ...node, Internal })];
+}
+
+/**
+ * Gives a lease to each task that needs one for a failover and does not have it through its service's label, as after
+ * the cluster has grown to three managers. It withdraws the grants that are no longer needed.
+ */
+function updateGrants(
+  view: View,
+  groups: readonly FailoverGroup[],
+  tasks: readonly Task[],
+  { random }: LoopContext,
+): Transaction[] {
+  const leasedGroups = hasManagersForLeases(view) ? groups.filter((group) => !declinesFailover(group)) : [];
+  const services = leasedGroups.flatMap((group) => group.services).filter(({ Spec }) => !isJob(Spec));
+  return tasks.flatMap((task) => {
+    const { LeaseGrant, ...Internal } = task.Internal;
+    const hasLabel = isExclusive(view.template(task.ServiceID, Internal.SpecVersion)?.ServiceLabels);
+    const needsGrant = !hasLabel && services.some(({ ID }) => ID === task.ServiceID);
+    if (needsGrant && LeaseGrant === undefined)
+      return replaceTask(task, { ...task, Internal: { ...Internal, LeaseGrant: newId(random) } });
+    // A stopping task keeps its lease, because its group may have moved on already, and be waiting for it.
+    const isObsolete = !needsGrant && LeaseGrant !== undefined && isLive(task);
+    return isObsolete ? replaceTask(task, { ...task, Internal }) : [];
+  });
+}
+
+/** Reports whether a user has turned the automatic failover of a group off, with `ruche.unreachable.action=keep`. */
+export function declinesFailover({ services }: FailoverGroup): boolean {
+  return services.some(({ Spec }) => !isJob(Spec) && declinesLease(Spec.Labels));
+}
+
+/** Reports whether the cluster has so many managers that the failure of one does not expire all leases. */
+export function hasManagersForLeases(view: View): boolean {
+  const members = [...view.find('node', 'has', 'managerStatus')];
+  // A promoted node has no vote until it has caught up.
+  const voters = members.filter(({ ManagerStatus }) => ManagerStatus?.Reachability !== 'unknown');
+  return voters.length >= MIN_MANAGERS_FOR_LEASES;
+}
