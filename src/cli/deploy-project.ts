@@ -79,7 +79,8 @@ export async function readStack(
 ): Promise<LoadedStack> {
   const { request, checkout, filesRead } = await openCheckout(flags, cluster.readDeployed);
   const loaded = loadProject(request);
-  const project = flags.preview === undefined ? loaded : asPreview(loaded, flags.preview);
+  const project =
+    flags.preview === undefined ? loaded : asPreview(loaded, flags.preview, checkout.deployed.PreviewDomain);
   compareVariables(checkout, project.variableUsage, request.variables);
   const files = checkoutFiles(checkout, request.files);
   const paths = {

@@ -60,6 +60,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche stack previews enable': [
     'ruche stack previews enable shop-staging',
     'ruche stack previews enable shop-staging --limit 20 --ttl 3d',
+    'ruche stack previews enable shop-staging --domain previews.example.net --allow secret:test_license',
   ],
   'ruche stack previews disable': ['ruche stack previews disable shop-staging'],
   'ruche secret rotate': [

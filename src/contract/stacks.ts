@@ -4,6 +4,7 @@ import {
   checkoutRecordSchema,
   dependencyConditions,
   deploymentStates,
+  grantSchema,
   progressStates,
   projectEntrySchema,
   revisionOrigins,
@@ -39,6 +40,13 @@ const previewSettingsSchema = named('PreviewSettings', {
   Enabled: flag(),
   Limit: integer('The number of previews that can exist at a time.'),
   TTLSeconds: integer('How long a preview stays after its last deployment.'),
+  Allow: optional(
+    Type.Unsafe<readonly string[]>(list(text(), 'The privileges that previews have beyond their own host names.')),
+  ),
+  Domain: optional(text('Previews get their host names below this domain, instead of below those of their stack.')),
+  MaxReplicas: optional(
+    integer('The most replicas of each service. The default is 1, or 5 if the replicas depend on each other.'),
+  ),
 });
 
 const previewUpdateSchema = Type.Object(
@@ -46,6 +54,11 @@ const previewUpdateSchema = Type.Object(
     Enabled: flag('With `false`, the existing previews stay until they expire, but they cannot be deployed again.'),
     Limit: optional(Type.Integer({ minimum: 1, maximum: 1_000, description: 'a number from 1 to 1000' })),
     TTLSeconds: optional(Type.Integer({ minimum: 1, maximum: 365 * 86_400, description: 'a time of up to 365 days' })),
+    Allow: grantSchema.properties.Allow,
+    Domain: optional(Type.String({ maxLength: 180, description: 'a domain name, or an empty string to use none' })),
+    MaxReplicas: optional(
+      Type.Integer({ minimum: 0, maximum: 100, description: 'a number from 1 to 100, or 0 for the default' }),
+    ),
   },
   { title: 'PreviewUpdate', additionalProperties: false },
 );
@@ -294,6 +307,7 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
     Type.Object({ Kind: oneOf('secret', 'config'), Name: text(), UID: integer(), GID: integer(), Mode: integer() }),
     "The stack's own secrets and configs, with the attributes of their first mount.",
   ),
+  PreviewDomain: Type.Optional(text('For a preview, the domain that contains its host names, if one is set.')),
   HostPaths: Type.Optional(list(text(), 'The host paths that the stack mounts or has data in.')),
   Directories: list(
     Type.Object({

@@ -189,6 +189,7 @@ export {
   accessLogType,
   type CertificateSource,
   errorPageType,
+  exactHostListType,
   floatingAddressType,
   isRouteHost,
   MAX_ROUTE_TIMEOUT_MS,
@@ -755,12 +756,20 @@ export {
 } from './stack/checkout.ts';
 export {
   DEFAULT_PREVIEW_LIMIT,
+  DEFAULT_PREVIEW_MEMBERS,
   DEFAULT_PREVIEW_TTL_SECONDS,
-  hostInPreview,
+  hasDependentReplicas,
   isExcludedFromPreviews,
-  isHostOfPreview,
+  maxPreviewReplicas,
   type PreviewSettings,
 } from './stack/preview.ts';
+export {
+  commonDomain,
+  hostInPreview,
+  hostInPreviewDomain,
+  isDefaultHostOfPreview,
+  isHostOfPreview,
+} from './stack/preview-hosts.ts';
 export {
   isReservedForPreviews,
   MAX_PREVIEW_STACK_LENGTH,

@@ -1,6 +1,6 @@
 /** The rules for uploaded images and for registry logins. Both belong either to one stack or to the whole cluster. */
 import { formatList } from '../../base/index.ts';
-import { findUpload, lastPinOfTag, stackOf } from '../../control/index.ts';
+import { admitPreview, findUpload, lastPinOfTag, stackOf } from '../../control/index.ts';
 import {
   type ImagePin,
   type ImageUpload,
@@ -16,7 +16,7 @@ import { denied, invalid } from '../http/errors.ts';
 import { missingPrivileges } from './privileges.ts';
 import { readRequest, requestedStack } from './requests.ts';
 import type { Guard, RuleContext } from './rule-context.ts';
-import { checkPreviewName, requireOperator } from './write-rules.ts';
+import { requireOperator } from './write-rules.ts';
 
 function requireStack({ permissions }: RuleContext, stack: string): undefined {
   if (!permissions.operates(stack)) throw denied(`you are not an operator of stack ${stack}`);
@@ -38,6 +38,11 @@ function checkLoginScope(context: RuleContext, stack: string | undefined): undef
   if (stack !== undefined) return requireStack(context, stack);
   if (!context.permissions.isAdmin)
     throw denied('a registry login for all stacks requires the admin role; name a stack with --stack');
+}
+
+/** A grant covers any number of preview names, so only those that could be deployed may own uploads and logins. */
+function checkPreviewName({ view }: RuleContext, stack: string | undefined): undefined {
+  if (stack !== undefined) admitPreview(view(), stack);
 }
 
 export const uploadImage: Guard = async (context) => {

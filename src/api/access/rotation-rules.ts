@@ -5,6 +5,7 @@ import type { View } from '../../store/index.ts';
 import { MAX_DATA_BODY_BYTES } from '../http/body.ts';
 import { denied } from '../http/errors.ts';
 import { findPayloadVersion } from '../lookup/objects.ts';
+import { checkPreviewRights } from './preview-rules.ts';
 import { payloadRequirements, serviceRequirements } from './privileges.ts';
 import { pin } from './read-rules.ts';
 import type { Guard } from './rule-context.ts';
@@ -28,6 +29,7 @@ export function authorizeRotation(
   member: Secret | Config,
   { created, services, keptSpecs }: RotationScope,
 ): void {
+  checkPreviewRights(view, stackOf(member) ?? '', { payloads: created ? [created.Spec] : [] });
   if (permissions === undefined || permissions.isAdmin) return;
   const authority = authorityOf(view, permissions);
   check(authority, `the ${kind}`, member.Spec);

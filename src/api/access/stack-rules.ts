@@ -28,6 +28,7 @@ import { checkStackLimits } from '../manager/stack-limits.ts';
 import { checkAuthors } from './author-rules.ts';
 import { hidden, redact } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
+import { checkPreviewRights, type StackWrites } from './preview-rules.ts';
 import { networkRequirements, olderSpecRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule, V1Rule } from './rule-context.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
@@ -93,7 +94,19 @@ export function authorizeProposedRevision(
       if (service !== undefined) checkKeptUpload(proposed.view, service, Spec, { pin: Pin });
     }
   if (permissions !== undefined && !permissions.isAdmin) checkOperator(view, permissions, proposed, fallback);
+  if (proposed.origin !== 'removal') checkPreviewRights(proposed.view, stack, writesOf(view, proposed));
   checkAuthors(view, proposed);
+}
+
+/** @param view The store without the proposed revision's preparations. */
+function writesOf(view: View, proposed: ProposedRevision): StackWrites {
+  const { Services, Networks, Payloads } = proposed.content;
+  const created = Payloads.filter(({ Kind, ID }) => view.get(Kind, ID) === undefined);
+  return {
+    services: Services.map(({ Spec }) => Spec),
+    networks: Networks.flatMap(({ Spec }) => Spec ?? []),
+    payloads: created.flatMap(({ Kind, ID }) => proposed.view.get(Kind, ID)?.Spec ?? []),
+  };
 }
 
 function checkOperator(

@@ -1,7 +1,7 @@
 /** The rules for changes and for entering containers. They check both the stored and the submitted object. */
 
 import { formatList, formatShellArgument } from '../../base/index.ts';
-import { admitPreview, stackOf } from '../../control/index.ts';
+import { stackOf } from '../../control/index.ts';
 import {
   canonicalServiceSpec,
   checkLabelIsKnown,
@@ -99,11 +99,6 @@ export function checkNew(
   const prefix = `${stackOf({ Spec })}_`;
   if (!context.permissions.operates(undefined) && !Spec.Name?.startsWith(prefix))
     throw denied(`the name of ${what} must start with ${prefix}`);
-}
-
-/** A grant covers any number of preview names, so only those that could be deployed may own new objects. */
-export function checkPreviewName({ view }: Pick<Authority, 'view'>, stack: string | undefined): undefined {
-  if (stack !== undefined) admitPreview(view(), stack);
 }
 
 /** Checks a spec that is already stored. */
@@ -210,8 +205,7 @@ export const runService: Guard = async (context) => {
 export const createPayload: Guard = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, secretSpecSchema, MAX_DATA_BODY_BYTES);
-  checkNew(context, `the ${context.exchange.route.resource}`, spec, payloadRequirements(spec));
-  return checkPreviewName(context, stackOf({ Spec: spec }));
+  return checkNew(context, `the ${context.exchange.route.resource}`, spec, payloadRequirements(spec));
 };
 
 export function updatePayload(table: 'secret' | 'config'): Guard {
@@ -231,10 +225,8 @@ export function removePayload(table: 'secret' | 'config'): Guard {
 export const createNetwork: Guard = async (context) => {
   requireOperator(context);
   const spec = await readDocument(context.exchange, networkCreateSchema, MAX_SPEC_BYTES);
-  if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress) {
-    checkNew(context, 'the network', spec, networkRequirements(spec));
-    return checkPreviewName(context, stackOf({ Spec: spec }));
-  }
+  if (spec.Driver === 'overlay' || spec.Scope === 'swarm' || spec.Ingress)
+    return checkNew(context, 'the network', spec, networkRequirements(spec));
   if (context.permissions.allows('containers')) return undefined;
   throw denied('a local network requires the admin role or the privilege containers; use --driver overlay');
 };

@@ -102,10 +102,13 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     ...stack(body, exchange),
     trusted: body.TrustedUsers?.join(','),
   }),
-  'POST /stacks/{name}/previews': ({ Enabled, Limit, TTLSeconds }) => ({
+  'POST /stacks/{name}/previews': ({ Enabled, Limit, TTLSeconds, Allow, Domain, MaxReplicas }) => ({
     previews: Enabled,
     limit: Limit,
     ttlSeconds: TTLSeconds,
+    allow: Allow?.join(','),
+    domain: Domain,
+    maxReplicas: MaxReplicas,
   }),
   'POST /stacks/{name}/rollback': stack,
   'DELETE /stacks/{name}': stack,

@@ -48,7 +48,7 @@ export function checkStackClaims(
     throw denied(
       `the stack would publish ${count} ports, but the limit is ${limit}; an administrator can grant a range with "ruche user grant --allow port:FIRST-LAST", or raise the cluster label ruche.limits.stack-ports`,
     );
-  if (!permissions.allows('images')) checkImageOwners(view, permissions, stack, specs);
+  checkImageOwners(view, permissions, stack, specs);
 }
 
 /** Returns a function that reports whether a port number is open to all operators. */
@@ -104,12 +104,13 @@ function countPorts(specs: readonly ServiceSpec[], isCounted: (port: PortConfig)
 }
 
 /** Engines serve an image to any task that names its ID, and IDs appear in logs and in the output of builds. */
-function checkImageOwners(
+export function checkImageOwners(
   view: View,
   permissions: Permissions,
   stack: string | undefined,
   specs: readonly ServiceSpec[],
 ): void {
+  if (permissions.allows('images')) return;
   const references = specs.flatMap((spec) => [imageReferenceOf(spec), ...directoryImages(spec)]);
   const named = references.flatMap(shortIdsIn);
   if (named.length === 0) return;

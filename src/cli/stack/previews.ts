@@ -1,12 +1,19 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { formatList, formatMs, formatTimestamp, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { DEFAULT_PREVIEW_LIMIT, parentStackOf, type Service, STACK_LABEL } from '../../model/index.ts';
+import {
+  DEFAULT_PREVIEW_LIMIT,
+  DEFAULT_PREVIEW_MEMBERS,
+  type PreviewSettings,
+  parentStackOf,
+  type Service,
+  STACK_LABEL,
+} from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { parseSeconds, parseWholeNumber } from '../options.ts';
+import { collect, parseSeconds, parseWholeNumber } from '../options.ts';
 import { printable, printNote, printPlain, terminalText } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { requireStack } from '../project.ts';
@@ -19,6 +26,10 @@ const REMOVAL_WAIT_MS = 90_000;
 interface EnableFlags extends ConnectionOptions {
   readonly limit?: number;
   readonly ttl?: string;
+  /** Each of these is false for its `--no-` option. */
+  readonly domain?: string | false;
+  readonly allow?: readonly string[] | false;
+  readonly maxReplicas?: number | false;
   readonly yes?: true;
 }
 
@@ -30,12 +41,32 @@ export function registerPreviews(stack: Command): void {
     .argument(...argument)
     .option('--limit <count>', `Most previews at a time (default: ${DEFAULT_PREVIEW_LIMIT})`, parseWholeNumber)
     .option('--ttl <duration>', 'How long a preview stays after its last deployment (default: 7d)')
+    .option('--domain <name>', 'Serve each preview at NAME.DOMAIN, which should share no cookies with production')
+    .option('--no-domain', "Serve previews below the stack's host names, as at first")
+    .option(
+      '--allow <privilege>',
+      'Privilege for every preview, such as secret:NAME. The list replaces the stored one (repeatable)',
+      (privilege, previous: EnableFlags['allow']) => collect(privilege, previous || []),
+    )
+    .option('--no-allow', 'Give previews no privilege, as at first')
+    .option(
+      '--max-replicas <count>',
+      `Most replicas of each service (default: 1, or ${DEFAULT_PREVIEW_MEMBERS} if they depend on each other)`,
+      parseReplicaLimit,
+    )
+    .option('--no-max-replicas', 'Use the default limit on replicas')
     .option('-y, --yes', 'Do not prompt')
     .action(enablePreviews);
   withConnection(previews.command('disable'))
-    .description('Refuse further deployments of previews. The existing ones stay until they expire')
+    .description('Refuse further deployments and updates of previews. The existing ones stay until they expire')
     .argument(...argument)
     .action(disablePreviews);
+}
+
+function parseReplicaLimit(text: string): number {
+  const limit = parseWholeNumber(text);
+  if (limit === 0) throw new InvalidArgumentError('Use at least 1.');
+  return limit;
 }
 
 async function enablePreviews(argument: string | undefined, flags: EnableFlags): Promise<void> {
@@ -44,6 +75,9 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
     Enabled: true,
     ...(flags.limit !== undefined && { Limit: flags.limit }),
     ...(flags.ttl !== undefined && { TTLSeconds: parseSeconds('--ttl', flags.ttl) }),
+    ...(flags.domain !== undefined && { Domain: flags.domain || '' }),
+    ...(flags.allow !== undefined && { Allow: [...(flags.allow || [])] }),
+    ...(flags.maxReplicas !== undefined && { MaxReplicas: flags.maxReplicas || 0 }),
   };
   const daemon = await resolveDaemon(flags);
   const { Previews } = await fetchApi(daemon, v1('GET /stacks/{name}', { name }));
@@ -54,13 +88,45 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
   }
   const portWarning = describeReachablePorts(name, await fetchApi<Service[]>(daemon, '/services'));
   if (portWarning !== undefined) printNote(printable(portWarning));
-  if (!Previews?.Enabled && !flags.yes) await confirm(`Enable previews of ${name}?`);
-  const { Limit, TTLSeconds } = await fetchApi(daemon, v1('POST /stacks/{name}/previews', { name, body }));
+  const before = Previews?.Allow ?? [];
+  const after = body.Allow ?? before;
+  const added = after.filter((privilege) => !Previews?.Enabled || !before.includes(privilege));
+  if (added.length > 0) printNote(printable(describeAddedPrivileges(added)));
+  const question = Previews?.Enabled ? `Give that to the previews of ${name}?` : `Enable previews of ${name}?`;
+  if ((!Previews?.Enabled || added.length > 0) && !flags.yes) await confirm(question);
+
+  const settings = await fetchApi(daemon, v1('POST /stacks/{name}/previews', { name, body }));
+  printPlain(...describeSettings(name, settings));
+  const withdrawn = before.filter((privilege) => !after.includes(privilege));
+  if (withdrawn.length > 0)
+    printNote(
+      printable(
+        `Warning: Previews no longer get ${formatList(withdrawn)}. A running one keeps what it has until it is deployed again or removed.`,
+      ),
+    );
+}
+
+function describeAddedPrivileges(privileges: readonly string[]): string {
+  const isHarmlessToNodes = privileges.every((privilege) => /^(host|secret|config)(:|$)/.test(privilege));
+  const risk = isHarmlessToNodes ? '' : ' Such privileges can lead to root on a node, and so to all other stacks.';
+  return `Warning: Code that nobody has reviewed will be able to use ${formatList(privileges)}.${risk}`;
+}
+
+function describeSettings(name: string, { Limit, TTLSeconds, Allow, Domain, MaxReplicas }: PreviewSettings): string[] {
   const days = TTLSeconds / 86_400;
   const lifetime = Number.isInteger(days) ? plural(days, 'day') : formatMs(TTLSeconds * 1_000);
-  printPlain(
+  const lines = [
     `The stack ${name} can have ${plural(Limit, 'preview')}. Each is removed with its volumes ${lifetime} after its last deployment.`,
-  );
+    Allow === undefined
+      ? 'Previews get no external secret and no privilege, whoever deploys them.'
+      : `Previews can use ${formatList(Allow)}, if the user who deploys them can too.`,
+  ];
+  if (MaxReplicas !== undefined) lines.push(`Each service can have ${plural(MaxReplicas, 'replica')}.`);
+  if (Domain !== undefined)
+    lines.push(
+      `Previews are served at NAME.${Domain}. Point *.${Domain} to the cluster in your DNS. An operator needs the privilege host:*.${Domain} to deploy one.`,
+    );
+  return lines;
 }
 
 /** Returns a warning if a stack publishes ports. A preview reaches them as any other client does, but it also has the passwords. */

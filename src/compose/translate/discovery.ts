@@ -5,6 +5,7 @@ import {
   EXPOSED_PORTS_LABEL,
   isContainerAlias,
   MAX_EXPOSED_PORTS,
+  parentStackOf,
   type TaskSpec,
 } from '../../model/index.ts';
 import type { ComposeService } from '../load/schema.ts';
@@ -31,7 +32,9 @@ export function discoveryLabels(
     labels['traefik.docker.network'] = networks[0]?.Target ?? '';
 
   const { container_name: name } = service;
-  if (name === undefined) return labels;
+  // With this name, a preview would attract the commands that a program on the API socket means for its stack.
+  const isPreview = parentStackOf(place.translation.model.name) !== undefined;
+  if (name === undefined || isPreview) return labels;
   if (isContainerAlias(name)) return { ...labels, [CONTAINER_NAME_LABEL]: name };
   place.key('container_name').warn('The API socket does not find a task by a name that has a dot or looks like an ID.');
   return labels;

@@ -6,13 +6,13 @@ import { translateProject } from './translate.ts';
 
 const PREVIEW = 'shop--preview-pr-1';
 
-function previewOf(file: object) {
+function previewOf(file: object, domain?: string) {
   const files = memoryFiles([
     ['/shop/compose.yaml', { content: JSON.stringify(file) }],
     ['/shop/users', { content: 'ada:secret' }],
   ]);
   const project = loadProject({ files, variables: new Map(), workingDirectory: '/shop' });
-  return translateProject(asPreview(project, 'pr-1'), files);
+  return translateProject(asPreview(project, 'pr-1', domain), files);
 }
 
 const specOf = (service: object, rest: object = {}) =>
@@ -60,12 +60,45 @@ test('prefixes every host name, renames the references in labels, and drops port
   expect(JSON.stringify(spec)).not.toMatch(/traefik|caddy|Ports|publish-addresses/);
 });
 
+test.each([
+  ['shop.test', 'pr-1.example.net'],
+  ['shop.test,*.shop.test', 'pr-1.example.net,*.pr-1.example.net'],
+  ['*.shop.test', '*.pr-1.example.net'],
+  ['app.shop.test,api.shop.test', 'app.pr-1.example.net,api.pr-1.example.net'],
+  ['shop.test,myshop.test', 'shop.pr-1.example.net,myshop.pr-1.example.net'],
+  ['shop.test,shop.example', 'shop.test.pr-1.example.net,shop.example.pr-1.example.net'],
+])('moves the host names %s into the domain of previews', (hosts, expected) => {
+  const labels = { 'ruche.http.host': hosts, 'ruche.http.port': '80' };
+  const { services } = previewOf({ services: { web: { image: 'web', deploy: { labels } } } }, 'example.net');
+  expect(services[0]?.spec.Labels?.['ruche.http.host']).toBe(expected);
+});
+
+test('keeps the short name in the domain of previews if another domain only redirects', () => {
+  const labels = {
+    'ruche.http.host': 'shop.test',
+    'ruche.http.redirect-from': 'www.shop.test,old.example',
+    'ruche.http.port': '80',
+  };
+  const { services } = previewOf({ services: { web: { image: 'web', deploy: { labels } } } }, 'example.net');
+  expect(services[0]?.spec.Labels).toMatchObject({
+    'ruche.http.host': 'pr-1.example.net',
+    'ruche.http.redirect-from': 'www.pr-1.example.net,old.example.pr-1.example.net',
+  });
+});
+
+test('keeps a container_name in DNS, but not on the API socket', () => {
+  const { ContainerSpec, Networks } = specOf({ container_name: 'database' })?.TaskTemplate ?? {};
+  expect(Networks?.[0]?.Aliases).toContain('database');
+  expect(Object.values(ContainerSpec?.Labels ?? {})).not.toContain('database');
+});
+
 test('runs one replica, unless the replicas depend on each other', () => {
   const replicas = (service: object) => specOf(service)?.Mode?.Replicated?.Replicas ?? 1;
   const labels = { 'ruche.autoscale.min': '2', 'ruche.autoscale.max': '6', 'ruche.autoscale.cpu': '70' };
   expect(replicas({ deploy: { replicas: 3, labels } })).toBe(1);
   expect(replicas({ scale: 0 })).toBe(0);
   expect(specOf({ deploy: { mode: 'global' } })?.Mode?.Global).toBeUndefined();
+  expect(specOf({ deploy: { mode: 'global-job' } })?.Mode).toEqual({ ReplicatedJob: {} });
   expect(replicas({ hostname: 'db{{.Task.Slot}}', deploy: { replicas: 3 } })).toBe(3);
 });
 

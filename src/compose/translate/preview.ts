@@ -1,6 +1,9 @@
 /** Adapts a project to what a manager accepts from a preview. See docs/design/previews.md. */
 import {
+  commonDomain,
+  hasDependentReplicas,
   hostInPreview,
+  hostInPreviewDomain,
   isExcludedFromPreviews,
   nameInPreview,
   type PreviewName,
@@ -14,15 +17,20 @@ import { compact, mapValues, own } from '../records.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-const HOST_LABEL = /^ruche\.http\.([^.]+\.)?(host|redirect-from)$/;
+const HOST_LABEL = /^ruche\.http\.([^.]+\.)?host$/;
+const REDIRECT_LABEL = /^ruche\.http\.([^.]+\.)?redirect-from$/;
 /** These labels name other services, with or without the prefix of their stack. */
 const SERVICE_LABEL = /^ruche\.(placement\.(with|apart)|http\.([^.]+\.)?forward-auth)$/;
 /** These labels apply only to published ports. */
 const PORT_LABELS = ['ruche.mesh', 'ruche.container.publish-addresses'];
 
-/** Returns a small copy of a project that shares no volume, network, port or host name with the original. */
-export function asPreview(project: Project, name: string): Project {
-  const converter = new PreviewConverter(project, { parent: project.model.name, name });
+/**
+ * Returns a small copy of a project that shares no volume, network, port or host name with the original.
+ *
+ * @param domain The domain that an administrator has set for the previews of the stack.
+ */
+export function asPreview(project: Project, name: string, domain?: string): Project {
+  const converter = new PreviewConverter(project, { parent: project.model.name, name }, domain);
   return { ...project, model: converter.convert(), notes: [...project.notes, ...converter.notes] };
 }
 
@@ -30,10 +38,15 @@ class PreviewConverter {
   readonly notes: Note[] = [];
   readonly #project: Project;
   readonly #preview: PreviewName;
+  readonly #domain: string | undefined;
+  /** The part of the project's host names that the preview's domain replaces. */
+  readonly #hostSuffix: string;
 
-  constructor(project: Project, preview: PreviewName) {
+  constructor(project: Project, preview: PreviewName, domain: string | undefined) {
     this.#project = project;
     this.#preview = preview;
+    this.#domain = domain;
+    this.#hostSuffix = commonDomain(hostsOf(project.model));
   }
 
   convert(): ComposeModel {
@@ -68,7 +81,7 @@ class PreviewConverter {
       labels: labels && withoutExcluded(labels),
       deploy: compact<NonNullable<ComposeService['deploy']>>({
         ...deploy,
-        mode: deploy?.mode === 'global' && isSingle ? 'replicated' : deploy?.mode,
+        mode: deploy?.mode?.replace(/^global/, 'replicated'),
         replicas: replicas !== undefined && isSingle ? Math.min(replicas, 1) : replicas,
         labels: deploy?.labels && this.#serviceLabels(deploy.labels),
       }),
@@ -84,13 +97,18 @@ class PreviewConverter {
   }
 
   #labelValue(label: string, value: string): string {
-    const { name } = this.#preview;
-    const entries = value.split(',').map((entry) => entry.trim());
-    if (HOST_LABEL.test(label)) return entries.map((host) => hostInPreview(name, host)).join(',');
+    const entries = splitList(value);
+    if (HOST_LABEL.test(label) || REDIRECT_LABEL.test(label)) return entries.map((host) => this.#host(host)).join(',');
     if (SERVICE_LABEL.test(label)) return entries.map((entry) => this.#serviceReference(entry)).join(',');
     if (!label.startsWith('ruche.http.')) return value;
     const secret = Object.values(this.#project.model.secrets ?? {}).find((each) => value === `secret:${each.name}`);
     return secret === undefined ? value : `secret:${this.#payload(secret).name}`;
+  }
+
+  #host(host: string): string {
+    const { name } = this.#preview;
+    if (this.#domain === undefined) return hostInPreview(name, host);
+    return hostInPreviewDomain(name, host, this.#domain, this.#hostSuffix);
   }
 
   #serviceReference(text: string): string {
@@ -113,7 +131,7 @@ class PreviewConverter {
     return { ...rest, name: nameInPreview(this.#preview, name) };
   }
 
-  /** Nothing can write to a secret or a config, so an external one stays. It needs the usual privilege. */
+  /** Nothing can write to a secret or a config, so an external one stays. The manager checks that previews may use it. */
   #payload(payload: ComposePayload): ComposePayload {
     return payload.external ? payload : { ...payload, name: nameInPreview(this.#preview, payload.name) };
   }
@@ -123,14 +141,21 @@ class PreviewConverter {
   }
 }
 
+const splitList = (value: string) => value.split(',').map((entry) => entry.trim());
+
+/** Returns the host names of a project's routes. Those that only redirect are left out, because they often have other domains. */
+function hostsOf({ services }: ComposeModel): string[] {
+  const labels = Object.values(services).flatMap(({ deploy }) => Object.entries(deploy?.labels ?? {}));
+  return labels.flatMap(([label, value]) => (HOST_LABEL.test(label) ? splitList(value) : []));
+}
+
 function withoutExcluded(labels: Labels): Labels {
   const isKept = (label: string) => !isExcludedFromPreviews(label) && !PORT_LABELS.includes(label);
   return Object.fromEntries(Object.entries(labels).filter(([label]) => isKept(label)));
 }
 
-/** The members of a replicated database, and replicas that know their number, may wait for the others. */
-function canRunAlone({ deploy, labels, hostname = '', environment = {} }: ComposeService): boolean {
-  const hasMembers =
-    own(deploy?.labels, 'ruche.volume.rebuild') === 'true' || own(labels, 'ruche.probe.primary') !== undefined;
-  return !hasMembers && ![hostname, ...Object.values(environment)].some((text) => text?.includes('.Task.Slot'));
+function canRunAlone({ deploy, labels = {}, hostname = '', environment = {} }: ComposeService): boolean {
+  const Env = Object.entries(environment).map(([name, value]) => `${name}=${value ?? ''}`);
+  const ContainerSpec = { Labels: labels, Hostname: hostname, Env };
+  return !hasDependentReplicas({ Labels: deploy?.labels ?? {}, TaskTemplate: { ContainerSpec } });
 }

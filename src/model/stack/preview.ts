@@ -1,8 +1,12 @@
 /** The rules for previews that clients and managers share. See docs/design/previews.md. */
 import type { Instant } from '../../base/index.ts';
+import { type Feature, LEVEL_0_6 } from '../cluster/feature-level.ts';
+import type { ServiceSpec } from '../service/service-spec.ts';
 
 export const DEFAULT_PREVIEW_LIMIT = 10;
 export const DEFAULT_PREVIEW_TTL_SECONDS = 7 * 24 * 3_600;
+/** The default limit for a service whose replicas depend on each other. It fits the usual sizes of a quorum. */
+export const DEFAULT_PREVIEW_MEMBERS = 5;
 
 /** What an administrator has decided about the previews of a stack. */
 export interface PreviewSettings {
@@ -11,6 +15,18 @@ export interface PreviewSettings {
   readonly Limit: number;
   /** How long a preview stays after its last deployment. */
   readonly TTLSeconds: number;
+  /** The privileges that previews have beyond their own host names, spelled as in a grant. */
+  readonly Allow?: readonly string[];
+  /** Previews get their host names below this domain, instead of below those of their stack. */
+  readonly Domain?: string;
+  /** The most replicas of each service. See `maxPreviewReplicas` for the default. */
+  readonly MaxReplicas?: number;
+}
+
+/** Returns the settings that a manager of an older version would ignore, with their feature levels. */
+export function previewFeatures(settings: PreviewSettings | undefined): Feature[] {
+  const used = (['Allow', 'Domain', 'MaxReplicas'] as const).filter((field) => settings?.[field] !== undefined);
+  return used.map((field) => ({ name: `the setting ${field} of previews`, level: LEVEL_0_6 }));
 }
 
 export interface PreviewState {
@@ -34,12 +50,18 @@ export function isExcludedFromPreviews(label: string): boolean {
   return EXCLUDED_LABEL.test(label) || PROXY_LABEL.test(label);
 }
 
-/** Returns the host name that a preview serves in place of its stack's. A wildcard stays in front. */
-export function hostInPreview(preview: string, host: string): string {
-  return host.startsWith('*.') ? `*.${preview}.${host.slice('*.'.length)}` : `${preview}.${host}`;
+/**
+ * Reports whether the replicas of a service may wait for each other, so that a preview cannot run just one. That holds
+ * for the members of a replicated database, and for replicas that use their own number.
+ */
+export function hasDependentReplicas({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  const { Labels: containerLabels, Hostname = '', Env = [] } = TaskTemplate?.ContainerSpec ?? {};
+  const isDatabase =
+    Labels?.['ruche.volume.rebuild'] === 'true' || containerLabels?.['ruche.probe.primary'] !== undefined;
+  return isDatabase || [Hostname, ...Env].some((text) => text.includes('.Task.Slot'));
 }
 
-/** Reports whether `hostInPreview` can return a host name. */
-export function isHostOfPreview(preview: string, host: string): boolean {
-  return host.startsWith(`${preview}.`) || host.startsWith(`*.${preview}.`);
+/** Returns the most replicas that a service can have in a preview. */
+export function maxPreviewReplicas({ MaxReplicas }: PreviewSettings, spec: ServiceSpec): number {
+  return MaxReplicas ?? (hasDependentReplicas(spec) ? DEFAULT_PREVIEW_MEMBERS : 1);
 }

@@ -204,6 +204,35 @@ describe('previews', { ...requiresBtrfs, ...requiresRestic }, () => {
     expect((await ruche('pr-1', 'deploy --preview pr-3', job)).stderr).toContain('limit of previews (2)');
   });
 
+  test("an administrator's preview gets an external secret only after it was allowed, and moves to a domain", async () => {
+    const { docker } = commandsOn(() => swarm.socketOf('node1'));
+    await docker(`secret create license ${join(root, 'shop/page')}`);
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: Compose substitutes these variables.
+    const [URL, host] = ['${PREVIEW_HOST:-shop.test}', '${RUCHE_PREVIEW:+$RUCHE_PREVIEW.previews.test}'];
+    const override = {
+      services: { web: { secrets: ['license'], environment: { URL } } },
+      secrets: { license: { external: true } },
+    };
+    writeFileSync(join(root, 'pr-2/compose.override.yaml'), JSON.stringify(override));
+    writeFileSync(join(root, 'pr-2/.env'), `PREVIEW_HOST=${host}\n`);
+    const deploy = 'deploy --preview pr-2 --pull never --yes';
+    expect((await ruche('pr-2', deploy)).stderr).toContain('ruche stack previews enable shop --allow secret:license');
+
+    const enable = 'stack previews enable --allow secret:license --domain previews.test';
+    expect((await ruche('shop', enable)).stderr).toMatch(/able to use secret:license.*--yes/s);
+    await ok('shop', `${enable} --yes`);
+    expect(await ok('pr-2', deploy)).toContain('https://pr-2.previews.test');
+    expect(await get('pr-2.previews.test')).toMatch(/^branch, .* pr-2\.previews\.test$/);
+    expect(await ok('pr-2', 'exec --preview pr-2 web cat /run/secrets/license')).toContain('main');
+    expect((await ruche('pr-2', 'scale --preview pr-2 --yes db=2')).stderr).toContain('can have 1 replica');
+    expect(await ok('shop', 'stack previews enable --no-allow --no-domain')).toContain('no longer get secret:license');
+
+    // Without that privilege, the job could not remove the preview.
+    for (const file of ['compose.override.yaml', '.env']) rmSync(join(root, 'pr-2', file));
+    await ok('pr-2', deploy);
+    await docker('secret rm license');
+  });
+
   test('the job removes a preview with its volumes, and the leader removes one that has expired', async () => {
     expect(await volumesOf('shop--preview-pr-2')).not.toEqual([]);
     await ok('pr-2', 'stack rm --preview pr-2 --yes', job);

@@ -6,6 +6,7 @@ import {
   type SecretSpec,
   secretSpecSchema,
 } from '../../../model/index.ts';
+import { commitWrite } from '../../access/commit-write.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_DATA_BODY_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -14,7 +15,6 @@ import { parseVersionParam } from '../../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import { findObject, findSubject } from '../../lookup/objects.ts';
-import { commitWrite } from '../../manager/commit-write.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 

@@ -10,11 +10,11 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { commitWrite } from '../../access/commit-write.ts';
 import { authorizeRun } from '../../access/stack-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { findObject, findSubject, taskName } from '../../lookup/objects.ts';
-import { commitWrite } from '../../manager/commit-write.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';

@@ -24,13 +24,13 @@ import {
 } from '../../../model/index.ts';
 import { summarizeService } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { commitWrite } from '../../access/commit-write.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { findObject, findSubject } from '../../lookup/objects.ts';
-import { commitWrite } from '../../manager/commit-write.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';

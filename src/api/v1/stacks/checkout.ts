@@ -52,13 +52,14 @@ export async function describeCheckout(
   caller: Author | undefined,
   signal: AbortSignal,
 ): Promise<DeployedCheckout> {
-  admitPreview(view, stack);
+  const PreviewDomain = admitPreview(view, stack)?.Domain;
   const owner = inputStackOf(stack);
   const base = inputRevision(view, stack);
   const Variables = storedVariables(view, stack);
   const OtherAuthors = otherAuthors(view, stack, caller);
   const HostPaths = hostPathsOf(view, stack);
-  if (base === undefined) return { Revision: 0, Variables, OtherAuthors, Payloads: [], Directories: [], HostPaths };
+  const common = { Variables, OtherAuthors, HostPaths, ...(PreviewDomain && { PreviewDomain }) };
+  if (base === undefined) return { ...common, Revision: 0, Payloads: [], Directories: [] };
   const { number, content } = base;
   const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, owner));
   // A branch may well be behind the commit of its stack.
@@ -72,14 +73,12 @@ export async function describeCheckout(
     listDirectory(ports, owner, each, signal),
   );
   return {
+    ...common,
     Revision: number,
     ...(Record && { Record }),
     ...(Source && { Source }),
-    Variables,
-    OtherAuthors,
     Payloads,
     Directories,
-    HostPaths,
   };
 }
 

@@ -51,9 +51,9 @@ beforeAll(async () => {
   api = await startAccessApi();
   admin = await api.user('ada', { Role: 'admin' });
   ci = await api.user('ci', grant);
-  const operator = await api.user('olga', { Role: 'operator', Stack: 'shop' });
+  const operator = await api.user('olga', { Role: 'operator', Stack: 'shop', Allow: ['host:shop.test'] });
   await api.send(operator, 'POST', `${STACKS}/shop/variables`, { Variables: [{ Name: 'MODE', Value: 'staging' }] });
-  await api.send(operator, 'POST', `${STACKS}/shop/deploy`, withKey('shop', btoa('the key')));
+  await api.send(operator, 'POST', `${STACKS}/shop/deploy`, withKey('shop', btoa('the key'), route('shop.test')));
   expect(await finish('shop')).toBe('succeeded');
   expect((await api.send(operator, 'POST', `${STACKS}/shop/previews`, { Enabled: true })).status).toBe(403);
 });
@@ -124,6 +124,7 @@ test.each<[string, object]>([
 
 test('never takes a host name that another stack serves, exactly or with a wildcard', async () => {
   await api.root('POST', '/services/create', withLabels(stackService('blog_site'), route('*.blog.test,a.news.test')));
+  await api.root('POST', `${STACKS}/shop/previews`, { Enabled: true, Allow: ['host'] });
   expect((await plan(admin, withLabels(web(), route('a.blog.test')))).body.message).toContain('a wildcard route');
   expect((await plan(admin, withLabels(web(), route('a.news.test')))).body.message).toContain('another stack');
   expect((await plan(ci, withLabels(web(), route('a.other.test')))).body.message).toContain(

@@ -1,18 +1,17 @@
 /**
  * Keeps the services of a preview away from the data, the networks, the ports and the host names of other stacks. Every write of a
  * service passes these checks, including an administrator's, because the client that adapts a project to them is not trusted.
+ * No setting relaxes them. The rules that depend on the settings of previews are in `api/access/preview-rules.ts`.
  */
 import {
   claimingStack,
   hostClaims,
   isExcludedFromPreviews,
-  isHostOfPreview,
   isReservedForPreviews,
   isScheduled,
   labelValue,
   type Mount,
   parentStackOf,
-  parsePreviewStack,
   previewOfObjectName,
   type ServiceSpec,
   STACK_LABEL,
@@ -32,11 +31,10 @@ const TIME_ZONE_FILES = ['/etc/localtime', '/etc/timezone'];
  */
 export function checkPreviewIsolation(view: View, spec: ServiceSpec, current: ServiceSpec | undefined): void {
   const stack = spec.Labels?.[STACK_LABEL] ?? '';
-  const preview = parsePreviewStack(stack);
   const [reason] =
-    preview === undefined
+    parentStackOf(stack) === undefined
       ? mountsOfPreviewVolumes(view, spec)
-      : findViolations(view, spec, current, stack, preview.name);
+      : findViolations(view, spec, current, stack);
   if (reason !== undefined) throw controlError('preview-refused', { reason });
 }
 
@@ -84,7 +82,6 @@ function* findViolations(
   spec: ServiceSpec,
   current: ServiceSpec | undefined,
   stack: string,
-  preview: string,
 ): Generator<string> {
   const { Mounts = [], Labels } = spec.TaskTemplate?.ContainerSpec ?? {};
   if (!spec.Name?.startsWith(`${stack}_`)) yield `the name of a preview's service must start with ${stack}_`;
@@ -102,12 +99,9 @@ function* findViolations(
     yield 'a preview runs no schedules; set the label ruche.cron.suspend=true';
   // Another stack can add its wildcard later, and the preview must then still accept changes.
   const heldHosts = new Set(hostClaims(current ?? {}).map(({ host }) => host));
-  for (const { host } of hostClaims(spec)) {
-    if (!isHostOfPreview(preview, host))
-      yield `the host names of this preview start with "${preview}.", unlike ${host}`;
+  for (const { host } of hostClaims(spec))
     if (!heldHosts.has(host) && isServedByWildcard(view, host, stack))
       yield `a wildcard route of another stack serves ${host}, so a preview cannot take that name`;
-  }
 }
 
 function* mountViolations(mount: Mount, stack: string): Generator<string> {
@@ -124,8 +118,12 @@ function* mountViolations(mount: Mount, stack: string): Generator<string> {
   if (owner !== stack) yield `a preview can mount only its own volumes, and not ${Source || 'one of another stack'}`;
 }
 
-/** An exact host name takes precedence over a wildcard. Conflicts between equal names are checked for all services. */
+/**
+ * Reports whether a preview would take a name from the wildcard of an unrelated stack, because an exact host name takes
+ * precedence. Conflicts between equal names are checked for all services.
+ */
 function isServedByWildcard(view: View, host: string, stack: string): boolean {
   const wildcard = `*${host.slice(host.indexOf('.'))}`;
-  return [...view.find('service', 'host', wildcard)].some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack);
+  const related = [stack, parentStackOf(stack)];
+  return [...view.find('service', 'host', wildcard)].some(({ Spec }) => !related.includes(Spec.Labels?.[STACK_LABEL]));
 }

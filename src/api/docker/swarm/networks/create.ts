@@ -13,11 +13,11 @@ import {
   scopeProblem,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
+import { commitWrite } from '../../../access/commit-write.ts';
 import { apiError } from '../../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../../http/body.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
-import { commitWrite } from '../../../manager/commit-write.ts';
 import { requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../../ports.ts';
 import { callLocalEngine, findLocal } from './local.ts';

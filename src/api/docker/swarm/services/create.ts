@@ -1,9 +1,9 @@
 import { sanitizeText } from '../../../../base/index.ts';
 import { serviceCreation } from '../../../../control/index.ts';
+import { commitWrite } from '../../../access/commit-write.ts';
 import { readServiceSpec, registryCredentials } from '../../../access/requests.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
-import { commitWrite } from '../../../manager/commit-write.ts';
 import type { ApiPorts } from '../../../ports.ts';
 import { findLatestPin } from './images.ts';
 import { networkLookup } from './spec.ts';

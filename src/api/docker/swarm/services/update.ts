@@ -1,6 +1,7 @@
 import { sanitizeText } from '../../../../base/index.ts';
 import { needsResolution, serviceRollback, serviceUpdate } from '../../../../control/index.ts';
 import { acceptServiceSpec, type PullCredentials, type Service } from '../../../../model/index.ts';
+import { commitWrite } from '../../../access/commit-write.ts';
 import { checkKeptUpload } from '../../../access/image-rules.ts';
 import { readServiceSpec, registryCredentials } from '../../../access/requests.ts';
 import { apiError } from '../../../errors.ts';
@@ -8,7 +9,6 @@ import type { Exchange } from '../../../http/exchange.ts';
 import { parseVersionParam } from '../../../http/query.ts';
 import { type ApiResponse, json } from '../../../http/response.ts';
 import { findSubject } from '../../../lookup/objects.ts';
-import { commitWrite } from '../../../manager/commit-write.ts';
 import { requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
 import { findLatestPin } from './images.ts';

@@ -128,14 +128,20 @@ export function previewFields(
   const { Preview, Previews } = view.get('stack', stackId(stack)) ?? {};
   if (origin === 'removal') {
     if (isUndeployedPreview(view, stack)) return { Preview: { ExpiresAt: now } };
-    // Removing a stack disables its previews. A later stack of the same name must not share its secrets with previews
-    // unless an administrator decides so again.
-    return { ...(Preview && { Preview }), ...(Previews && { Previews: { ...Previews, Enabled: false } }) };
+    return { ...(Preview && { Preview }), ...(Previews && { Previews: settingsAfterRemoval(Previews) }) };
   }
   const settings = admitPreview(view, stack);
   if (settings === undefined) return Previews === undefined ? {} : { Previews };
   const isComplete = Preview?.IsComplete ?? (origin === 'deploy' && kept === undefined);
   return { Preview: { ExpiresAt: now + settings.TTLSeconds * 1_000, ...(isComplete && { IsComplete: true }) } };
+}
+
+/**
+ * Disables the previews of a stack that is removed, and withdraws their privileges. A later stack of the same name must
+ * not share anything with previews unless an administrator decides so again.
+ */
+function settingsAfterRemoval({ Allow: _withdrawn, ...settings }: PreviewSettings): PreviewSettings {
+  return { ...settings, Enabled: false };
 }
 
 /**
