@@ -51,7 +51,8 @@ export function takeBaseline(
   );
   // If a deployment changes nothing, it can only report whether the services run, whether their routes respond, and
   // whether earlier updates finish.
-  const isOnlyCheck = origin === 'deploy' && unchanged.length === changes.length;
+  const writesNothing = changes.every(({ action }) => action === 'none');
+  const isOnlyCheck = origin === 'deploy' && (writesNothing || unchanged.length === changes.length);
   for (const { name, live, startsTasks } of unchanged) {
     if (live === undefined || (isJob(live.Spec) && startsTasks)) continue;
     if (isOnlyCheck && !kept?.has(name) && isOutOfOrder(view, live, now)) continue;

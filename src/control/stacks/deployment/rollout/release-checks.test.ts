@@ -180,3 +180,15 @@ test('a deployment that changes nothing fails if a service has no working replic
   const { State, Failure } = world.deploy([service('worker', 'worker:1')], { TimeoutSeconds: 60 });
   expect([State, Failure?.Service]).toEqual(['rolled-back', 'shop_worker']);
 });
+
+test('the repetition of a failed deployment fails if another service has no working replica', () => {
+  const worker = service('worker', 'worker:1');
+  const world = running(web('web:1', STOP_FIRST), worker);
+  const release = [web('bad:1', STOP_FIRST), worker];
+  expect(world.deploy(release).State).toBe('failed');
+  world.agents.setBehavior('bad:1', {});
+  world.agents.setBehavior('worker:1', { missing: true });
+  world.agents.exit(world.assignedTask(world.named('worker').ID), 1);
+  world.run(10);
+  expect(world.deploy(release, { TimeoutSeconds: 60 }).Failure?.Service).toBe('shop_worker');
+});
