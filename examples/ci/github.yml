@@ -22,6 +22,8 @@ env:
   PRODUCTION_STACK: shop
   BUILD_CACHE: /tmp/build-cache
   RUCHE_RELEASE_URL: ${{ vars.RUCHE_RELEASE_URL }}
+  RUCHE_CLIENT_VERSION: ${{ vars.RUCHE_CLIENT_VERSION }}
+  RUCHE_INSTALLER_SHA256: ${{ vars.RUCHE_INSTALLER_SHA256 }}
   RUCHE_URL: ${{ vars.RUCHE_URL }}
   RUCHE_FINGERPRINT: ${{ vars.RUCHE_FINGERPRINT }}
 
@@ -42,8 +44,11 @@ jobs:
     steps:
       - &install
         name: Install Ruche
+        # The installer contains its version and the key that verifies the client, so its checksum pins both.
         run: |
-          curl -fsSL "${RUCHE_RELEASE_URL:?}/install.sh" | RUCHE_BIN_DIR="$RUNNER_TEMP/bin" sh
+          curl -fsSL -o "$RUNNER_TEMP/install.sh" "${RUCHE_RELEASE_URL:?}/${RUCHE_CLIENT_VERSION:?}/install.sh"
+          echo "${RUCHE_INSTALLER_SHA256:?}  $RUNNER_TEMP/install.sh" | sha256sum --check --strict
+          RUCHE_BIN_DIR="$RUNNER_TEMP/bin" sh "$RUNNER_TEMP/install.sh"
           echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
 
       # Runs can start out of order, and people repeat old ones. So the present state decides, and not the event.

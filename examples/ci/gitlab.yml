@@ -19,7 +19,9 @@ variables:
   before_script:
     - apt-get update -qq
     - apt-get install -qq --no-install-recommends ca-certificates curl docker-buildx docker-cli git jq libatomic1 openssh-client
-    - curl -fsSL -o /tmp/install.sh "${RUCHE_RELEASE_URL:?}/install.sh"
+    # The installer contains its version and the key that verifies the client, so its checksum pins both.
+    - curl -fsSL -o /tmp/install.sh "${RUCHE_RELEASE_URL:?}/${RUCHE_CLIENT_VERSION:?}/install.sh"
+    - echo "${RUCHE_INSTALLER_SHA256:?}  /tmp/install.sh" | sha256sum --check --strict
     - sh /tmp/install.sh
 
 .build:

@@ -203,6 +203,12 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ text }: { text: string }) => `invalid claim "${text}"; write NAME=VALUE, as in repository_id=1234`,
   },
+  'trust-repository-unknown': {
+    kind: 'invalid',
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `cannot look up the ID of ${path} (${reason}); to go without the lookup, pass --repository-id`,
+  },
+  'trust-rule-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'trust-rule-missing': {
     kind: 'invalid',
     message: ({ name }: { name: string }) =>

@@ -118,8 +118,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   'ruche sso grant': ['ruche sso grant shop-team --role operator --stack shop'],
   'ruche sso trust add': [
-    'ruche sso trust add shop-ci --issuer https://token.actions.githubusercontent.com --claim repository_id=1234 --claim ref=refs/heads/main --role operator --stack shop',
-    'ruche sso trust add shop-ci --issuer https://gitlab.com --claim project_id=1234 --claim ref_path=refs/heads/main --role operator --stack shop',
+    'ruche sso trust add shop-ci --github acme/shop --branch main --role operator --stack shop',
+    'ruche sso trust add shop-previews --gitlab acme/shop --role operator --stack shop-staging --previews-only',
   ],
   'ruche deploy': [
     'ruche deploy',

@@ -34,6 +34,7 @@ export {
   describeJob,
   findMismatch,
   findTrustProblem,
+  GITHUB_ISSUER,
   type TokenClaims,
   type TrustRule,
   trustWarnings,

@@ -35,6 +35,12 @@ export async function startClientSite(directory: string) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const KEY = readFileSync(path('key.pub'), 'utf8').trim();
-  files.set('/install.sh', template('install-client.sh', { VERSION, URL: url, KEY }));
-  return { url, stop: () => void server.close().closeAllConnections() };
+  const installer = template('install-client.sh', { VERSION, URL: url, KEY });
+  files.set(`/${VERSION}/install.sh`, installer);
+  const variables = {
+    RUCHE_RELEASE_URL: url,
+    RUCHE_CLIENT_VERSION: VERSION,
+    RUCHE_INSTALLER_SHA256: hash('sha256', installer),
+  };
+  return { variables, stop: () => void server.close().closeAllConnections() };
 }

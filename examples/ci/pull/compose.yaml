@@ -6,6 +6,8 @@ services:
       context: .
       args:
         RUCHE_RELEASE_URL: ${RUCHE_RELEASE_URL:?}
+        RUCHE_CLIENT_VERSION: ${RUCHE_CLIENT_VERSION:?}
+        RUCHE_INSTALLER_SHA256: ${RUCHE_INSTALLER_SHA256:?}
     command: sh /pull.sh
     environment:
       STACK: shop

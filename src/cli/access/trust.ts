@@ -1,10 +1,10 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type UserInfo, v1 } from '../../contract/index.ts';
 import { formatGrants, trustWarnings } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
+import { collect, type ListFlags, parseSeconds, parseWholeNumber, quietOption } from '../options.ts';
 import { alignColumns, printable, printPlain, printResult, writeError } from '../output.ts';
 import {
   addGrants,
@@ -14,10 +14,9 @@ import {
   type GrantFlags,
   withGrantOptions,
 } from './flags.ts';
+import { type RuleFlags, ruleOf } from './repository-rule.ts';
 
-interface AddFlags extends GrantFlags {
-  readonly issuer: string;
-  readonly claim?: readonly string[];
+interface AddFlags extends GrantFlags, RuleFlags {
   readonly ttl: string;
   readonly replace?: true;
 }
@@ -29,8 +28,12 @@ const hasRule = (user: UserInfo): user is RuleUser => user.Trust !== undefined;
 
 export function registerTrust(sso: Command): void {
   const trust = sso.command('trust').description('Let CI jobs log in with their own identity, without a stored secret');
-  const add = apiCommand(trust, 'add <name>', 'Trust the CI jobs that have certain claims, as a new user')
-    .requiredOption('--issuer <url>', 'Issuer of the ID tokens, such as https://token.actions.githubusercontent.com')
+  const add = apiCommand(trust, 'add <name>', 'Trust the CI jobs of a repository, as a new user')
+    .addOption(new Option('--github <owner/repo>', 'Repository on GitHub').conflicts('gitlab'))
+    .option('--gitlab <group/project>', 'Project on GitLab')
+    .option('--branch <name>', 'Admit the pushes to this branch. Without it, --previews-only admits pull requests')
+    .option('--repository-id <id>', 'ID of that repository or project (default: look it up)', parseWholeNumber)
+    .option('--issuer <url>', 'Issuer of the ID tokens, for your own server or another CI system')
     .option('--claim <name=value>', 'Claim that a token must have exactly (repeatable)', collect);
   withGrantOptions(add)
     .option('--ttl <duration>', "Lifetime of a job's token, which a running command renews", '10m')
@@ -55,8 +58,9 @@ export function registerTrust(sso: Command): void {
 }
 
 async function addRule(Name: string, flags: AddFlags): Promise<void> {
-  const Claims = (flags.claim ?? []).map(parseClaim);
-  const Trust = { Issuer: flags.issuer, Claims, TTLSeconds: parseSeconds('--ttl', flags.ttl) };
+  const TTLSeconds = parseSeconds('--ttl', flags.ttl);
+  const { Issuer, Claims } = await ruleOf(flags);
+  const Trust = { Issuer, Claims: [...Claims], TTLSeconds };
   const Grants = addGrants([], flags);
   const daemon = await resolveDaemon(flags);
   const endpoint = await fetchApi(daemon, v1('GET /endpoint'));
@@ -76,10 +80,8 @@ async function addRule(Name: string, flags: AddFlags): Promise<void> {
   for (const warning of warnings) writeError(`Warning: ${printable(warning)}\n`);
 }
 
-function parseClaim(text: string): { Name: string; Value: string } {
-  const [Name, Value] = text.split(/=(.*)/s);
-  if (!Name || !Value) throw cliError('trust-claim-invalid', { text });
-  return { Name, Value };
+function formatClaims({ Claims }: RuleUser['Trust']): string {
+  return Claims.map(({ Name, Value }) => `${Name}=${Value}`).join(' ');
 }
 
 async function findRule(daemon: DaemonAddress, name: string): Promise<RuleUser> {
@@ -95,6 +97,7 @@ function describeSetup({ Name, Grants, Trust }: RuleUser, { URLs, CACertificate 
     `RUCHE_AUDIENCE: ${Trust.Audience}`,
   ];
   return [
+    `The rule requires these claims: ${formatClaims(Trust)}`,
     `Matching jobs act as ${Name} (${formatGrants(Grants)}). Give them these variables, which are not secret:`,
     '',
     ...variables.map((line) => `    ${line}`),
@@ -108,12 +111,12 @@ function describeSetup({ Name, Grants, Trust }: RuleUser, { URLs, CACertificate 
 }
 
 function formatRules(rules: readonly RuleUser[]): string[] {
-  const rows = rules.map(({ Name, Disabled, Grants, Trust: { Issuer, Claims, Audience } }) => [
+  const rows = rules.map(({ Name, Disabled, Grants, Trust }) => [
     Disabled ? `${Name} (disabled)` : Name,
-    Issuer,
-    Claims.map((claim) => `${claim.Name}=${claim.Value}`).join(' '),
+    Trust.Issuer,
+    formatClaims(Trust),
     formatGrants(Grants),
-    Audience,
+    Trust.Audience,
   ]);
   return alignColumns([['NAME', 'ISSUER', 'CLAIMS', 'GRANTS', 'AUDIENCE'], ...rows]);
 }

@@ -109,7 +109,7 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
 function describeAddedPrivileges(privileges: readonly string[]): string {
   const isHarmlessToNodes = privileges.every((privilege) => /^(host|secret|config)(:|$)/.test(privilege));
   const risk = isHarmlessToNodes ? '' : ' Such privileges can lead to root on a node, and so to all other stacks.';
-  return `Warning: Code that nobody has reviewed will be able to use ${formatList(privileges)}.${risk}`;
+  return `Warning: Unreviewed code will be able to use ${formatList(privileges)}.${risk}`;
 }
 
 function describeSettings(name: string, { Limit, TTLSeconds, Allow, Domain, MaxReplicas }: PreviewSettings): string[] {

@@ -30,20 +30,31 @@ test('any issuer needs a claim that identifies a repository or its owner', () =>
 });
 
 test.each([
-  ['repository_id=1 ref=refs/heads/main', []],
-  ['project_id=1 ref=main ref_type=branch', []],
+  ['repository_id=1 ref=refs/heads/main event_name=push', []],
+  ['project_id=1 ref=main ref_type=branch pipeline_source=push', []],
+  ['repository_id=1 ref=refs/heads/main', ['a pull request or a comment']],
+  ['repository_owner_id=1 ref=refs/heads/main event_name=push', ['every repository']],
+  ['namespace_id=1 environment=production', ['every repository']],
+  ['sub=repository_owner_id:1:environment:production', ['same name', 'every repository']],
+  ['repository_owner_id=1 sub=repo:acme/shop:environment:production', []],
+  ['repository_id=1 ref=refs/heads/main event_name=pull_request_target', ['unreviewed code']],
+  ['repository_id=1 sub=repo:acme/shop:pull_request', ['unreviewed code']],
+  ['repository_id=1 ref=refs/pull/1/merge environment=test', ['unreviewed code']],
+  ['project_id=1 ref_protected=false', ['unreviewed code']],
+  ['project_id=1 environment=test pipeline_source=merge_request_event', ['unreviewed code']],
   ['repository=acme/shop environment=production', ['same name']],
   ['repository_id=1', ['every branch']],
-  ['project_id=1 ref=main', ['a tag']],
+  ['project_id=1 ref=main pipeline_source=push', ['a tag']],
 ])('warns of what the claims "%s" leave open', (claims, warnings) => {
   expect(trustWarnings(rule(claims), [{ Role: 'operator', Stack: 'shop' }])).toEqual(
     warnings.map((text) => expect.stringContaining(text)),
   );
 });
 
-test('does not warn of every branch if the jobs can deploy only previews', () => {
+test('does not warn of other repositories or of unreviewed code if the jobs can deploy only previews', () => {
   const previews = { Role: 'operator', Stack: 'shop', PreviewsOnly: true } as const;
   expect(trustWarnings(rule('repository_id=1'), [previews])).toEqual([]);
+  expect(trustWarnings(rule('repository_owner_id=1 event_name=pull_request'), [previews])).toEqual([]);
   expect(trustWarnings(rule('repository_id=1'), [previews, { Role: 'viewer' }])).toHaveLength(1);
 });
 

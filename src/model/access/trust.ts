@@ -22,10 +22,22 @@ const ID_CLAIMS = ['repository_id', 'repository_owner_id', 'project_id', 'namesp
 const NAME_CLAIMS = ['repository', 'repository_owner', 'project_path', 'namespace_path', 'sub'];
 /** The claims that limit a rule to a part of a repository's jobs. */
 const BRANCH_CLAIMS = ['ref', 'ref_path', 'ref_protected', 'environment', 'workflow_ref', 'ci_config_ref_uri', 'sub'];
+/** The claims that only the jobs of one repository have, apart from `sub`. */
+const REPOSITORY_CLAIMS = ['repository_id', 'project_id', 'repository', 'project_path', 'workflow_ref'];
+/** Matches a claim, as `NAME=VALUE`, that selects the jobs of pull requests, comments or unprotected branches. */
+const UNREVIEWED_CLAIM = new RegExp(
+  [
+    '^event_name=(pull_request.*|issue_comment|workflow_run)$',
+    '^pipeline_source=(merge_request|external_pull_request)_event$',
+    '^ref(_path)?=refs/(pull|merge-requests)/',
+    '^ref_protected=false$',
+    '^sub=.*:pull_request$',
+  ].join('|'),
+);
 /** The claims that every login checks in its own way. */
 const RESERVED_CLAIMS = ['iss', 'aud', 'exp', 'nbf', 'iat'];
 
-const GITHUB_ISSUER = 'https://token.actions.githubusercontent.com';
+export const GITHUB_ISSUER = 'https://token.actions.githubusercontent.com';
 /** Any repository on GitHub can choose a format for its subjects that leaves the repository out, such as `environment:production`. */
 const GITHUB_SUBJECT_WITH_OWNER = /^(repo|repository(_owner)?(_id)?):/;
 
@@ -50,21 +62,42 @@ export function findTrustProblem(rule: TrustRule): string | undefined {
 }
 
 /** Returns a sentence for each way in which a valid rule admits more jobs than its author may expect. */
-export function trustWarnings({ Claims }: TrustRule, grants: readonly Grant[]): string[] {
-  const has = (...names: readonly string[]) => Claims.some(({ Name }) => names.includes(Name));
-  const hasBareRef = Claims.some(({ Name, Value }) => Name === 'ref' && !Value.startsWith('refs/'));
-  // Previews are meant for every branch.
+export function trustWarnings(rule: TrustRule, grants: readonly Grant[]): string[] {
+  const has = (...names: readonly string[]) => rule.Claims.some(({ Name }) => names.includes(Name));
+  const hasBareRef = rule.Claims.some(({ Name, Value }) => Name === 'ref' && !Value.startsWith('refs/'));
+  // Previews are meant for unreviewed code.
   const isForPreviews = grants.length > 0 && grants.every(({ PreviewsOnly }) => PreviewsOnly);
-  return [
+  const warnings = [
     !has(...ID_CLAIMS) &&
       'The rule has no ID, so it also admits whoever registers the same name later. If your issuer has the claim repository_id or project_id, add it.',
-    !has(...BRANCH_CLAIMS) &&
-      !isForPreviews &&
-      'The rule admits the jobs of every branch, and so everyone who can push one. To limit it, add the claim ref or environment.',
+    !isForPreviews &&
+      !rule.Claims.some(identifiesRepository) &&
+      'The rule admits every repository of its owner, and so everyone who can create one there. To limit it, add the claim repository_id or project_id.',
+    !isForPreviews && describeUnreviewedCode(rule),
     hasBareRef &&
       !has('ref_type') &&
       'On GitLab, the rule also admits a tag with the name of the branch, unless you add ref_type=branch. On GitHub and Forgejo, a ref starts with refs/heads/.',
-  ].filter((warning) => warning !== false);
+  ];
+  return warnings.filter((warning) => typeof warning === 'string');
+}
+
+function identifiesRepository({ Name, Value }: RequiredClaim): boolean {
+  if (Name !== 'sub') return REPOSITORY_CLAIMS.includes(Name);
+  // An organization on GitHub can choose a format for its subjects that names only the owner.
+  return !Value.startsWith('repository_owner') || /:repo(sitory(_id)?)?:/.test(Value);
+}
+
+/** Returns a warning if the jobs that a rule admits can run code that is not on a chosen branch. */
+function describeUnreviewedCode({ Claims }: TrustRule): string | undefined {
+  const has = (...names: readonly string[]) => Claims.some(({ Name }) => names.includes(Name));
+  const unreviewed = Claims.find(({ Name, Value }) => UNREVIEWED_CLAIM.test(`${Name}=${Value}`));
+  if (unreviewed !== undefined)
+    return `With ${unreviewed.Name}=${unreviewed.Value}, the rule admits jobs that can run unreviewed code. Limit it with --previews-only.`;
+  if (!has(...BRANCH_CLAIMS))
+    return 'The rule admits the jobs of every branch, and so everyone who can push one. To limit it, add the claim ref or environment.';
+  if (has('ref', 'ref_path') && !has('event_name', 'pipeline_source', 'environment'))
+    return 'A job for a pull request or a comment can have the ref of that branch too, and run unreviewed code. Add the claim event_name=push, or pipeline_source=push on GitLab.';
+  return undefined;
 }
 
 /** Returns a claim as text. An array or an object has no text, so it matches no rule. */

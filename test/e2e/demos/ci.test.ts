@@ -33,7 +33,6 @@ import {
 } from '../../support/workflows.ts';
 
 const README = readFileSync('examples/ci/README.md', 'utf8');
-const GITHUB_ISSUER = 'https://token.actions.githubusercontent.com';
 
 /** The file `layer` has a random value, which shows whether a build has used the cache. */
 const DOCKERFILE = `FROM scratch
@@ -132,11 +131,14 @@ describe('deployments from Git', requiresReferenceDocker, () => {
 
   /** Runs the commands of the README that add the trust rules, and sets the variables that they print. */
   async function trust(commands: string): Promise<void> {
-    const output = await ok('shop', commands.replaceAll(GITHUB_ISSUER, ci.issuer));
+    const output = await ok(
+      'shop',
+      commands.replaceAll('acme/shop', `acme/shop --issuer ${ci.issuer} --repository-id 1234`),
+    );
     const printed = (name: string) => output.match(new RegExp(`(?<=${name}: )\\S+`, 'g')) ?? [];
     const [preview = '', staging = '', production = ''] = printed('RUCHE_AUDIENCE');
     vars = {
-      RUCHE_RELEASE_URL: site.url,
+      ...site.variables,
       RUCHE_URL: printed('RUCHE_URL')[0] ?? '',
       RUCHE_FINGERPRINT: printed('RUCHE_FINGERPRINT')[0] ?? '',
       RUCHE_PREVIEW_AUDIENCE: preview,
@@ -215,6 +217,14 @@ describe('deployments from Git', requiresReferenceDocker, () => {
   test('no script of the workflow has an expression, through which a pull request could inject commands', () => {
     const scripts = Object.values(githubWorkflow.jobs).flatMap(({ steps }) => steps.map((step) => step.run));
     expect(scripts.join('\n')).not.toContain('${{');
+  });
+
+  test('a job does not run an installer with another checksum', async () => {
+    const pinned = vars;
+    vars = { ...vars, RUCHE_INSTALLER_SHA256: '0'.repeat(64) };
+    const job = await push('staging');
+    vars = pinned;
+    expect(job).toMatchObject({ conclusion: 'failure', output: expect.stringContaining('install.sh: FAILED') });
   });
 
   test('two pull requests get separate sites over HTTPS with links to them, and their builds share the cache', async () => {
@@ -310,16 +320,15 @@ describe('deployments from Git', requiresReferenceDocker, () => {
 
   test('the scripts for GitLab deploy a preview, remove it, and deploy staging and production', async () => {
     await ok('.', 'ruche stack previews enable shop-staging --ttl 7d --yes');
-    let rules = firstBlock(README, 'sh').replace(/.*previews enable.*/, '');
-    for (const [, githubClaim = '', gitlabClaim = ''] of README.matchAll(/^\| `(\w+=\S+)` \| `(\S+)` \|$/gm))
-      rules = rules.replaceAll(githubClaim, gitlabClaim);
-    await trust(rules.replaceAll('trust add', 'trust add --replace'));
+    const rules = firstBlock(README, 'sh').replace(/.*previews enable.*/, '');
+    await trust(rules.replaceAll('--github', '--replace --gitlab'));
 
     const gitlab = async (name: string, claims: object) => {
       const { script, variables, audience } = gitlabJob(name);
       await prepareRunner('main');
       rmSync(buildCache(), { recursive: true, force: true });
-      const RUCHE_ID_TOKEN = await ci.issue(vars[audience] ?? '', { sub: 'job', project_id: '1234', ...claims });
+      const project = { sub: 'job', project_id: '1234', project_path: 'acme/shop' };
+      const RUCHE_ID_TOKEN = await ci.issue(vars[audience] ?? '', { ...project, ...claims });
       await ok('checkout', script, {
         ...variables,
         ...withClient(),

@@ -66,6 +66,16 @@ test('refuses forged tokens, and contacts no address that they name', async () =
   expect([other.state.requests, await api.root('GET', '/ruche/v1/credentials')]).toEqual([0, []]);
 });
 
+test('refuses an ID token that lasts more than three hours, even shortly before it expires', async () => {
+  const lasting = (hours: number) => ci.issue(audience, GITHUB_CLAIMS, { lifetimeSeconds: hours * 3_600 });
+  expect((await login(await lasting(3))).body).toHaveProperty('Token');
+  const token = await lasting(4);
+  for (const hoursLater of [0, 3.5]) {
+    api.state.skewMs = hoursLater * 3_600_000;
+    expect(await login(token)).toMatchObject({ status: 401, raw: expect.stringContaining('more than 3 hours') });
+  }
+});
+
 test('limits the downloads of keys, also while the issuer fails, and follows a change of keys', async () => {
   const old = await issue();
   await login(old);

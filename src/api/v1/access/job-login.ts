@@ -27,6 +27,11 @@ import type { IssuerKeys } from './issuers.ts';
 const ALGORITHMS = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA'];
 /** How far the clocks of an issuer and a manager may differ. */
 const CLOCK_TOLERANCE_SECONDS = 30;
+/**
+ * An ID token cannot be revoked, so this limits how long a leaked one works. On GitLab, a token lasts as long as its job
+ * may run, and the shared runners allow three hours.
+ */
+const MAX_ID_TOKEN_HOURS = 3;
 const MAX_QUOTED_LENGTH = 80;
 
 const refused = (reason: string) => accessError('job-login-failed', { reason });
@@ -47,6 +52,7 @@ export async function loginJob(
   const { user, rule } = selectRule(await consistentView(ports.swarm, signal), unverified);
   exchange.loginName = user.Spec.Name;
   const claims = await verify(IDToken, rule, keys, new Date(wallTime(ports)));
+  checkLifetime(claims, wallTime(ports));
   const mismatch = findMismatch(rule, claims);
   if (mismatch !== undefined)
     throw refused(
@@ -102,6 +108,15 @@ async function verify(token: string, rule: TrustRule, keys: IssuerKeys, currentD
       throw refused(`its algorithm (alg) is not one of ${ALGORITHMS.join(', ')}`);
     throw refused("its signature does not match any of the issuer's keys");
   }
+}
+
+/** The claim `iat` is optional, and it can lie in the future, so the lifetime starts now at the latest. */
+function checkLifetime({ exp, iat }: TokenClaims, nowMs: number): void {
+  const startSeconds = Math.min(typeof iat === 'number' ? iat : Number.POSITIVE_INFINITY, nowMs / 1_000);
+  if (Number(exp) - startSeconds > MAX_ID_TOKEN_HOURS * 3_600 + CLOCK_TOLERANCE_SECONDS)
+    throw refused(
+      `the claim exp gives it a lifetime of more than ${MAX_ID_TOKEN_HOURS} hours; on GitLab, lower the timeout of the job`,
+    );
 }
 
 /** Returns the name of a claim with the token's own value, as in `ref ("refs/heads/test")`. */
