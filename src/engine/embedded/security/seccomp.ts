@@ -92,6 +92,7 @@ const neverAllowed: readonly string[] = [
 const SOCKET_MULTIPLEXER = 'socketcall';
 const EPERM = 1;
 const EINVAL = 22;
+const ENOTTY = 25;
 const ENOSYS = 38;
 /** All CLONE_NEW* flags that `clone` accepts. */
 const NAMESPACE_FLAGS = 0x7e020000;
@@ -140,6 +141,34 @@ function socketRules(mayAudit: boolean): OciSeccompRule[] {
   ];
 }
 
+/** The type of the ioctls of btrfs. A request has its type in the second byte, and its number in the first. */
+const BTRFS_IOCTL_TYPE = 0x94;
+/** The numbers of FICLONE, FICLONERANGE and FIDEDUPERANGE, which have that type on every file system with reflinks. */
+const REFLINK_IOCTLS: readonly number[] = [9, 13, 54];
+
+/**
+ * Denies the ioctls of btrfs, except those for reflinks. They need no privilege, and with them a container could create
+ * a subvolume, which snapshots omit, or keep the pool that it shares with other stacks busy. They fail with ENOTTY, as
+ * on any other file system.
+ *
+ * libseccomp has no order of rules and no negated mask. The requests are therefore halved, bit by bit, into blocks that
+ * are either allowed or denied as a whole.
+ */
+function ioctlRules(): OciSeccompRule[] {
+  const allBits = 0xffff;
+  const btrfsRequests = Array.from({ length: 256 }, (_, number) => (BTRFS_IOCTL_TYPE << 8) | number);
+  const denied = btrfsRequests.filter((request) => !REFLINK_IOCTLS.includes(request & 0xff));
+  const rulesOf = (first: number, size: number): OciSeccompRule[] => {
+    const mask = allBits & ~(size - 1);
+    const deniedCount = denied.filter((request) => (request & mask) === first).length;
+    const block = { names: ['ioctl'], args: [{ index: 1, value: mask, valueTwo: first, op: 'SCMP_CMP_MASKED_EQ' }] };
+    if (deniedCount === 0) return [{ ...block, action: 'SCMP_ACT_ALLOW' }];
+    if (deniedCount === size) return [{ ...block, action: 'SCMP_ACT_ERRNO', errnoRet: ENOTTY }];
+    return [...rulesOf(first, size / 2), ...rulesOf(first + size / 2, size / 2)];
+  };
+  return rulesOf(0, allBits + 1);
+}
+
 function matchesIncludes(condition: Condition, target: SeccompTarget): boolean {
   const { caps, arches, minKernel } = condition;
   if (caps?.length && !caps.every((name) => target.capabilities.some((has) => has === name))) return false;
@@ -184,18 +213,20 @@ export function resolveSeccomp(profile: SeccompProfile, target: SeccompTarget): 
   };
 }
 
-/** Resolves the packaged profile and adds the restrictions of Docker's default profile. */
+/** Resolves the packaged profile and adds the restrictions of Docker's default profile, and those for btrfs. */
 export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTarget): OciSeccomp {
   const resolved = resolveSeccomp(profile, target);
   const has = (names: readonly Capability[]): boolean => names.some((name) => target.capabilities.includes(name));
   const allowed = capabilityRules.filter((rule) => has(rule.caps)).flatMap((rule) => rule.names);
   const denied = capabilityRules.flatMap((rule) => rule.names).filter((name) => !allowed.includes(name));
-  const mayUnshare = has(['CAP_SYS_ADMIN']);
+  const isAdmin = has(['CAP_SYS_ADMIN']);
   const overridden = new Set([...allowed, ...denied, ...neverAllowed, 'clone', 'clone3', 'socket', SOCKET_MULTIPLEXER]);
+  // A container that may mount file systems, such as Docker in Docker, may also manage them.
+  if (!isAdmin) overridden.add('ioctl');
   const inherited = resolved.syscalls
     .map((rule) => ({ ...rule, names: rule.names.filter((name) => !overridden.has(name)) }))
     .filter((rule) => rule.names.length > 0);
-  const cloneRules: OciSeccompRule[] = mayUnshare
+  const cloneRules: OciSeccompRule[] = isAdmin
     ? [{ names: ['clone', 'clone3'], action: 'SCMP_ACT_ALLOW' }]
     : [
         {
@@ -216,6 +247,7 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
       { names: [...denied, ...neverAllowed], action: 'SCMP_ACT_ERRNO', errnoRet: EPERM },
       ...cloneRules,
       ...socketRules(has(['CAP_AUDIT_WRITE'])),
+      ...(isAdmin ? [] : ioctlRules()),
     ],
   };
 }

@@ -98,6 +98,21 @@ describe('seccomp', () => {
     expect(actionsFor(resolved, 'keyctl')).toEqual([['SCMP_ACT_ERRNO', 1]]);
   });
 
+  test('has exactly one rule for each ioctl, which denies those of btrfs except for reflinks', () => {
+    const rules = resolveDefaultSeccomp(profile, target).syscalls.filter(({ names }) => names.includes('ioctl'));
+    const outcomeOf = (request: number) =>
+      rules
+        .filter(({ args = [] }) => args.every(({ value, valueTwo }) => (request & Number(value)) === valueTwo))
+        .map(({ errnoRet }) => errnoRet ?? 'allowed')
+        .join();
+    const requests = Array.from({ length: 2 ** 16 }, (_, request) => request);
+    const denied = requests.filter((request) => request >> 8 === 0x94 && ![0x9409, 0x940d, 0x9436].includes(request));
+    const byOutcome = Map.groupBy(requests, outcomeOf);
+    expect([...byOutcome.keys()]).toEqual(['allowed', '25']);
+    expect(byOutcome.get('25')).toEqual(denied);
+    expect([0x40049409, 0x5000940e].map(outcomeOf)).toEqual(['allowed', '25']);
+  });
+
   test.each([
     '{',
     '[]',
