@@ -27,6 +27,15 @@ const MIB = 1024 ** 2;
 const HEADROOM_BYTES = 1024 * MIB;
 /** The share of its size that a large pool keeps free instead, because btrfs allocates larger chunks in it. */
 const HEADROOM_SHARE = 0.05;
+/**
+ * On a disk with room, the pool keeps more than its headroom free: this share of the space that it could still take, up
+ * to a multiple of the headroom. An application sees only the pool's free space in `df`, and a larger `fallocate` fails
+ * before the pool can react. The limit exists because the rest of the node cannot use that space.
+ */
+const AMPLE_SHARE = 0.25;
+const MAX_AMPLE_HEADROOMS = 8;
+/** The pool restores its ample free space when less than this share of it is left, so that it grows rarely. */
+const AMPLE_REFILL_SHARE = 0.75;
 /** The file grows in multiples of this, since btrfs cannot use small additions. */
 const GROWTH_UNIT_BYTES = 64 * MIB;
 /**
@@ -297,6 +306,7 @@ export class VolumePool {
       await this.#freeSpace();
     }
     if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, 0));
+    if (isAllocated) await this.#lock.run(() => this.#growAhead(mount));
 
     if (((await this.#countErrors()) ?? 0) > 0)
       return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
@@ -398,10 +408,21 @@ export class VolumePool {
   /** Grows the file if the pool has no space for `sizeBytes`, as far as the host allows. It adds extra, so that this is rare. */
   async #grow({ device }: MountEntry, sizeBytes: number, reserveShare: number): Promise<void> {
     const missingBytes = await this.#missingBytes(sizeBytes);
-    if (this.#file === undefined || missingBytes <= 0) return;
+    if (missingBytes <= 0) return;
     const desiredBytes = roundUp(missingBytes + this.#headroomBytes(0));
-    const addedBytes = Math.min(desiredBytes, await this.#hostSpareBytes(reserveShare));
-    if (addedBytes === 0) return;
+    await this.#extend(device, Math.min(desiredBytes, await this.#hostSpareBytes(reserveShare)));
+  }
+
+  /** Grows the file before the pool needs it, if the host has much space. See `AMPLE_SHARE`. */
+  async #growAhead({ device }: MountEntry): Promise<void> {
+    const { freeBytes } = await measureDisk(this.#mountPoint);
+    const spareBytes = await this.#hostSpareBytes(HOST_RESERVE_SHARE);
+    const ampleBytes = Math.min((freeBytes + spareBytes) * AMPLE_SHARE, MAX_AMPLE_HEADROOMS * this.#headroomBytes(0));
+    if (freeBytes < ampleBytes * AMPLE_REFILL_SHARE) await this.#extend(device, roundUp(ampleBytes - freeBytes));
+  }
+
+  async #extend(device: string, addedBytes: number): Promise<void> {
+    if (this.#file === undefined || addedBytes === 0) return;
     const totalBytes = (await this.#file.measure()).sizeBytes + addedBytes;
     await this.#file.grow(device, totalBytes);
     this.#options.log.info({ totalBytes }, 'the volume pool has grown');

@@ -19,11 +19,11 @@ const allocate = (path: string, bytes: number) => runTool('fallocate', ['--lengt
 const leaveFree = async (directory: string, bytes: number) =>
   allocate(join(directory, 'filler'), (await measureDisk(directory)).freeBytes - bytes);
 
-async function createHost() {
+async function createHost(diskSize = '1G') {
   const root = await mkdtemp(join(tmpdir(), 'ruche-pool-'));
   const [disk, stateDirectory] = [join(root, 'disk'), join(root, 'state')];
   await mkdir(stateDirectory);
-  await runTool('mkfs.ext4', ['-q', '-m0', '-Elazy_journal_init', disk, '1G']);
+  await runTool('mkfs.ext4', ['-q', '-m0', '-Elazy_journal_init', disk, diskSize]);
   await runTool('mount', ['-o', 'loop,noinit_itable', disk, stateDirectory]);
   const file = new LoopFile(stateDirectory);
   const pools: VolumePool[] = [];
@@ -140,6 +140,20 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     await expect.poll(async () => (await measureDisk(subvolume)).freeBytes).toBeGreaterThan(128 * MIB);
     expect(await problemOf(pool)).toBeUndefined();
     expect(pool.snapshots.list()).toHaveLength(1);
+  });
+
+  test('has room for a large allocation on a large disk, and uses a file that the operator has enlarged', async () => {
+    const { file, open } = await createHost('8G');
+    const pool = await open();
+    const subvolume = await pool.createSubvolume();
+    expect(await problemOf(pool)).toBeUndefined();
+    await allocate(join(subvolume, 'video'), 700 * MIB);
+    expect((await file.measure()).sizeBytes).toBeLessThan(1300 * MIB);
+
+    await runTool('truncate', ['--size', '+3G', file.path]);
+    expect(await problemOf(pool)).toBeUndefined();
+    await allocate(join(subvolume, 'image'), 2500 * MIB);
+    expect((await file.measure()).holeBytes).toBe(0);
   });
 
   test('grows for data that is still in the page cache', async () => {
