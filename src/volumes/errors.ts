@@ -1,9 +1,10 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, RucheError } from '../base/index.ts';
 
 export const volumeDataError = defineErrors({
   /** The operation has changed nothing, and it would fail again. */
   'volume-operation-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'volume-operation-nested-subvolume': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-writers-changed': {
     kind: 'conflict',
     message: ({ container }: { container: string }) => `${container} ran while the snapshot was taken; try again`,
@@ -58,6 +59,11 @@ export const volumeDataError = defineErrors({
 
 export const refused = (reason: string) => volumeDataError('volume-operation-refused', { reason });
 export const failed = (reason: string) => volumeDataError('volume-operation-failed', { reason });
+
+/** The error of a snapshot that would omit the files of a nested btrfs subvolume. Backups and exports can work around it. */
+export const nestedSubvolume = (reason: string) => volumeDataError('volume-operation-nested-subvolume', { reason });
+export const isNestedSubvolume = (error: unknown): boolean =>
+  error instanceof RucheError && error.code === 'volume-operation-nested-subvolume';
 
 declare module '../base/index.ts' {
   interface ErrorCodes {

@@ -3,7 +3,7 @@ import type { NodeId, VolumeReference } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { failed } from './errors.ts';
 import { requireRecordedData } from './recorded-data.ts';
-import { takeSnapshots } from './take-snapshots.ts';
+import { canReadWithoutSnapshot, takeSnapshots } from './take-snapshots.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
 /**
@@ -24,7 +24,11 @@ export async function* exportVolume(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const { clock, transport } = options;
-  const [snapshot] = await takeSnapshots(options, view, { nodeId, volumes: [volume], reason: 'automatic' }, signal);
+  const request = { nodeId, volumes: [volume], reason: 'automatic' } as const;
+  const [snapshot] = await takeSnapshots(options, view, request, signal).catch((error: unknown) => {
+    if (canReadWithoutSnapshot(error)) return [];
+    throw error;
+  });
   if (snapshot !== undefined)
     return yield* transport.readSnapshot(nodeId, { id: snapshot.id, listsProjectFiles: false }, signal);
 

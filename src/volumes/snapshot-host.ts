@@ -18,7 +18,7 @@ import {
 } from '../model/index.ts';
 import { replaceFile, undefinedIfNotFound } from '../os/index.ts';
 import { disposeOf } from './copies/deletion.ts';
-import { failed, refused } from './errors.ts';
+import { failed, isNestedSubvolume, nestedSubvolume, refused } from './errors.ts';
 import { pack } from './host/archive.ts';
 import { type HostEngines, removeEndedTasks, requireDirectory } from './host/directories.ts';
 import { dataGenerationOf, type VolumeMark } from './host/marks.ts';
@@ -118,8 +118,8 @@ export class SnapshotHost {
    * Takes snapshots that show all volumes of a group at one instant, and returns them in the group's order. It needs no manager. If the
    * reason is `automatic` and no volume has changed, it pauses nothing, and returns the previous snapshots.
    *
-   * @throws {RucheError} `volume-operation-refused` for a volume outside the pool, or `volume-operation-failed`, which also becomes a
-   *   problem of the pool.
+   * @throws {RucheError} `volume-operation-refused` for a volume outside the pool, or `volume-operation-failed` or
+   *   `volume-operation-nested-subvolume`, which also become a problem of the pool.
    */
   take(group: SnapshotGroup, reason: SnapshotReason, signal: AbortSignal): Promise<LocalSnapshot[]> {
     const { projects, clock } = this.#options;
@@ -139,7 +139,7 @@ export class SnapshotHost {
         const message = `the snapshot of ${describeVolumes(names)} has failed: ${messageOf(error)}`;
         const until = clock.now() + FAILURE_REPORT_MS;
         for (const { subvolume } of members) this.#store.failures.set(subvolume, { message, until });
-        throw failed(message);
+        throw isNestedSubvolume(error) ? nestedSubvolume(message) : failed(message);
       }
     });
   }

@@ -1,7 +1,8 @@
-import { type Clock, withTimeout } from '../base/index.ts';
+import { type Clock, RucheError, withTimeout } from '../base/index.ts';
 import { canSnapshot, findVolumeRecord, snapshotGroupOf } from '../control/index.ts';
 import type { NodeId, ReportedSnapshot, SnapshotReason, VolumeReference } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { isNestedSubvolume } from './errors.ts';
 import { requireRecordedData } from './recorded-data.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
@@ -12,6 +13,14 @@ const TAKE_TIMEOUT_MS = 5 * 60_000;
 export function isInPool(view: View, nodeId: NodeId, { Name }: VolumeReference): boolean {
   const record = findVolumeRecord(view, nodeId, Name);
   return record !== undefined && canSnapshot(record);
+}
+
+/**
+ * Reports whether `takeSnapshots` has failed because a volume contains a btrfs subvolume, which only a container without
+ * the default seccomp filter can create. The volume can still be read like one outside the pool, with its writers paused.
+ */
+export function canReadWithoutSnapshot(error: unknown): boolean {
+  return error instanceof RucheError && isNestedSubvolume(error.cause);
 }
 
 /**

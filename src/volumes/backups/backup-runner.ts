@@ -38,7 +38,7 @@ import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { requireRecordedData } from '../recorded-data.ts';
 import { counted, withStallTimeout } from '../streams.ts';
-import { isInPool, takeSnapshots } from '../take-snapshots.ts';
+import { canReadWithoutSnapshot, isInPool, takeSnapshots } from '../take-snapshots.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 import { withProgress } from './progress.ts';
 import type { Restic } from './restic.ts';
@@ -325,21 +325,33 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       const Hostnames = own.flatMap((record) => record.Hostnames ?? []);
       return { ...replica, ...identityOf(own), Hostnames, Kind: 'files', Volume } as const;
     };
-    await this.#backUpFiles(target, originOf, run);
+    const pooled = volumes.filter((volume) => isInPool(view, node.ID, volume));
+    try {
+      await this.#backUpFiles(target, pooled, originOf, run);
+    } catch (error) {
+      if (!canReadWithoutSnapshot(error)) throw error;
+      // Nothing has been saved yet, because the snapshots come first. The status reports their failure.
+      await this.#backUpFiles(target, [], originOf, run);
+    }
   }
 
-  /** Saves all volumes of a replica as of one instant. The tasks stay paused only while those outside the pool are read. */
+  /**
+   * Saves all volumes of a replica as of one instant. Those in `pooled` are read from snapshots, and the tasks stay
+   * paused only while the others are read.
+   */
   async #backUpFiles(
     { node, slot, volumes, untracked = [] }: BackupTarget,
+    pooled: BackupTarget['volumes'],
     originOf: (volume: string) => Origin & { readonly Kind: 'files' },
     run: Run,
   ): Promise<void> {
     const { clock, transport, manager } = this.#options;
     const view = manager().view();
-    const plain = volumes.filter((volume) => !isInPool(view, node.ID, volume));
+    const plain = volumes.filter((volume) => !pooled.includes(volume));
     using held = new DisposableStack();
     const takeAndHold = async (signal: AbortSignal) => {
-      const taken = await takeSnapshots(this.#options, view, { nodeId: node.ID, volumes, reason: 'automatic' }, signal);
+      const request = { nodeId: node.ID, volumes: pooled, reason: 'automatic' } as const;
+      const taken = await takeSnapshots(this.#options, view, request, signal);
       const ids = taken.map(({ id }) => id);
       held.use(await transport.holdSnapshots(node.ID, ids, run.signal));
       return taken;

@@ -16,6 +16,8 @@ import {
 const COMMAND_TIMEOUT_MS = 5 * 60_000;
 /** The top directory of every subvolume has this inode number. */
 const SUBVOLUME_INODE = 256;
+/** The status shortens long messages, and the remedy must fit beside the name of a file. */
+const MAX_QUOTED_LENGTH = 60;
 const SYSFS = '/sys/fs/btrfs';
 
 export function runTool(program: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
@@ -76,11 +78,20 @@ export async function countDeviceErrors(sysfsDirectory: string): Promise<number>
 }
 
 /**
- * Reports whether a subvolume contains other subvolumes. The listing is only tested for being empty, because a
- * container chooses the names in it, and they can contain line breaks.
+ * Returns the path of a subvolume that is nested in another one, relative to the volume's files, if there is any. Use it
+ * only in messages: a container chooses the name, and it is cut off at a line break.
  */
-export async function hasNestedSubvolumes(subvolume: string, signal?: AbortSignal): Promise<boolean> {
-  return (await runTool('btrfs', ['subvolume', 'list', '-o', subvolume], signal)) !== '';
+export async function findNestedSubvolume(subvolume: string, signal?: AbortSignal): Promise<string | undefined> {
+  const listing = await runTool('btrfs', ['subvolume', 'list', '-o', subvolume], signal);
+  if (listing === '') return undefined;
+  const [line = ''] = listing.split('\n');
+  const prefix = `${basename(subvolume)}/data/`;
+  return line.includes(prefix) ? line.slice(line.indexOf(prefix) + prefix.length) : line;
+}
+
+/** Quotes the name of a container's file for a message. It keeps only the start of a long one. */
+export function quoteFileName(path: string): string {
+  return JSON.stringify(path.length > MAX_QUOTED_LENGTH ? `${path.slice(0, MAX_QUOTED_LENGTH)}...` : path);
 }
 
 /**
@@ -121,7 +132,8 @@ export function nestedDeletion(directory: string): string[][] {
  */
 export async function deleteSubvolume(subvolume: string): Promise<void> {
   if (!existsSync(subvolume)) return;
-  if (await hasNestedSubvolumes(subvolume)) for (const args of nestedDeletion(subvolume)) await runTool('find', args);
+  if ((await findNestedSubvolume(subvolume)) !== undefined)
+    for (const args of nestedDeletion(subvolume)) await runTool('find', args);
   await runTool('btrfs', ['subvolume', 'delete', '--commit-after', subvolume]);
 }
 

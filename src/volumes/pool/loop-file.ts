@@ -6,7 +6,7 @@ import { readIfExists, syncDirectory } from '../../os/index.ts';
 import { findMount, runTool } from './btrfs.ts';
 
 /** The mount options of the pool. docs/design/snapshots.md has the reason for each. */
-const MOUNT_OPTIONS = 'noatime,nodiscard,nodev,nodatacow,flushoncommit';
+const MOUNT_OPTIONS = 'noatime,nodiscard,nodatacow,flushoncommit';
 /** Direct I/O needs sectors that are at least as large as those of the host's disk. */
 const SECTOR_BYTES = 4096;
 /** The unit of `Stats.blocks`. */

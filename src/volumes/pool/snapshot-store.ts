@@ -9,8 +9,8 @@ import { type Random, Semaphore } from '../../base/index.ts';
 import { LOCAL_SNAPSHOT_PREFIX, type SnapshotHolder, VOLUME_NAME } from '../../model/index.ts';
 import { renameDurably, replaceFile, undefinedIfNotFound } from '../../os/index.ts';
 import { disposeOf } from '../copies/deletion.ts';
-import { refused } from '../errors.ts';
-import { deleteSubvolume, hasNestedSubvolumes, runTool } from './btrfs.ts';
+import { nestedSubvolume, refused } from '../errors.ts';
+import { deleteSubvolume, findNestedSubvolume, quoteFileName, runTool } from './btrfs.ts';
 import { HoldReconciler } from './holds.ts';
 import type { LocalSnapshot } from './retention.ts';
 
@@ -25,6 +25,15 @@ const ID_BYTES = 12;
 
 export function newSnapshotId(random: Random): string {
   return LOCAL_SNAPSHOT_PREFIX + Buffer.from(random.bytes(ID_BYTES)).toString('hex');
+}
+
+/** @throws {RucheError} `volume-operation-nested-subvolume` if a volume has a subvolume, whose files a snapshot would omit. */
+async function requireNoNestedSubvolume(volume: string, subvolume: string, signal: AbortSignal): Promise<void> {
+  const path = await findNestedSubvolume(subvolume, signal);
+  if (path === undefined) return;
+  throw nestedSubvolume(
+    `a container has created a btrfs subvolume at ${quoteFileName(path)} in ${volume}; replace that with a directory`,
+  );
 }
 
 type Times = Pick<LocalSnapshot, 'takenAt' | 'unchangedUntil' | 'expiresAt'>;
@@ -103,7 +112,7 @@ export class SnapshotStore {
   /**
    * Takes durable snapshots of several volumes. It does as little as possible during the pause.
    *
-   * @throws {RucheError} `volume-operation-refused` if a volume has a nested subvolume, whose files the snapshot would lack.
+   * @throws {RucheError} `volume-operation-nested-subvolume` if a volume has a subvolume, whose files the snapshot would omit.
    */
   async take(
     planned: ReadonlyArray<Omit<LocalSnapshot, keyof Times>>,
@@ -127,9 +136,7 @@ export class SnapshotStore {
       }
       // Concurrent commands can share one commit of the file system.
       const times = await whilePaused((inner) => Promise.all(snapshots.map((snapshot) => create(snapshot, inner))));
-      for (const { subvolume, volume } of snapshots)
-        if (await hasNestedSubvolumes(subvolume, signal))
-          throw refused(`a container has created a btrfs subvolume in ${volume}; replace that with a directory`);
+      for (const snapshot of snapshots) await requireNoNestedSubvolume(snapshot.volume, snapshot.subvolume, signal);
       const taken = snapshots.map((snapshot) => ({ ...snapshot, ...times }));
       for (const snapshot of taken) await this.#write(snapshot);
       // An aborted command may still take its snapshot, after the writers have resumed. That one never gets the final name.

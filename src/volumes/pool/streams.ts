@@ -13,7 +13,8 @@ import {
 import { disposeOf } from '../copies/deletion.ts';
 import { failed } from '../errors.ts';
 import { resultOf } from '../streams.ts';
-import { deleteSubvolume, isSubvolume, nestedDeletion, runTool } from './btrfs.ts';
+import { deleteSubvolume, isSubvolume, nestedDeletion, quoteFileName, runTool } from './btrfs.ts';
+import { MAX_PATH_BYTES, SendStreamRewriter } from './send-stream.ts';
 
 /**
  * Runs a stream at a low CPU and I/O priority, so that the node's tasks come first. It avoids the idle class, which
@@ -26,15 +27,45 @@ const WRITABLE = 'new';
 /** Makes the root of a jail read-only. It is a tmpfs, through which a stream could otherwise fill the node's memory. */
 const READ_ONLY_ROOT = ['/bin/sh', '-c', 'mount -n -o remount,bind,ro / && exec "$@"', 'sh'];
 
-/** Streams a snapshot, or its differences from a parent. */
+/**
+ * Streams a snapshot, or its differences from a parent.
+ *
+ * @throws {RucheError} `volume-operation-failed`, which names the file if the cause is a path that is too long.
+ */
 export async function* sendSnapshot(
   path: string,
   parentPath: string | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const command = ['btrfs', '-q', 'send', ...(parentPath === undefined ? [] : ['-p', parentPath]), path];
-  const status = yield* streamProgram(['nice', [...LOW_PRIORITY, ...command]], { env: TOOL_ENVIRONMENT, signal });
-  if (status.code !== 0) throw failed(`sending the snapshot failed: ${describeExit(status)}`);
+  const output = streamProgram(['nice', [...LOW_PRIORITY, ...command]], { env: TOOL_ENVIRONMENT, signal });
+  const rewriter = new SendStreamRewriter({ isIncremental: parentPath !== undefined });
+  try {
+    for (;;) {
+      const next = await output.next();
+      if (next.done) {
+        if (next.value.code === 0) return;
+        if (next.value.stderr.includes('File name too long')) throw await explainLongPath(path, signal);
+        throw failed(`sending the snapshot failed: ${describeExit(next.value)}`);
+      }
+      const bytes = rewriter.push(next.value);
+      if (rewriter.hasLongPath) throw await explainLongPath(path, signal);
+      if (bytes.length > 0) yield bytes;
+    }
+  } finally {
+    await output.return({ code: 0, stderr: '' });
+  }
+}
+
+/** Returns the error for a snapshot whose stream has a path that is too long. It names the start of that path. */
+async function explainLongPath(snapshot: string, signal: AbortSignal): Promise<Error> {
+  const mounts = [{ kind: 'bind', source: snapshot, target: JAIL_POOL, readOnly: true } as const];
+  const pattern = `${JAIL_POOL}/${'?'.repeat(MAX_PATH_BYTES)}?*`;
+  const search = ['find', join(JAIL_POOL, 'data'), '-path', pattern, '-printf', '%P', '-quit'];
+  const path = await runTool(...jailCommand({ mounts }, search), signal);
+  // Only the parent may have the path. The full stream that follows this failure then works.
+  if (path === '') return failed('the previous snapshot has a path that is too long');
+  return failed(`shorten or delete the path ${quoteFileName(path)}, which has more than ${MAX_PATH_BYTES} bytes`);
 }
 
 interface IncomingStream {

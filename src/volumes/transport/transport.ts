@@ -497,7 +497,7 @@ export class VolumeTransport {
     } catch (error) {
       signal.throwIfAborted();
       const isOfNode = error instanceof RucheError && error.code.startsWith('volume-operation-');
-      throw isOfNode ? volumeDataError('volume-node-failed', { node, reason: error.message }) : error;
+      throw isOfNode ? volumeDataError('volume-node-failed', { node, reason: error.message, cause: error }) : error;
     }
   }
 

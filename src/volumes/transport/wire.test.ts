@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { nestedSubvolume } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import type { RunOperation } from './operations.ts';
 import { callOperation, serveOperation } from './wire.ts';
@@ -38,6 +39,11 @@ test('carries the request, both streams and the result', async () => {
 test("fails after partial output, with the node's message but without its control characters", async () => {
   const output = await call(serving(() => chunks('part', new Error('disk\u001b[2Jfailed'))));
   await expect(resultOf(output)).rejects.toThrow('disk [2Jfailed');
+});
+
+test('keeps the code of the error after which a backup continues without a snapshot', async () => {
+  const output = await call(serving(() => chunks(nestedSubvolume('replace it'))));
+  await expect(resultOf(output)).rejects.toMatchObject({ code: 'volume-operation-nested-subvolume' });
 });
 
 test.each([

@@ -8,7 +8,7 @@
 import type { Duplex } from 'node:stream';
 import { FRAME_HEADER_BYTES, FrameParser, messageOf } from '../../base/index.ts';
 import { nodeReason, parseNodeJson } from '../../rpc/index.ts';
-import { failed } from '../errors.ts';
+import { failed, isNestedSubvolume, nestedSubvolume } from '../errors.ts';
 import type { NodeRequest, OperationStream, RunOperation } from './operations.ts';
 
 const FRAME = { data: 1, message: 2 } as const;
@@ -43,7 +43,10 @@ export async function serveOperation(connection: Duplex, run: RunOperation): Pro
       await output.return(undefined);
     }
   };
-  const response = await respond().catch((error: unknown) => ({ error: messageOf(error) }));
+  const response = await respond().catch((error: unknown) => ({
+    error: messageOf(error),
+    ...(isNestedSubvolume(error) && { isNestedSubvolume: true }),
+  }));
   await writeMessage(connection, response).catch((error: Error) => connection.destroy(error));
   await closed;
 }
@@ -52,7 +55,8 @@ export async function serveOperation(connection: Duplex, run: RunOperation): Pro
  * Requests one operation, and closes the connection when it has ended.
  *
  * @param onLost Makes the error for a connection that has failed.
- * @throws {RucheError} `volume-operation-failed` with the node's message. An error of `input` is rethrown.
+ * @throws {RucheError} `volume-operation-failed` or `volume-operation-nested-subvolume`, with the node's message. An
+ *   error of `input` is rethrown.
  */
 export async function* callOperation(
   connection: Duplex,
@@ -97,7 +101,8 @@ export async function* callOperation(
     close();
   }
   if ('result' in response) return response.result;
-  throw failed(nodeReason('error' in response && response.error, MAX_ERROR_CHARACTERS));
+  const reason = nodeReason('error' in response && response.error, MAX_ERROR_CHARACTERS);
+  throw 'isNestedSubvolume' in response ? nestedSubvolume(reason) : failed(reason);
 }
 
 async function* readFrames(connection: Duplex) {

@@ -294,6 +294,27 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     await expect.poll(prune).toBe(0);
   });
 
+  test('lets a container use a device node in it, as a plain volume does', async () => {
+    await create(pooled('chroot'));
+    const { stdout } = await runWith('chroot', 'mknod /data/zero c 1 5; head -c 4 /data/zero | wc -c');
+    expect(stdout.trim()).toBe('4');
+  });
+
+  test('lets a container make reflinks, but subvolumes only with CAP_SYS_ADMIN', async () => {
+    await create(pooled('ioctls'), 'text');
+    const Mounts = [
+      { Type: 'volume', Source: 'ioctls', Target: '/data' } as const,
+      { Type: 'bind', Source: '/usr', Target: '/host/usr', ReadOnly: true } as const,
+    ];
+    // The image has only BusyBox, so the host's programs run with the host's loader.
+    const script = `libraries=$(echo /host/usr/lib/*-linux-gnu)
+      run() { $libraries/ld-linux*.so.? --library-path $libraries /host/usr/bin/"$@" 2>&1; }
+      run cp --reflink=always /data/note /data/clone && echo cloned; run btrfs subvolume create /data/nested`;
+    const { stdout } = await runShell(engine, script, { HostConfig: { Mounts } });
+    expect(stdout).toMatch(/^cloned\n.*Inappropriate ioctl/s);
+    expect((await runShell(engine, script, { HostConfig: { Mounts, CapAdd: ['SYS_ADMIN'] } })).code).toBe(0);
+  });
+
   test('is a problem of the pool while its snapshots fail', async () => {
     const problem = () => pool.maintain().then(() => pool.problem);
     const nested = join(pathOf('nesting'), 'nested');
@@ -301,7 +322,7 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     await takeOne('nesting');
     await succeed('btrfs', ['subvolume', 'create', nested]);
     await expect(take('nesting')).rejects.toThrow('has created a btrfs subvolume');
-    expect(await problem()).toContain('the snapshot of volume nesting has failed');
+    expect(await problem()).toMatch(/^the snapshot of volume nesting has failed: .* at "nested" in nesting; replace/);
     await rmdir(nested);
     const { id } = await takeOne('nesting');
     expect(await problem()).toBeUndefined();

@@ -1,75 +1,20 @@
 /** The streams between two real pools, without daemons. The tests build on each other. */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { systemEnvironment } from '../../../src/daemon/system.ts';
-import { resultOf, StandbyHost, VolumePool } from '../../../src/volumes/index.ts';
+import { resultOf } from '../../../src/volumes/index.ts';
 import { hasChangedSince, runTool } from '../../../src/volumes/pool/btrfs.ts';
 import { DESCRIBE_VOLUME, FILL_VOLUME, requiresBtrfs } from '../../support/backups.ts';
 import { encodeCommand, encodeStream, type StreamCommand } from '../../support/btrfs-stream.ts';
-import { keepWithoutEngine } from '../../support/pool-copies.ts';
+import { createPoolNode, type PoolNode, volume } from '../../support/pool-node.ts';
 
 const MIB = 1024 ** 2;
 const never = new AbortController().signal;
-const volume = { recordId: 'record', name: 'data', generation: 1 };
 const END: StreamCommand = ['end', {}];
 const shell = (script: string, directory: string) => runTool('sh', ['-ec', script, 'sh', directory, '/etc']);
-
-/** Its disk is a small ext4 file system, so that a stream can exhaust it. */
-async function createNode(cleanup: AsyncDisposableStack) {
-  const root = await mkdtemp(join(tmpdir(), 'ruche-standby-'));
-  cleanup.defer(() => rm(root, { recursive: true }));
-  const [disk, stateDirectory] = [join(root, 'disk'), join(root, 'state')];
-  await mkdir(stateDirectory);
-  await runTool('mkfs.ext4', ['-q', '-m0', '-Elazy_journal_init', disk, '600M']);
-  await runTool('mount', ['-o', 'loop,noinit_itable', disk, stateDirectory]);
-  cleanup.defer(async () => void (await runTool('umount', ['--lazy', stateDirectory])));
-  const { clock, random } = systemEnvironment();
-  const configuration = { stateDirectory, volumePool: '', diskPressurePercent: 2, diskPressureBytes: 1024 * MIB };
-  const log = { info: () => undefined, warn: () => undefined };
-  const pool = await VolumePool.open({ configuration, clock, random, log, headroomBytes: 128 * MIB });
-  cleanup.defer(() => pool.close());
-  const unused = () => expect.unreachable();
-  const marks = keepWithoutEngine(pool);
-  const host = new StandbyHost({
-    pool,
-    snapshots: { take: unused },
-    host: { marks, findSwapObstacle: async () => undefined, requireStopped: unused },
-    clock,
-    stateDirectory,
-  });
-  const pathOf = (id: string) =>
-    pool.snapshots.pathOf(pool.snapshots.list().find((each) => each.id === id) ?? unused());
-  let received = 0;
-  return {
-    root,
-    pool,
-    host,
-    pathOf,
-    incoming: () => readdir(join(stateDirectory, 'pool/ruche/incoming')),
-    async take(id: string, subvolume: string, { name, recordId } = volume) {
-      const planned = { id, volume: name, recordId, subvolume, reason: 'manual', holds: [] } as const;
-      const times = { takenAt: 1, unchangedUntil: 1, expiresAt: Number.MAX_SAFE_INTEGER };
-      await pool.flush();
-      await pool.snapshots.take([planned], (work) => work(never).then(() => times), never);
-    },
-    send: (id: string, parentId?: string) =>
-      buffer(host.run({ operation: 'standby-send', id, ...(parentId && { parentId }) }, Readable.from([]), never)),
-    receive(id: string, stream: Buffer | AsyncIterable<Buffer>, parentId?: string, sizeBytes = 0) {
-      const request = { volume, id, takenAt: ++received, sizeBytes, ...(parentId && { parentId }) };
-      return resultOf(host.run({ operation: 'standby-receive', ...request }, Readable.from(stream), never));
-    },
-    commit(snapshotId: string, afterSequence: number) {
-      const request = { volumes: [{ ...volume, snapshotId }], afterSequence, confirmedAt: 1 };
-      return resultOf(host.run({ operation: 'standby-commit', ...request }, Readable.from([]), never));
-    },
-  };
-}
 
 async function uuidOf(subvolume: string): Promise<Buffer> {
   const [, uuid = ''] = /^\s+UUID:\s+(\S+)/m.exec(await runTool('btrfs', ['subvolume', 'show', subvolume])) ?? [];
@@ -78,14 +23,14 @@ async function uuidOf(subvolume: string): Promise<Buffer> {
 
 describe("the streams of a standby's pool", requiresBtrfs, () => {
   const cleanup = new AsyncDisposableStack();
-  let a: Awaited<ReturnType<typeof createNode>>;
+  let a: PoolNode;
   let b: typeof a;
   let live: string;
   const describeCopy = (node: typeof a, id: string) => shell(DESCRIBE_VOLUME, join(node.pathOf(id), 'data'));
 
   beforeAll(async () => {
-    a = await createNode(cleanup);
-    b = await createNode(cleanup);
+    a = await createPoolNode(cleanup);
+    b = await createPoolNode(cleanup);
     live = await a.pool.createSubvolume();
     await mkdir(join(live, 'data'));
     await shell(FILL_VOLUME, join(live, 'data'));

@@ -142,6 +142,25 @@ describe('volumes with snapshots', skipUnless(existsSync('/usr/bin/btrfs'), 'btr
     expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
   });
 
+  test('a btrfs subvolume stops the snapshots, but no backup or export', requiresRestic, async () => {
+    // The default seccomp filter keeps the container from creating one.
+    const { node } = await runningTask('shop_app');
+    const { docker } = commandsOn(() => swarm.socketOf(node));
+    const volume = await docker('volume inspect --format {{.Mountpoint}} shop_data');
+    await succeed('env', [...swarm.nsenterPrefix(node), 'btrfs', 'subvolume', 'create', join(volume, 'nested')]);
+    await inside('echo inner > /data/nested/file');
+    await expect(ruche('volume snapshot create shop_app')).rejects.toThrow('subvolume at "nested" in shop_data');
+
+    const directory = join(root, 'nested-export');
+    await ruche(`volume export shop_data ${directory} --yes`);
+    expect(readFileSync(join(directory, 'nested/file'), 'utf8')).toBe('inner\n');
+    await ruche('backup now shop_app');
+    await inside('rm -r /data/nested');
+    await ruche('volume restore shop_app --snapshot latest --yes');
+    expect(await inside('cat /data/nested/file')).toEqual(['inner']);
+    await ruche('volume snapshot create shop_app');
+  });
+
   test('an export is imported into the pool', async () => {
     const archive = join(root, 'data.tar');
     await ruche(`volume export shop_data ${archive} --yes`);

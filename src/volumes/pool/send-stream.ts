@@ -1,0 +1,168 @@
+/**
+ * Corrects the output of `btrfs send` where `btrfs receive` would make a poor copy of it, or none. The format is defined
+ * in fs/btrfs/send.h of Linux: a header, and then commands, each with a list of attributes.
+ */
+import { failed } from '../errors.ts';
+
+const STREAM_HEADER_BYTES = 17;
+/** A command starts with the length of its attributes (32 bits), its type (16 bits) and a checksum (32 bits). */
+const COMMAND_HEADER_BYTES = 10;
+/** An attribute starts with its type and the length of its value, 16 bits each. */
+const ATTRIBUTE_HEADER_BYTES = 4;
+
+const COMMANDS = { setXattr: 13, removeXattr: 14, write: 15, fallocate: 23 } as const;
+const ATTRIBUTES = {
+  size: 4,
+  xattrName: 13,
+  path: 15,
+  pathTo: 16,
+  offset: 18,
+  data: 19,
+  fallocateMode: 25,
+} as const;
+
+/** The modes of fallocate(2). The second is FALLOC_FL_PUNCH_HOLE with FALLOC_FL_KEEP_SIZE, which it requires. */
+const ALLOCATE = 0;
+const PUNCH_HOLE = 3;
+/** A hole is sent in parts of this size, because a transfer without any output is aborted as stalled. */
+const MAX_HOLE_BYTES = 256n * 1024n ** 2n;
+/** As long as the largest value of an attribute. */
+const ZEROS = Buffer.alloc(2 ** 16);
+/** The longest path that a stream can have. Linux allows 4,095 bytes, and the receiver prepends its own directory. */
+export const MAX_PATH_BYTES = 4_000;
+
+interface Command {
+  readonly type: number;
+  readonly attributes: ReadonlyMap<number, Buffer>;
+}
+
+/** A range of a file that contains only zeros. `end` is exclusive. */
+interface Hole {
+  readonly path: Buffer;
+  readonly start: bigint;
+  readonly end: bigint;
+}
+
+/**
+ * Rewrites one stream of version 1, chunk by chunk.
+ *
+ * - An incremental stream describes a new hole as writes of zeros, so a sparse file would take its full size on the
+ *   network and on the standby. These writes become commands that punch a hole, which btrfs-progs 6.0 accepts in any
+ *   stream. A full stream omits holes by itself. It gets no such commands, so it also works with an older receiver.
+ * - `chattr +c` sets the extended attribute `btrfs.compression`. The receiver would fail to set it, because btrfs cannot
+ *   compress the files that it creates in a pool with `nodatacow`. It is left out.
+ */
+export class SendStreamRewriter {
+  /** Whether the stream has had a path of more than `MAX_PATH_BYTES`. The receiver may be unable to create that. */
+  hasLongPath = false;
+  readonly #isIncremental: boolean;
+  #hasHeader = false;
+  /** The start of a command whose rest has not arrived yet. */
+  #rest: Buffer = Buffer.alloc(0);
+  /** The hole that the next command may continue. Every stream ends with a command that does not. */
+  #hole: Hole | undefined;
+
+  constructor({ isIncremental }: { readonly isIncremental: boolean }) {
+    this.#isIncremental = isIncremental;
+  }
+
+  /** Takes the next chunk of the stream, and returns the bytes to send, which may be none. */
+  push(chunk: Uint8Array): Buffer {
+    const output: Buffer[] = [];
+    this.#rest = Buffer.concat([this.#rest, chunk]);
+    for (let frame = this.#takeFrame(); frame !== undefined; frame = this.#takeFrame()) {
+      output.push(...(this.#hasHeader ? this.#rewrite(frame) : [frame]));
+      this.#hasHeader = true;
+    }
+    return Buffer.concat(output);
+  }
+
+  /** Removes the header or the next command from the input, if it is complete. */
+  #takeFrame(): Buffer | undefined {
+    const input = this.#rest;
+    if (input.length < COMMAND_HEADER_BYTES) return undefined;
+    const length = this.#hasHeader ? COMMAND_HEADER_BYTES + input.readUInt32LE(0) : STREAM_HEADER_BYTES;
+    if (input.length < length) return undefined;
+    this.#rest = input.subarray(length);
+    return input.subarray(0, length);
+  }
+
+  #rewrite(frame: Buffer): Buffer[] {
+    const command = decodeCommand(frame);
+    const paths = [ATTRIBUTES.path, ATTRIBUTES.pathTo].flatMap((type) => command.attributes.get(type) ?? []);
+    if (paths.some((path) => path.length > MAX_PATH_BYTES)) this.hasLongPath = true;
+    if (isBtrfsProperty(command)) return [];
+
+    const previous = this.#hole;
+    const hole = this.#isIncremental ? holeWrittenBy(command) : undefined;
+    if (previous !== undefined && hole !== undefined && canJoin(previous, hole)) {
+      this.#hole = { ...previous, end: hole.end };
+      return [];
+    }
+    this.#hole = hole;
+    const punch = previous === undefined ? [] : encodeHole(previous);
+    return hole === undefined ? [...punch, frame] : punch;
+  }
+}
+
+function isBtrfsProperty({ type, attributes }: Command): boolean {
+  if (type !== COMMANDS.setXattr && type !== COMMANDS.removeXattr) return false;
+  return attributes.get(ATTRIBUTES.xattrName)?.toString('latin1').startsWith('btrfs.') === true;
+}
+
+/** Returns the range of a command that writes only zeros. */
+function holeWrittenBy({ type, attributes }: Command): Hole | undefined {
+  if (type !== COMMANDS.write) return undefined;
+  const [path, offset, data] = [ATTRIBUTES.path, ATTRIBUTES.offset, ATTRIBUTES.data].map((key) => attributes.get(key));
+  if (path === undefined || offset === undefined || data === undefined) throw failed('the stream has an invalid write');
+  if (data.length === 0 || !data.equals(ZEROS.subarray(0, data.length))) return undefined;
+  const start = offset.readBigUInt64LE();
+  return { path, start, end: start + BigInt(data.length) };
+}
+
+function canJoin(first: Hole, second: Hole): boolean {
+  return first.path.equals(second.path) && first.end === second.start && second.end - first.start <= MAX_HOLE_BYTES;
+}
+
+function encodeHole({ path, start, end }: Hole): Buffer[] {
+  const fallocate = (mode: number, offset: bigint) =>
+    encodeCommand(COMMANDS.fallocate, [
+      [ATTRIBUTES.path, path],
+      [ATTRIBUTES.fallocateMode, Buffer.from(Uint32Array.of(mode).buffer)],
+      [ATTRIBUTES.offset, Buffer.from(BigUint64Array.of(offset).buffer)],
+      [ATTRIBUTES.size, Buffer.from(BigUint64Array.of(end - offset).buffer)],
+    ]);
+  // Allocate the last byte first. The sender relies on its writes to extend the file, and punching a hole never does.
+  return [fallocate(ALLOCATE, end - 1n), fallocate(PUNCH_HOLE, start)];
+}
+
+function decodeCommand(frame: Buffer): Command {
+  const attributes = new Map<number, Buffer>();
+  for (let at = COMMAND_HEADER_BYTES; at < frame.length; ) {
+    const start = at + ATTRIBUTE_HEADER_BYTES;
+    const end = start + frame.readUInt16LE(at + 2);
+    attributes.set(frame.readUInt16LE(at), frame.subarray(start, end));
+    at = end;
+  }
+  return { type: frame.readUInt16LE(4), attributes };
+}
+
+/** Encodes a command of a stream, with its checksum. */
+export function encodeCommand(type: number, attributes: ReadonlyArray<readonly [type: number, value: Buffer]>): Buffer {
+  const fields = attributes.flatMap(([key, value]) => [Buffer.from(Uint16Array.of(key, value.length).buffer), value]);
+  const frame = Buffer.concat([Buffer.alloc(COMMAND_HEADER_BYTES), ...fields]);
+  frame.writeUInt32LE(frame.length - COMMAND_HEADER_BYTES, 0);
+  frame.writeUInt16LE(type, 4);
+  frame.writeUInt32LE(checksum(frame), 6);
+  return frame;
+}
+
+/** Computes CRC-32C without the usual inversions. It is slow, so the commands that carry data keep their checksums. */
+function checksum(bytes: Buffer): number {
+  let crc = 0;
+  for (const byte of bytes) {
+    crc ^= byte;
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
+  }
+  return crc >>> 0;
+}

@@ -1,0 +1,106 @@
+/** Whatever an application creates in its volume arrives on the standby, or the error names it. It uses two real pools. */
+import { mkdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { execOutput, TOOL_ENVIRONMENT } from '../../../src/os/index.ts';
+import { requiresBtrfs } from '../../support/backups.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
+import { createPoolNode } from '../../support/pool-node.ts';
+import { DESCRIBE_TREE, randomChanges } from '../../support/random-tree.ts';
+
+const MIB = 1024 ** 2;
+/** To search for more failures, set RUCHE_TREE_SEEDS to a larger number. */
+const SEEDS = Array.from({ length: Number(process.env.RUCHE_TREE_SEEDS ?? 3) }, (_, seed) => seed);
+const FAILOVERS = 2;
+const SYNCS_PER_FAILOVER = 3;
+const CHANGES_PER_SYNC = 50;
+/**
+ * A former primary can reject a stream that clones a range of one of its original files. btrfs-progs 6.2 does not find
+ * a parent that it has not received itself, and the kernel refuses if `chattr -C` has given only that file checksums.
+ */
+const CLONE_ERROR = /did not find source subvol|failed to clone extents/;
+
+/** Creates a volume with a standby. */
+async function createVolume() {
+  const cleanup = new AsyncDisposableStack();
+  onTestFinished(() => cleanup.disposeAsync());
+  let [primary, standby] = [await createPoolNode(cleanup), await createPoolNode(cleanup)];
+  let live = await primary.pool.createSubvolume();
+  await mkdir(join(live, 'data'));
+  let count = 0;
+  let copyId: string | undefined;
+  const runIn = (subvolume: string, script: string) =>
+    execOutput('bash', ['-e'], { cwd: join(subvolume, 'data'), env: TOOL_ENVIRONMENT, input: script });
+  const copy = () => standby.pathOf(copyId ?? expect.unreachable());
+  return {
+    run: (script: string) => runIn(live, script),
+    describeCopy: () => runIn(copy(), DESCRIBE_TREE),
+    usedBytesOfCopy: async (name: string) => (await stat(join(copy(), 'data', name))).blocks * 512,
+    /** Returns the size of the stream. As in a real sync, a full one follows an error, but only an expected one. */
+    async sync(expectedError?: RegExp): Promise<number> {
+      const id = `s${++count}`;
+      await primary.take(id, live);
+      const transfer = async (parentId?: string) => {
+        const stream = await primary.send(id, parentId);
+        await standby.receive(id, stream, parentId);
+        return stream.length;
+      };
+      const sizeBytes = await transfer(copyId).catch((error: unknown) => {
+        if (expectedError === undefined || !expectedError.test(String(error))) throw error;
+        return transfer();
+      });
+      copyId = id;
+      return sizeBytes;
+    },
+    /** Continues on a clone of the copy, and exchanges the roles. */
+    async failOver() {
+      live = await standby.pool.createSubvolume(copy());
+      [primary, standby] = [standby, primary];
+    },
+  };
+}
+
+describe("a standby's copy", requiresBtrfs, () => {
+  test.each(SEEDS)('equals a random tree after each sync and each failover, with seed %i', async (seed) => {
+    const random = new SeededRandom(seed);
+    const volume = await createVolume();
+    for (let failover = 0; failover < FAILOVERS; failover++) {
+      let original = '';
+      for (let sync = 0; sync < SYNCS_PER_FAILOVER; sync++) {
+        await volume.run(randomChanges(random, CHANGES_PER_SYNC));
+        original = await volume.run(DESCRIBE_TREE);
+        await volume.sync(failover > 0 ? CLONE_ERROR : undefined);
+        expect(await volume.describeCopy()).toBe(original);
+      }
+      await volume.failOver();
+      expect(await volume.run(DESCRIBE_TREE)).toBe(original);
+    }
+  });
+
+  test('keeps the holes of a sparse file, and their zeros are not sent', async () => {
+    const volume = await createVolume();
+    await volume.run('echo header > store; truncate -s 300M store; yes | head -c 8M > punched; echo 1 > reserved');
+    await volume.sync();
+    await volume.run('truncate -s 0 store; truncate -s 400M store; fallocate -p -o 4K -l 7M punched');
+    await volume.run('fallocate -l 20M reserved');
+    expect(await volume.sync()).toBeLessThan(20_000);
+    expect(await volume.describeCopy()).toBe(await volume.run(DESCRIBE_TREE));
+    for (const name of ['store', 'punched', 'reserved'])
+      expect(await volume.usedBytesOfCopy(name), name).toBeLessThanOrEqual(MIB);
+  });
+
+  test.each([
+    { limit: 'the receiver', levels: 19, lastName: 160 },
+    { limit: 'the kernel', levels: 19, lastName: 255 },
+    { limit: 'both', levels: 40, lastName: 1 },
+  ])('names a path that is too long for $limit, and continues without it', async ({ levels, lastName }) => {
+    const volume = await createVolume();
+    await volume.sync();
+    const descend = `for i in $(seq ${levels}); do mkdir ${'d'.repeat(205)}; cd d*; done`;
+    await volume.run(`mkdir cache; cd cache; ${descend}; touch ${'f'.repeat(lastName)}`);
+    await expect(volume.sync()).rejects.toThrow(/^shorten or delete the path "cache\/d+\.\.\."/);
+    await volume.run('rm -r cache; echo 1 > file');
+    await volume.sync();
+    expect(await volume.describeCopy()).toBe(await volume.run(DESCRIBE_TREE));
+  });
+});
