@@ -281,6 +281,7 @@ export { equalCanonical } from './json/canonical.ts';
 export { findTypeMismatch } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
 export type { Integer } from './json/schema.ts';
+export { isSet } from './json/schema.ts';
 export { encodeJson, type Json, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
@@ -296,7 +297,7 @@ export {
 export { ENCRYPTION_LABEL } from './labels/encryption-labels.ts';
 export { type ContainerCommand, HOOK_LABELS } from './labels/lifecycle-labels.ts';
 export { MAX_PIDS } from './labels/limit-labels.ts';
-export { labelInGroup, labelValue } from './labels/lookup.ts';
+export { findLabel, isReservedLabel, labelInGroup, labelValue } from './labels/lookup.ts';
 export {
   CDI_KIND,
   CDI_NAME,
@@ -756,14 +757,15 @@ export {
   payloadKey,
 } from './stack/checkout.ts';
 export {
+  belongsToPreview,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
   DEFAULT_PREVIEW_TTL_SECONDS,
   hasDependentReplicas,
-  isExcludedFromPreviews,
   maxPreviewReplicas,
   type PreviewSettings,
 } from './stack/preview.ts';
+export { findExcludedOptions, isLabelAllowedInPreviews, MAX_PREVIEW_STOP_GRACE_MS } from './stack/preview-allowlist.ts';
 export {
   commonDomain,
   hostInPreview,

@@ -90,6 +90,8 @@ class FakeCluster {
     if (this.#database === 'starting') this.#database = 'started';
     else if (this.#database === 'started') this.#database = 'ready';
     else if (this.#database === 'ready' && this.events.at(-1) === 'active b') this.events.push('db ready');
+    // No test would finish if a reboot waited for this preview, which never recovers from the first drain.
+    if (this.events.length > 0) services.push({ ID: 'shop--preview-a_web', Down: 1 });
     return services.map((service) => ({ ...service, Name: service.ID, Unstable: 1 }));
   }
 }

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { formatList, messageOf, plural, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type ResponseOf, v1, type WhatIf } from '../contract/index.ts';
-import { type Node, REBOOT_LABEL } from '../model/index.ts';
+import { type Node, previewOfObjectName, REBOOT_LABEL } from '../model/index.ts';
 import { undefinedIfNotFound } from '../os/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, SshSession } from './machine.ts';
@@ -99,7 +99,8 @@ async function predictDrain({ cluster, node }: Step): Promise<WhatIf> {
   const effects = await fetchApi(cluster, v1('GET /nodes/{id}/drain-preview', { id: node.ID }));
   const names = effects
     .filter(({ Outcome }) => Outcome === 'moves-without-data')
-    .map(({ ServiceID }) => prediction.Services.find(({ ID }) => ID === ServiceID)?.Name ?? ServiceID);
+    .map(({ ServiceID }) => prediction.Services.find(({ ID }) => ID === ServiceID)?.Name ?? ServiceID)
+    .filter((name) => !isInPreview(name));
   if (names.length === 0) return prediction;
   throw machineError(
     nameOf(node),
@@ -217,8 +218,14 @@ function wait({ machine }: Step, failure: string, obstacle: () => Promise<string
   return waitUntilClear({ failure, advice, timeoutMs: STEP_TIMEOUT_MS, report: machine.report }, obstacle);
 }
 
-function listUnstable(cluster: DaemonAddress) {
-  return fetchApi(cluster, v1('GET /unstable-services'));
+async function listUnstable(cluster: DaemonAddress) {
+  const services = await fetchApi(cluster, v1('GET /unstable-services'));
+  return services.filter(({ Name }) => !isInPreview(Name));
+}
+
+/** Reports whether a service belongs to a preview. Those run unreviewed code, so they must not hold up a reboot. */
+function isInPreview(serviceName: string): boolean {
+  return previewOfObjectName(serviceName) !== undefined;
 }
 
 /** Names the services that have more unstable replicas than `broken` allows, if there are any. */

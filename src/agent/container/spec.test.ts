@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { NODE, task, template } from '../../../test/support/agent/world.ts';
-import type { ContainerSpec, NodeDescription, TaskTemplate } from '../../model/index.ts';
+import { type ContainerSpec, type NodeDescription, STACK_LABEL, type TaskTemplate } from '../../model/index.ts';
 import { planContainer, stopGraceMs } from './spec.ts';
 
 const node: NodeDescription = { Hostname: 'h1', Platform: { Architecture: 'x86_64', OS: 'linux' } };
@@ -25,6 +25,15 @@ describe('planContainer', () => {
   test('passes on the domain name of the sysctl only if it is valid', () => {
     const domainWith = (name: string) => plan({ Sysctls: { 'kernel.domainname': name } }).create.Domainname;
     expect(['example.test', 'a\n192.0.2.1 db', ''].map(domainWith)).toEqual(['example.test', undefined, undefined]);
+  });
+
+  test('gives only the container of a preview the lowest priority, whatever its spec requests', () => {
+    const configIn = (stack: string) => {
+      const labeled = { ...template({ OomScoreAdj: 5 }), ServiceLabels: { [STACK_LABEL]: stack } };
+      return planContainer(task('t1'), labeled, node).create.HostConfig;
+    };
+    expect(configIn('shop')).toEqual({ OomScoreAdj: 5 });
+    expect(configIn('shop--preview-a')).toEqual({ OomScoreAdj: 1_000, CpuShares: 2 });
   });
 
   test('omits fields that the spec does not set', () => {

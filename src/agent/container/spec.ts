@@ -2,6 +2,7 @@ import { posix } from 'node:path';
 import { baseError } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
 import {
+  belongsToPreview,
   type ContainerSpec,
   DOCKER_SOCKETS,
   expandContainer,
@@ -41,6 +42,12 @@ export interface ContainerPlan {
 }
 
 /**
+ * Makes a container yield to all others on its node. The kernel kills its processes first when the node runs out of
+ * memory, and gives it the smallest share of a busy CPU.
+ */
+const LOWEST_PRIORITY = { OomScoreAdj: 1_000, CpuShares: 2 } as const;
+
+/**
  * Builds the container plan for a task. This is a pure function. Host ports are not included, because their numbers are
  * known only to the component that publishes them.
  *
@@ -72,7 +79,10 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('StopSignal', nonEmptyString(spec.StopSignal)),
     ...optionalField('StopTimeout', stopTimeout),
     ...optionalField('Healthcheck', spec.Healthcheck),
-    HostConfig: hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
+    HostConfig: {
+      ...hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
+      ...(belongsToPreview({ Labels: template.ServiceLabels }) && LOWEST_PRIORITY),
+    },
   };
   return { name, create, files: payloadFiles(spec), context };
 }

@@ -165,8 +165,25 @@ describe('privileges', () => {
     'port:80',
     'volume:shop_data',
     'nodes',
+    'devices',
   ])('does not store the privilege %s', async (privilege) =>
     expect(outcomeOf(await configure({ Allow: [privilege] }))).toContain('previews cannot have'));
+});
+
+describe('a lower class', () => {
+  const withLabel = (label: string, value: string) => ({ ...service(), Labels: { ...Labels, [label]: value } });
+
+  test.each<[string, () => Spec]>([
+    [
+      'the field TaskTemplate.Resources.Reservations',
+      () => service({}, { Resources: { Reservations: { NanoCPUs: 1e8 } } }),
+    ],
+    ['the label ruche.container.gpus', () => service({ Labels: { 'ruche.container.gpus': 'all' } })],
+    ['the label ruche.max-unavailable', () => withLabel('ruche.max-unavailable', '1')],
+    ['the label ofelia.enabled', () => withLabel('ofelia.enabled', 'true')],
+    ['must be at most 10', () => service({ StopGracePeriod: 11e9 })],
+    ['the pids limit', () => service({}, { Resources: { Limits: { Pids: 100_000 } } })],
+  ])("refuses an administrator's preview with the error: %s", (message, specOf) => expectInBothApis(specOf(), message));
 });
 
 describe('replicas', () => {

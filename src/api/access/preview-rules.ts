@@ -4,14 +4,16 @@
  * The caller's permissions are checked separately, so a preview gets only what both allow. These rules apply to
  * administrators too, because the person who deploys a preview has not necessarily read its project.
  */
-import { formatList, formatShellArgument, plural } from '../../base/index.ts';
+import { formatList, formatMs, formatShellArgument, plural } from '../../base/index.ts';
 import { admitPreview, servicesOfStack } from '../../control/index.ts';
 import {
   desiredReplicas,
+  findExcludedOptions,
   hostClaims,
   isDefaultHostOfPreview,
   isEquivalentSpec,
   isHostOfPreview,
+  MAX_PREVIEW_STOP_GRACE_MS,
   maxConcurrent,
   maxPreviewReplicas,
   type NetworkSpec,
@@ -22,10 +24,12 @@ import {
   type SecretSpec,
   type ServiceSpec,
   serviceModeKind,
+  stopGraceMs,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { denied } from '../http/errors.ts';
 import { checkImageOwners } from '../manager/stack-claims.ts';
+import { checkStackLimits } from '../manager/stack-limits.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 
 /** The specs that a request would write to a stack, in their stored form. */
@@ -49,9 +53,11 @@ interface PreviewRequest extends Required<StackWrites> {
 const rules: ReadonlyArray<(request: PreviewRequest) => void> = [
   checkObjectNames,
   checkHostNames,
+  checkOptions,
   checkPrivileges,
   checkReplicas,
   checkImages,
+  checkLimits,
 ];
 
 /**
@@ -90,6 +96,19 @@ function checkHostNames({ preview: { name }, settings: { Domain }, services }: P
   if (foreign === undefined) return;
   const expected = Domain === undefined ? `start with "${name}."` : `end with "${name}.${Domain}"`;
   throw denied(`the host names of this preview ${expected}, unlike ${foreign.host}`);
+}
+
+/** No privilege can give a preview these options, so this rule precedes the one whose error recommends a privilege. */
+function checkOptions({ services }: PreviewRequest): void {
+  for (const spec of services) {
+    const excluded = findExcludedOptions(spec);
+    if (excluded.length > 0)
+      throw denied(`a preview cannot have ${formatList(excluded)}; remove that from service ${spec.Name}`);
+    if (stopGraceMs(spec.TaskTemplate?.ContainerSpec ?? {}) > MAX_PREVIEW_STOP_GRACE_MS)
+      throw denied(
+        `the stop grace period of service ${spec.Name} must be at most ${formatMs(MAX_PREVIEW_STOP_GRACE_MS)} in a preview, so that it cannot delay a drain`,
+      );
+  }
 }
 
 function checkPrivileges(request: PreviewRequest): void {
@@ -157,6 +176,15 @@ function checkReplicas(request: PreviewRequest): void {
 /** A preview cannot name the images that only other stacks have built or uploaded. */
 function checkImages({ view, stack, rights, services }: PreviewRequest): void {
   checkImageOwners(view, rights, stack, services);
+}
+
+/** Applies the limits on an operator's stack. A request can have only some services, so the other live ones count too. */
+function checkLimits({ view, stack, services }: PreviewRequest): void {
+  if (services.length === 0) return;
+  const before = Array.from(servicesOfStack(view, stack).values(), ({ Spec }) => Spec);
+  const written = new Set(services.map(({ Name }) => Name));
+  const untouched = before.filter(({ Name }) => !written.has(Name));
+  checkStackLimits(view, before, [...untouched, ...services]);
 }
 
 function enableCommand({ preview }: PreviewRequest, options: readonly string[]): string {

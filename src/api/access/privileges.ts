@@ -17,6 +17,7 @@ import {
   grantableNames,
   isClusterWide,
   isPredefinedNetwork,
+  isSet,
   LOG_ATTRIBUTE_OPTIONS,
   labelPrivileges,
   type Mount,
@@ -169,11 +170,6 @@ export function payloadRequirements(spec: SecretSpec): Iterable<Requirement> {
 
 function* unreviewed(object: object, reviewed: ReadonlySet<string>): Generator<Requirement> {
   for (const [field, value] of Object.entries(object)) if (!reviewed.has(field) && isSet(value)) yield { field };
-}
-
-/** Go clients send the zero values of the fields that they do not use. */
-function isSet(value: unknown): boolean {
-  return typeof value === 'object' && value !== null ? Object.values(value).some(isSet) : Boolean(value);
 }
 
 function weakensSecurity({ Privileges = {}, OomScoreAdj = 0, Ulimits = [] }: ContainerSpec): boolean {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { findExcludedOptions } from '../../model/index.ts';
 import { memoryFiles } from '../files.ts';
 import { loadProject } from '../load/project.ts';
 import { asPreview } from './preview.ts';
@@ -108,6 +109,32 @@ test('suspends schedules, and drops backups, snapshots and the standby', () => {
   const labels = { 'ruche.backup.schedule': '@daily', 'ruche.volume.snapshots': '1h', 'ruche.volume.standby': '10s' };
   const db = specOf({ volumes: ['data:/data'], deploy: { labels } }, { volumes: { data: {} } });
   expect(Object.keys(db?.Labels ?? {}).filter((label) => label in labels)).toEqual([]);
+});
+
+test('leaves out all that the allowlist refuses, and keeps the limits', () => {
+  const web = {
+    image: 'web',
+    container_name: 'web',
+    expose: ['80'],
+    volumes: ['/var/run/docker.sock:/var/run/docker.sock:ro'],
+    gpus: 'all',
+    mem_limit: '1g',
+    mem_reservation: '400m',
+    memswap_limit: -1,
+    pre_stop: [{ command: 'sleep 60' }],
+    stop_grace_period: '5m',
+    labels: { 'ofelia.enabled': 'true' },
+    deploy: {
+      labels: { 'ruche.max-unavailable': '1' },
+      resources: { limits: { cpus: 1 }, reservations: { cpus: 1 } },
+    },
+  };
+  const { services, notes } = previewOf({ services: { web } });
+  const spec = services[0]?.spec ?? expect.unreachable('no service');
+  expect(findExcludedOptions(spec)).toEqual([]);
+  expect(spec.TaskTemplate?.Resources).toEqual({ Limits: { NanoCPUs: 1e9, MemoryBytes: 2 ** 30 } });
+  expect(spec.TaskTemplate?.ContainerSpec?.StopGracePeriod).toBe(10e9);
+  expect(JSON.stringify(notes)).toContain('without the labels ofelia.enabled, ruche.max-unavailable');
 });
 
 test('says that COMPOSE_PROJECT_NAME does not tell a preview from its stack', () => {

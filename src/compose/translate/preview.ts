@@ -1,12 +1,19 @@
 /** Adapts a project to what a manager accepts from a preview. See docs/design/previews.md. */
+import { formatList } from '../../base/index.ts';
 import {
   commonDomain,
+  findLabel,
+  formatDuration,
   hasDependentReplicas,
   hostInPreview,
   hostInPreviewDomain,
-  isExcludedFromPreviews,
+  isLabelAllowedInPreviews,
+  isReservedLabel,
+  MAX_PREVIEW_STOP_GRACE_MS,
+  msToNanos,
   nameInPreview,
   type PreviewName,
+  parseDuration,
   previewStackName,
 } from '../../model/index.ts';
 import { located, type Note } from '../diagnostics.ts';
@@ -21,8 +28,6 @@ const HOST_LABEL = /^ruche\.http\.([^.]+\.)?host$/;
 const REDIRECT_LABEL = /^ruche\.http\.([^.]+\.)?redirect-from$/;
 /** These labels name other services, with or without the prefix of their stack. */
 const SERVICE_LABEL = /^ruche\.(placement\.(with|apart)|http\.([^.]+\.)?forward-auth)$/;
-/** These labels apply only to published ports. */
-const PORT_LABELS = ['ruche.mesh', 'ruche.container.publish-addresses'];
 
 /**
  * Returns a small copy of a project that shares no volume, network, port or host name with the original.
@@ -72,15 +77,28 @@ class PreviewConverter {
     const { deploy, labels, ports } = service;
     if (ports !== undefined)
       this.#note(['services', key, 'ports'], 'A preview publishes no ports. Use a route or "ruche port-forward".');
+    if (service.pre_stop !== undefined)
+      this.#note(['services', key, 'pre_stop'], 'A preview stops without these commands, so that it delays no drain.');
+    if (service.gpus !== undefined || deploy?.resources?.reservations?.devices !== undefined)
+      this.#note(['services', key], 'A preview reserves nothing, so it runs without GPUs.');
+    const omitted = Object.keys({ ...labels, ...deploy?.labels }).filter((label) => !isKept(label));
+    if (omitted.length > 0) this.#note(['services', key], `A preview runs without the labels ${formatList(omitted)}.`);
+    const limits = deploy?.resources?.limits;
     const isSingle = canRunAlone(service);
     const replicas = deploy?.replicas ?? service.scale;
     return compact<ComposeService>({
       ...service,
       ports: undefined,
       scale: undefined,
+      gpus: undefined,
+      mem_reservation: undefined,
+      memswap_limit: undefined,
+      pre_stop: undefined,
+      stop_grace_period: limitStopGrace(service.stop_grace_period),
       labels: labels && withoutExcluded(labels),
       deploy: compact<NonNullable<ComposeService['deploy']>>({
         ...deploy,
+        resources: limits && { limits },
         mode: deploy?.mode?.replace(/^global/, 'replicated'),
         replicas: replicas !== undefined && isSingle ? Math.min(replicas, 1) : replicas,
         labels: deploy?.labels && this.#serviceLabels(deploy.labels),
@@ -149,8 +167,18 @@ function hostsOf({ services }: ComposeModel): string[] {
   return labels.flatMap(([label, value]) => (HOST_LABEL.test(label) ? splitList(value) : []));
 }
 
+function limitStopGrace(period: string | undefined): string | undefined {
+  const limit = msToNanos(MAX_PREVIEW_STOP_GRACE_MS);
+  return (parseDuration(period ?? '') ?? 0) > limit ? formatDuration(limit) : period;
+}
+
+/** A misspelled label of Ruche stays, so that the preview fails with the same error as its stack would. */
+function isKept(label: string): boolean {
+  const isMisspelled = isReservedLabel(label) && findLabel(label) === undefined;
+  return isMisspelled || isLabelAllowedInPreviews(label);
+}
+
 function withoutExcluded(labels: Labels): Labels {
-  const isKept = (label: string) => !isExcludedFromPreviews(label) && !PORT_LABELS.includes(label);
   return Object.fromEntries(Object.entries(labels).filter(([label]) => isKept(label)));
 }
 

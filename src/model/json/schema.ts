@@ -144,3 +144,8 @@ const ranges = new Map<GoType, readonly [bigint, bigint]>([
 export function integerRange(goType: GoType): readonly [min: bigint, max: bigint] {
   return ranges.get(goType) ?? signed(64n);
 }
+
+/** Reports whether a field has any value other than zero. Go clients send the zero values of the fields that they do not use. */
+export function isSet(value: unknown): boolean {
+  return typeof value === 'object' && value !== null ? Object.values(value).some(isSet) : Boolean(value);
+}

@@ -1,6 +1,7 @@
 /** The label `ruche.max-unavailable`. See docs/decisions/98-primary-and-budget.md. */
 import { modelError } from '../errors.ts';
 import { labelValue } from '../labels/lookup.ts';
+import { belongsToPreview } from '../stack/preview.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
 import { desiredReplicas, drainPolicy, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
 import type { ServiceSpec } from './service-spec.ts';
@@ -10,15 +11,19 @@ const LABEL = 'ruche.max-unavailable';
 /** Each decision reads all replicas, and has a precondition for each. */
 const MAX_REPLICAS = 100;
 
-/** Returns how many replicas may be unavailable after Ruche has stopped one by choice, or `undefined` for no limit. */
+/**
+ * Returns how many replicas may be unavailable after Ruche has stopped one by choice, or `undefined` for no limit. A
+ * preview has no limit, even with a primary probe, because it could then block a drain.
+ */
 export function maxUnavailable(spec: ServiceSpec): number | undefined {
   const limit = labelValue(spec, LABEL);
-  if (limit === 'unlimited') return undefined;
+  if (limit === 'unlimited' || belongsToPreview(spec)) return undefined;
   return limit ?? (hasPrimaryProbe(spec.TaskTemplate?.ContainerSpec) ? 1 : undefined);
 }
 
 /** Reports whether a spec that has not been accepted yet will have a budget. */
 export function requestsBudget({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  if (belongsToPreview({ Labels })) return false;
   if (Labels?.[LABEL] !== undefined) return Labels[LABEL] !== 'unlimited';
   return TaskTemplate?.ContainerSpec?.Labels?.['ruche.probe.primary'] !== undefined;
 }

@@ -3,6 +3,7 @@ import { hasHttpRoutes } from '../ingress/routes.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
+import { belongsToPreview } from '../stack/preview.ts';
 import { probesOf } from '../task/probes.ts';
 import type { Task } from '../task/task.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
@@ -99,8 +100,10 @@ export interface DrainRules {
 
 /** Returns how tasks move off a drained node. The order follows the update config unless a label overrides it. */
 export function drainPolicy(spec: ServiceSpec): DrainRules {
+  const order = labelValue(spec, 'ruche.drain.order') ?? updatePolicy(spec).order;
   return {
-    order: labelValue(spec, 'ruche.drain.order') ?? updatePolicy(spec).order,
+    // A drain must not wait for the replacement of a preview's task, which may never become ready.
+    order: belongsToPreview(spec) ? 'stop-first' : order,
     timeoutMs: labelValue(spec, 'ruche.drain.timeout'),
   };
 }

@@ -1,7 +1,10 @@
 /** The rules for previews that clients and managers share. See docs/design/previews.md. */
 import type { Instant } from '../../base/index.ts';
+import { STACK_LABEL } from '../access/grant.ts';
 import { type Feature, LEVEL_0_6 } from '../cluster/feature-level.ts';
+import type { Labels } from '../labels/lookup.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
+import { parentStackOf } from './preview-name.ts';
 
 export const DEFAULT_PREVIEW_LIMIT = 10;
 export const DEFAULT_PREVIEW_TTL_SECONDS = 7 * 24 * 3_600;
@@ -38,16 +41,9 @@ export interface PreviewState {
   readonly RemovalError?: string;
 }
 
-/** These labels start work on their own, copy data, or keep a deployment waiting for a person. */
-const EXCLUDED_LABEL =
-  /^ruche\.(autoscale\..+|backup\.schedule|image\.watch|update\.(canary|promote)|volume\.(snapshots|standby|nodes))$/;
-
-/** A reverse proxy reads these labels from all stacks, so a copy of them would take the requests of the original. */
-const PROXY_LABEL = /^(traefik\.|caddy($|[._]))/i;
-
-/** Reports whether the services and containers of a preview cannot have a label. */
-export function isExcludedFromPreviews(label: string): boolean {
-  return EXCLUDED_LABEL.test(label) || PROXY_LABEL.test(label);
+/** Reports whether a service is in the stack of a preview. */
+export function belongsToPreview({ Labels }: { readonly Labels?: Labels | undefined }): boolean {
+  return parentStackOf(Labels?.[STACK_LABEL]) !== undefined;
 }
 
 /**

@@ -112,7 +112,7 @@ test.each<[string, object]>([
   ['cannot mount /srv', web({ Mounts: [{ Type: 'bind', Source: '/srv', Target: '/srv', ReadOnly: true }] })],
   ['not shop_net', web({}, { Networks: [{ Target: 'shop_net' }] })],
   ['not host', web({}, { Networks: [{ Target: 'host' }] })],
-  ['cannot publish ports', { ...web(), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }],
+  ['EndpointSpec.Ports', { ...web(), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }],
   ['start with "a."', withLabels(web(), route('shop.test'))],
   ['traefik.enable', web({ Labels: { 'traefik.enable': 'true' } })],
   ['ruche.backup.schedule', withLabels(web(volume(`${PREVIEW}_data`)), { 'ruche.backup.schedule': '@daily' })],
@@ -191,7 +191,7 @@ test('still accepts changes after another stack has added a wildcard for its hos
   const { ID } = await api.root('POST', '/services/create', withLabels(stackService('blog_all'), route('*.shop.test')));
   const { Spec, Version } = await api.root('GET', `/services/${PREVIEW}_web`);
   const path = `/services/${PREVIEW}_web/update?version=${Version.Index}`;
-  expect((await api.send(ci, 'POST', path, withLabels(Spec, { note: 'changed' }))).status).toBe(200);
+  expect((await api.send(ci, 'POST', path, withLabels(Spec, { 'ruche.lb': 'random' }))).status).toBe(200);
   await api.root('DELETE', `/services/${ID}`);
 });
 

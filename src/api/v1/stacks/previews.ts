@@ -20,11 +20,12 @@ import type { ApiPorts } from '../../ports.ts';
 type PreviewUpdate = RequestOf<'POST /stacks/{name}/previews'>;
 
 /**
- * The privileges that previews can have. The others would have no effect, because `checkPreviewIsolation` rejects what
- * they allow, or because they concern a user and not a spec. Secrets and configs must be named one by one.
+ * The privileges that previews can have. The others would have no effect, because `checkPreviewIsolation` or the
+ * allowlist rejects what they allow, or because they concern a user and not a spec. Secrets and configs must be named
+ * one by one.
  */
 const PREVIEW_PRIVILEGE =
-  /^((secret|config):|(capability|devices|host|host-device|host-namespace|images|label|log-driver|network-options|privileged|security-options|volume-options)(:|$))/;
+  /^((secret|config):|(capability|host|host-device|host-namespace|images|label|log-driver|network-options|privileged|security-options|volume-options)(:|$))/;
 
 /** Changes the settings that the request has. They apply from the next change of each preview. */
 export async function updatePreviews(
@@ -68,7 +69,7 @@ function checkPrivilege(privilege: string, { Domain }: PreviewSettings): void {
     throw invalid(`previews cannot have every ${privilege}; name each one, as in ${privilege}:NAME`);
   if (!PREVIEW_PRIVILEGE.test(privilege))
     throw invalid(
-      `previews cannot have the privilege ${privilege}, because they use only their own volumes and networks, publish no ports and manage nothing`,
+      `previews cannot have the privilege ${privilege}, because they use only their own volumes and networks, publish no ports, reserve nothing and manage nothing`,
     );
   if (Domain !== undefined && privilege.split(':')[0] === 'host')
     throw invalid(`previews with a domain use only names in ${Domain}, so remove the privilege ${privilege}`);

@@ -6,7 +6,6 @@
 import {
   claimingStack,
   hostClaims,
-  isExcludedFromPreviews,
   isReservedForPreviews,
   isScheduled,
   labelValue,
@@ -83,7 +82,7 @@ function* findViolations(
   current: ServiceSpec | undefined,
   stack: string,
 ): Generator<string> {
-  const { Mounts = [], Labels } = spec.TaskTemplate?.ContainerSpec ?? {};
+  const { Mounts = [] } = spec.TaskTemplate?.ContainerSpec ?? {};
   if (!spec.Name?.startsWith(`${stack}_`)) yield `the name of a preview's service must start with ${stack}_`;
   for (const mount of Mounts) yield* mountViolations(mount, stack);
   if (spec.EndpointSpec?.Ports?.length)
@@ -93,8 +92,6 @@ function* findViolations(
     if (network?.Labels?.[STACK_LABEL] !== stack || network.Driver !== 'overlay')
       yield `a preview can join only its own overlay networks, and not ${network?.Name ?? Target}`;
   }
-  for (const label of Object.keys({ ...spec.Labels, ...Labels }))
-    if (isExcludedFromPreviews(label)) yield `a preview cannot have the label ${label}`;
   if (isScheduled(spec) && !labelValue(spec, 'ruche.cron.suspend'))
     yield 'a preview runs no schedules; set the label ruche.cron.suspend=true';
   // Another stack can add its wildcard later, and the preview must then still accept changes.
