@@ -47,6 +47,8 @@ const previewSettingsSchema = named('PreviewSettings', {
   MaxReplicas: optional(
     integer('The most replicas of each service. The default is 1, or 5 if the replicas depend on each other.'),
   ),
+  MemoryBytes: optional(integer('The budget for the memory limits of all previews together. The default is 8 GiB.')),
+  MaxNetworks: optional(integer('The most networks of all previews together. The default is 50.')),
 });
 
 const previewUpdateSchema = Type.Object(
@@ -58,6 +60,12 @@ const previewUpdateSchema = Type.Object(
     Domain: optional(Type.String({ maxLength: 180, description: 'a domain name, or an empty string to use none' })),
     MaxReplicas: optional(
       Type.Integer({ minimum: 0, maximum: 100, description: 'a number from 1 to 100, or 0 for the default' }),
+    ),
+    MemoryBytes: optional(
+      Type.Integer({ minimum: 0, maximum: 2 ** 50, description: 'a number of bytes, or 0 for the default' }),
+    ),
+    MaxNetworks: optional(
+      Type.Integer({ minimum: 0, maximum: 10_000, description: 'a number from 1 to 10000, or 0 for the default' }),
     ),
   },
   { title: 'PreviewUpdate', additionalProperties: false },

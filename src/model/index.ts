@@ -760,10 +760,14 @@ export {
   belongsToPreview,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
+  DEFAULT_PREVIEW_MEMORY_BYTES,
+  DEFAULT_PREVIEW_NETWORKS,
+  DEFAULT_PREVIEW_TASK_BYTES,
   DEFAULT_PREVIEW_TTL_SECONDS,
   hasDependentReplicas,
   maxPreviewReplicas,
   type PreviewSettings,
+  previewMemoryLimit,
 } from './stack/preview.ts';
 export { findExcludedOptions, isLabelAllowedInPreviews, MAX_PREVIEW_STOP_GRACE_MS } from './stack/preview-allowlist.ts';
 export {

@@ -27,13 +27,13 @@ describe('planContainer', () => {
     expect(['example.test', 'a\n192.0.2.1 db', ''].map(domainWith)).toEqual(['example.test', undefined, undefined]);
   });
 
-  test('gives only the container of a preview the lowest priority, whatever its spec requests', () => {
+  test('gives only the container of a preview the lowest priority and a default memory limit', () => {
     const configIn = (stack: string) => {
       const labeled = { ...template({ OomScoreAdj: 5 }), ServiceLabels: { [STACK_LABEL]: stack } };
       return planContainer(task('t1'), labeled, node).create.HostConfig;
     };
     expect(configIn('shop')).toEqual({ OomScoreAdj: 5 });
-    expect(configIn('shop--preview-a')).toEqual({ OomScoreAdj: 1_000, CpuShares: 2 });
+    expect(configIn('shop--preview-a')).toEqual({ OomScoreAdj: 1_000, CpuShares: 2, Memory: 512 * 1024 ** 2 });
   });
 
   test('omits fields that the spec does not set', () => {

@@ -16,6 +16,7 @@ import {
   type NodeDescription,
   type PayloadFile,
   payloadFiles,
+  previewMemoryLimit,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
   TASK_ID_LABEL,
@@ -46,6 +47,8 @@ export interface ContainerPlan {
  * memory, and gives it the smallest share of a busy CPU.
  */
 const LOWEST_PRIORITY = { OomScoreAdj: 1_000, CpuShares: 2 } as const;
+
+const previewLimits = ({ Spec }: TaskTemplate) => ({ ...LOWEST_PRIORITY, Memory: previewMemoryLimit(Spec) });
 
 /**
  * Builds the container plan for a task. This is a pure function. Host ports are not included, because their numbers are
@@ -81,7 +84,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('Healthcheck', spec.Healthcheck),
     HostConfig: {
       ...hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
-      ...(belongsToPreview({ Labels: template.ServiceLabels }) && LOWEST_PRIORITY),
+      ...(belongsToPreview({ Labels: template.ServiceLabels }) && previewLimits(template)),
     },
   };
   return { name, create, files: payloadFiles(spec), context };

@@ -82,7 +82,7 @@ beforeAll(async () => {
   await deploy('shop', withRoute('staging.test,*.staging.test', 'shop'));
 });
 beforeEach(async () => {
-  await configure({ Allow: [], Domain: '', MaxReplicas: 0 });
+  await configure({ Allow: [], Domain: '', MaxReplicas: 0, MemoryBytes: 0, MaxNetworks: 0 });
   await deploy(PREVIEW, service());
 });
 afterAll(() => api.stop());
@@ -186,6 +186,35 @@ describe('a lower class', () => {
   ])("refuses an administrator's preview with the error: %s", (message, specOf) => expectInBothApis(specOf(), message));
 });
 
+describe('the budget of all previews', () => {
+  const GIB = 1024 ** 3;
+  const OTHER = 'shop--preview-b';
+  const using = (MemoryBytes: number, stack = PREVIEW) => ({
+    ...service({}, { Resources: { Limits: { MemoryBytes } } }, stack),
+    ...replicas(1),
+  });
+
+  test('the memory limits of all previews count together, and only an increase is refused', async () => {
+    await deploy(OTHER, using(7 * GIB, OTHER));
+    await expectInBothApis(using(2 * GIB), 'ruche stack previews enable shop --memory 9g');
+    await expectInBothApis(using(GIB), 'accepted');
+    await configure({ MemoryBytes: GIB });
+    expect(await update(() => using(GIB / 2))).toBe('accepted');
+    expect(await create({ ...service(), ...replicas(1) })).toContain('could use 8 GiB of memory together');
+    expect(await create(using(8 * 1024 ** 2))).toContain('could use 7.56 GiB of memory together');
+    await deploy(OTHER, service({}, {}, OTHER));
+  });
+
+  test('the networks of all previews count together, in both APIs', async () => {
+    const network = (stack: string) => ({ Name: `${stack}_extra`, Labels: inStack(stack), Driver: 'overlay' });
+    const existing: Spec[] = await api.root('GET', '/networks');
+    await configure({ MaxNetworks: existing.filter(({ Name }) => Name.startsWith(PREVIEW)).length + 1 });
+    expect(outcomeOf(await api.send(admin, 'POST', '/networks/create', network(OTHER)))).toBe('accepted');
+    expect(outcomeOf(await api.send(admin, 'POST', '/networks/create', network(PREVIEW)))).toContain('--max-networks');
+    expect(await plan({ Services: [{ Spec: service() }], Networks: [network(PREVIEW)] })).toContain('--max-networks');
+  });
+});
+
 describe('replicas', () => {
   const member = (count: number) => ({ ...service({ Hostname: 'db{{.Task.Slot}}' }), ...replicas(count) });
 
@@ -268,8 +297,8 @@ test('the default rights are stored as version 0.5 has stored them, and others w
     return Array.from(kinds.stack.features?.(stack) ?? [], ({ level }) => level);
   };
   expect(await levelsOf({ Limit: 3 })).toEqual([]);
-  const rights = { Allow: ['privileged'], Domain: 'previews.test', MaxReplicas: 2 };
-  expect(await levelsOf(rights)).toEqual([LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
+  const rights = { Allow: ['privileged'], Domain: 'previews.test', MaxReplicas: 2, MemoryBytes: 1e9, MaxNetworks: 9 };
+  expect(await levelsOf(rights)).toEqual(Object.keys(rights).map(() => LEVEL_0_6));
 });
 
 test('the removal of a stack withdraws the privileges of its previews', async () => {

@@ -30,6 +30,7 @@ import type { View } from '../../store/index.ts';
 import { denied } from '../http/errors.ts';
 import { checkImageOwners } from '../manager/stack-claims.ts';
 import { checkStackLimits } from '../manager/stack-limits.ts';
+import { checkMemoryBudget, checkNetworkBudget } from './preview-budget.ts';
 import { networkRequirements, payloadRequirements, type Requirement, serviceRequirements } from './privileges.ts';
 
 /** The specs that a request would write to a stack, in their stored form. */
@@ -58,6 +59,8 @@ const rules: ReadonlyArray<(request: PreviewRequest) => void> = [
   checkReplicas,
   checkImages,
   checkLimits,
+  checkMemoryBudget,
+  checkNetworkBudget,
 ];
 
 /**

@@ -102,13 +102,15 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     ...stack(body, exchange),
     trusted: body.TrustedUsers?.join(','),
   }),
-  'POST /stacks/{name}/previews': ({ Enabled, Limit, TTLSeconds, Allow, Domain, MaxReplicas }) => ({
+  'POST /stacks/{name}/previews': ({ Enabled, Limit, TTLSeconds, Allow, Domain, MaxReplicas, ...budget }) => ({
     previews: Enabled,
     limit: Limit,
     ttlSeconds: TTLSeconds,
     allow: Allow?.join(','),
     domain: Domain,
     maxReplicas: MaxReplicas,
+    memoryBytes: budget.MemoryBytes,
+    maxNetworks: budget.MaxNetworks,
   }),
   'POST /stacks/{name}/rollback': stack,
   'DELETE /stacks/{name}': stack,

@@ -1,13 +1,17 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { formatList, formatMs, formatTimestamp, plural } from '../../base/index.ts';
+import { formatBytes, formatList, formatMs, formatTimestamp, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import {
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
+  DEFAULT_PREVIEW_MEMORY_BYTES,
+  DEFAULT_PREVIEW_NETWORKS,
+  DEFAULT_PREVIEW_TASK_BYTES,
   type PreviewSettings,
   parentStackOf,
+  parseSize,
   type Service,
   STACK_LABEL,
 } from '../../model/index.ts';
@@ -26,6 +30,8 @@ const REMOVAL_WAIT_MS = 90_000;
 interface EnableFlags extends ConnectionOptions {
   readonly limit?: number;
   readonly ttl?: string;
+  readonly memory?: number;
+  readonly maxNetworks?: number;
   /** Each of these is false for its `--no-` option. */
   readonly domain?: string | false;
   readonly allow?: readonly string[] | false;
@@ -52,9 +58,19 @@ export function registerPreviews(stack: Command): void {
     .option(
       '--max-replicas <count>',
       `Most replicas of each service (default: 1, or ${DEFAULT_PREVIEW_MEMBERS} if they depend on each other)`,
-      parseReplicaLimit,
+      parseLimit,
     )
     .option('--no-max-replicas', 'Use the default limit on replicas')
+    .option(
+      '--memory <size>',
+      `Most memory of all previews together (default: ${formatBytes(DEFAULT_PREVIEW_MEMORY_BYTES)})`,
+      parseMemory,
+    )
+    .option(
+      '--max-networks <count>',
+      `Most networks of all previews together (default: ${DEFAULT_PREVIEW_NETWORKS})`,
+      parseLimit,
+    )
     .option('-y, --yes', 'Do not prompt')
     .action(enablePreviews);
   withConnection(previews.command('disable'))
@@ -63,7 +79,13 @@ export function registerPreviews(stack: Command): void {
     .action(disablePreviews);
 }
 
-function parseReplicaLimit(text: string): number {
+function parseMemory(text: string): number {
+  const bytes = parseSize(text);
+  if (bytes === undefined || bytes <= 0) throw new InvalidArgumentError('Use a size such as 16g.');
+  return bytes;
+}
+
+function parseLimit(text: string): number {
   const limit = parseWholeNumber(text);
   if (limit === 0) throw new InvalidArgumentError('Use at least 1.');
   return limit;
@@ -78,6 +100,8 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
     ...(flags.domain !== undefined && { Domain: flags.domain || '' }),
     ...(flags.allow !== undefined && { Allow: [...(flags.allow || [])] }),
     ...(flags.maxReplicas !== undefined && { MaxReplicas: flags.maxReplicas || 0 }),
+    ...(flags.memory !== undefined && { MemoryBytes: flags.memory }),
+    ...(flags.maxNetworks !== undefined && { MaxNetworks: flags.maxNetworks }),
   };
   const daemon = await resolveDaemon(flags);
   const { Previews } = await fetchApi(daemon, v1('GET /stacks/{name}', { name }));
@@ -112,7 +136,9 @@ function describeAddedPrivileges(privileges: readonly string[]): string {
   return `Warning: Unreviewed code will be able to use ${formatList(privileges)}.${risk}`;
 }
 
-function describeSettings(name: string, { Limit, TTLSeconds, Allow, Domain, MaxReplicas }: PreviewSettings): string[] {
+function describeSettings(name: string, settings: PreviewSettings): string[] {
+  const { Limit, TTLSeconds, Allow, Domain, MaxReplicas } = settings;
+  const { MemoryBytes = DEFAULT_PREVIEW_MEMORY_BYTES, MaxNetworks = DEFAULT_PREVIEW_NETWORKS } = settings;
   const days = TTLSeconds / 86_400;
   const lifetime = Number.isInteger(days) ? plural(days, 'day') : formatMs(TTLSeconds * 1_000);
   const lines = [
@@ -120,6 +146,7 @@ function describeSettings(name: string, { Limit, TTLSeconds, Allow, Domain, MaxR
     Allow === undefined
       ? 'Previews get no external secret and no privilege, whoever deploys them.'
       : `Previews can use ${formatList(Allow)}, if the user who deploys them can too.`,
+    `Together, they can have ${plural(MaxNetworks, 'network')} and ${formatBytes(MemoryBytes)} of memory. A task without a memory limit gets ${formatBytes(DEFAULT_PREVIEW_TASK_BYTES)}.`,
   ];
   if (MaxReplicas !== undefined) lines.push(`Each service can have ${plural(MaxReplicas, 'replica')}.`);
   if (Domain !== undefined)

@@ -137,6 +137,11 @@ test('leaves out all that the allowlist refuses, and keeps the limits', () => {
   expect(JSON.stringify(notes)).toContain('without the labels ofelia.enabled, ruche.max-unavailable');
 });
 
+test('names the services that get the default memory limit', () => {
+  const { notes } = previewOf({ services: { web: { image: 'web' }, db: { image: 'db', mem_limit: '1g' } } });
+  expect(JSON.stringify(notes)).toContain('each task of web to 512 MiB');
+});
+
 test('says that COMPOSE_PROJECT_NAME does not tell a preview from its stack', () => {
   const notesFor = (BUCKET: string) =>
     JSON.stringify(previewOf({ services: { web: { image: 'web', environment: { BUCKET } } } }).notes);

@@ -1,7 +1,8 @@
 /** Adapts a project to what a manager accepts from a preview. See docs/design/previews.md. */
-import { formatList } from '../../base/index.ts';
+import { formatBytes, formatList } from '../../base/index.ts';
 import {
   commonDomain,
+  DEFAULT_PREVIEW_TASK_BYTES,
   findLabel,
   formatDuration,
   hasDependentReplicas,
@@ -61,6 +62,12 @@ class PreviewConverter {
       this.#note(
         ['services'],
         `COMPOSE_PROJECT_NAME is ${model.name} in a preview too. To keep a name apart from the stack's, add RUCHE_PREVIEW.`,
+      );
+    const unlimited = Object.entries(services).flatMap(([key, service]) => (hasMemoryLimit(service) ? [] : key));
+    if (unlimited.length > 0)
+      this.#note(
+        ['services'],
+        `A preview limits each task of ${formatList(unlimited)} to ${formatBytes(DEFAULT_PREVIEW_TASK_BYTES)} of memory. To change that, set mem_limit.`,
       );
     return compact<ComposeModel>({
       ...model,
@@ -165,6 +172,10 @@ const splitList = (value: string) => value.split(',').map((entry) => entry.trim(
 function hostsOf({ services }: ComposeModel): string[] {
   const labels = Object.values(services).flatMap(({ deploy }) => Object.entries(deploy?.labels ?? {}));
   return labels.flatMap(([label, value]) => (HOST_LABEL.test(label) ? splitList(value) : []));
+}
+
+function hasMemoryLimit({ deploy, mem_limit }: ComposeService): boolean {
+  return Number(deploy?.resources?.limits?.memory ?? mem_limit ?? 0) > 0;
 }
 
 function limitStopGrace(period: string | undefined): string | undefined {

@@ -3,13 +3,18 @@ import type { Instant } from '../../base/index.ts';
 import { STACK_LABEL } from '../access/grant.ts';
 import { type Feature, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { Labels } from '../labels/lookup.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
+import type { ServiceSpec, TaskSpec } from '../service/service-spec.ts';
 import { parentStackOf } from './preview-name.ts';
 
 export const DEFAULT_PREVIEW_LIMIT = 10;
 export const DEFAULT_PREVIEW_TTL_SECONDS = 7 * 24 * 3_600;
 /** The default limit for a service whose replicas depend on each other. It fits the usual sizes of a quorum. */
 export const DEFAULT_PREVIEW_MEMBERS = 5;
+/** The default budgets that all previews of a stack share. */
+export const DEFAULT_PREVIEW_MEMORY_BYTES = 8 * 1024 ** 3;
+export const DEFAULT_PREVIEW_NETWORKS = 50;
+/** The memory limit of a preview's task whose spec has none. */
+export const DEFAULT_PREVIEW_TASK_BYTES = 512 * 1024 ** 2;
 
 /** What an administrator has decided about the previews of a stack. */
 export interface PreviewSettings {
@@ -24,11 +29,16 @@ export interface PreviewSettings {
   readonly Domain?: string;
   /** The most replicas of each service. See `maxPreviewReplicas` for the default. */
   readonly MaxReplicas?: number;
+  /** The most memory that the limits of all tasks of all previews can add up to. */
+  readonly MemoryBytes?: number;
+  /** The most networks of all previews together. Each takes a subnet from the cluster's address pool. */
+  readonly MaxNetworks?: number;
 }
 
 /** Returns the settings that a manager of an older version would ignore, with their feature levels. */
 export function previewFeatures(settings: PreviewSettings | undefined): Feature[] {
-  const used = (['Allow', 'Domain', 'MaxReplicas'] as const).filter((field) => settings?.[field] !== undefined);
+  const newFields = ['Allow', 'Domain', 'MaxReplicas', 'MemoryBytes', 'MaxNetworks'] as const;
+  const used = newFields.filter((field) => settings?.[field] !== undefined);
   return used.map((field) => ({ name: `the setting ${field} of previews`, level: LEVEL_0_6 }));
 }
 
@@ -60,4 +70,10 @@ export function hasDependentReplicas({ Labels, TaskTemplate }: ServiceSpec): boo
 /** Returns the most replicas that a service can have in a preview. */
 export function maxPreviewReplicas({ MaxReplicas }: PreviewSettings, spec: ServiceSpec): number {
   return MaxReplicas ?? (hasDependentReplicas(spec) ? DEFAULT_PREVIEW_MEMBERS : 1);
+}
+
+/** Returns the memory limit of a preview's task, in bytes. Every task has one, so that it can count against a budget. */
+export function previewMemoryLimit(task: TaskSpec | undefined): number {
+  const limit = Number(task?.Resources?.Limits?.MemoryBytes ?? 0);
+  return limit > 0 ? limit : DEFAULT_PREVIEW_TASK_BYTES;
 }

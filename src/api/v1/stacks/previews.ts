@@ -55,12 +55,21 @@ export async function updatePreviews(
 /** An empty value restores the default of a setting. It is not stored, because it would need a feature level. */
 function applyUpdate(stored: PreviewSettings | undefined, update: PreviewUpdate): PreviewSettings {
   const defaults = { Limit: DEFAULT_PREVIEW_LIMIT, TTLSeconds: DEFAULT_PREVIEW_TTL_SECONDS };
-  const { Allow = [], Domain, MaxReplicas, ...required } = { ...defaults, ...stored, ...update };
+  const {
+    Allow = [],
+    Domain,
+    MaxReplicas,
+    MemoryBytes,
+    MaxNetworks,
+    ...required
+  } = { ...defaults, ...stored, ...update };
   return {
     ...required,
     ...(Allow.length > 0 && { Allow: [...new Set(Allow)] }),
     ...(Domain && { Domain }),
     ...(MaxReplicas && { MaxReplicas }),
+    ...(MemoryBytes && { MemoryBytes }),
+    ...(MaxNetworks && { MaxNetworks }),
   };
 }
 

@@ -1,0 +1,83 @@
+/**
+ * The budget that all previews of a stack share. See docs/design/previews.md.
+ *
+ * Without it, the limits on one preview would multiply by the number of previews.
+ */
+import { formatBytes, formatShellArgument } from '../../base/index.ts';
+import { previewsOf, servicesOfStack, stackOf } from '../../control/index.ts';
+import {
+  DEFAULT_PREVIEW_MEMORY_BYTES,
+  DEFAULT_PREVIEW_NETWORKS,
+  desiredReplicas,
+  isJob,
+  maxConcurrent,
+  type NetworkSpec,
+  type PreviewName,
+  type PreviewSettings,
+  parentStackOf,
+  previewMemoryLimit,
+  type ServiceSpec,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { denied } from '../http/errors.ts';
+
+/** A container costs its node more than its limit, so very small limits must not allow thousands of tasks. */
+const MIN_TASK_BYTES = 64 * 1024 ** 2;
+
+interface BudgetRequest {
+  readonly view: View;
+  readonly preview: PreviewName;
+  readonly settings: PreviewSettings;
+  /** The specs that the request would write. They replace the live ones with the same names. */
+  readonly services: readonly ServiceSpec[];
+  readonly networks: readonly NetworkSpec[];
+}
+
+/**
+ * Checks the sum of the memory limits of all tasks. Only an increase is refused, so previews that are above a lowered
+ * budget can still be deployed.
+ *
+ * @throws {RucheError} `access-denied`
+ */
+export function checkMemoryBudget({ view, preview: { parent }, settings, services }: BudgetRequest): void {
+  const live = previewsOf(view, parent).flatMap(({ Spec }) => [...servicesOfStack(view, Spec.Name).values()]);
+  const before = live.map(({ Spec }) => Spec);
+  const written = new Set(services.map(({ Name }) => Name));
+  const bytes = memoryOf([...before.filter(({ Name }) => !written.has(Name)), ...services]);
+  const budget = settings.MemoryBytes ?? DEFAULT_PREVIEW_MEMORY_BYTES;
+  if (bytes <= budget || bytes <= memoryOf(before)) return;
+  const option = `--memory ${Math.ceil(bytes / 1024 ** 3)}g`;
+  throw denied(
+    `the previews of ${parent} could use ${formatBytes(bytes)} of memory together, but their budget is ${formatBytes(budget)}; set lower memory limits, ${advice(parent, option)}`,
+  );
+}
+
+function memoryOf(specs: readonly ServiceSpec[]): number {
+  let bytes = 0;
+  for (const spec of specs) {
+    const tasks = isJob(spec) ? maxConcurrent(spec) : desiredReplicas(spec);
+    bytes += tasks * Math.max(MIN_TASK_BYTES, previewMemoryLimit(spec.TaskTemplate));
+  }
+  return bytes;
+}
+
+/**
+ * Checks the number of networks. A preview joins only its own networks, so their subnets are the only addresses that
+ * it takes from other stacks. The networks of previews that were never deployed count too.
+ *
+ * @throws {RucheError} `access-denied`
+ */
+export function checkNetworkBudget({ view, preview: { parent }, settings, networks }: BudgetRequest): void {
+  if (networks.length === 0) return;
+  const existing = [...view.list('network')].filter((network) => parentStackOf(stackOf(network)) === parent);
+  const count = new Set([...existing.map(({ Spec }) => Spec.Name), ...networks.map(({ Name }) => Name)]).size;
+  const budget = settings.MaxNetworks ?? DEFAULT_PREVIEW_NETWORKS;
+  if (count <= budget) return;
+  throw denied(
+    `the previews of ${parent} would have ${count} networks together, but their budget is ${budget}; use fewer networks, ${advice(parent, `--max-networks ${count}`)}`,
+  );
+}
+
+function advice(parent: string, option: string): string {
+  return `remove a preview, or ask an administrator to run: ruche stack previews enable ${formatShellArgument(parent)} ${option}`;
+}
