@@ -3,6 +3,7 @@
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
@@ -15,7 +16,7 @@ import { computeDigest, digestHex, type ImageSource, parseDigest, ReplicaStore }
 import type { Peers } from '../rpc/index.ts';
 import { Store } from '../store/index.ts';
 import { ImageReplicas, UNUSED_COPY_GRACE_MS } from './image-replicas.ts';
-import { type CatalogManager, ImageReplicator, SWEEP_INTERVAL_MS } from './image-replicator.ts';
+import { type CatalogManager, ImageReplicator, SECOND_COPY_WAIT_MS, SWEEP_INTERVAL_MS } from './image-replicator.ts';
 import { ImageUploads, UNFINISHED_UPLOAD_MS } from './image-uploads.ts';
 import { loadLayers, serveLayers } from './layer-transfer.ts';
 import { managerSource } from './manager-source.ts';
@@ -299,6 +300,19 @@ test('reports an image that no node has, and finds it after it has been loaded',
 test('replicate resolves when a second manager has a copy', async () => {
   await managers.b.replicator.replicate(v1.id, signal);
   expect(entry(v1.id)?.Copies.length).toBeGreaterThanOrEqual(2);
+});
+
+test('replicate waits only once for a slow copy, so that two services with one image meet one deadline', async () => {
+  // A manager that has stopped copying reports neither a copy nor a failure.
+  await Promise.all([managers.b.replicator.stop(), managers.c.replicator.stop()]);
+  const { replicator } = managers.a;
+  const hasEnded = (wait: Promise<void>) => Promise.race([wait.then(() => true), setImmediate(false)]);
+  const first = replicator.replicate(v1.id, signal);
+  expect(await hasEnded(first)).toBe(false);
+  clock.advance(SECOND_COPY_WAIT_MS);
+  await first;
+  expect(await hasEnded(replicator.replicate(v1.id, signal))).toBe(true);
+  expect(await hasEnded(replicator.replicate(v2.id, signal))).toBe(false);
 });
 
 test('removes an unused image after a grace period, but not the layers that a needed image shares', async () => {

@@ -29,7 +29,9 @@ export const SWEEP_INTERVAL_MS = 15_000;
 const WORKER_SWEEP_INTERVAL_MS = 300_000;
 const RETRY_BACKOFF = { initialMs: 5_000, maxMs: 120_000 };
 /** A deployment waits at most this long for a second copy. The copying then continues, and the status shows it. */
-const SECOND_COPY_WAIT_MS = 30_000;
+export const SECOND_COPY_WAIT_MS = 30_000;
+/** After that wait has timed out, further callers do not wait for the same image for this long. It outlasts an API request. */
+const SECOND_COPY_COOLDOWN_MS = 60_000;
 /** Managers report at the same moment, and each conflict means that another one has succeeded. */
 const MAX_REPORT_ATTEMPTS = 10;
 
@@ -61,6 +63,8 @@ export class ImageReplicator {
   /** The catalog's entries at the last sweep. An entry gets its grace period when this manager first sees it. */
   #knownEntries: ReadonlySet<string> = new Set();
   #running: Promise<void> | undefined;
+  /** The images whose second copy was not complete in time, and until when `replicate` does not wait for them again. */
+  readonly #slowCopies = new Map<string, Instant>();
 
   constructor(options: ImageReplicatorOptions) {
     this.#options = options;
@@ -93,6 +97,9 @@ export class ImageReplicator {
   /**
    * Replicates an image, and waits until it would survive the loss of one manager. It gives up without an error if that
    * fails or takes too long, because the image can run anyway.
+   *
+   * One request can call this several times in a row, such as for two services with one image. Only the first call waits
+   * for a slow copy, because the sum of the waits would exceed the request's own deadline.
    */
   async replicate(id: string, signal: AbortSignal): Promise<void> {
     const { clock, replicas } = this.#options;
@@ -100,9 +107,12 @@ export class ImageReplicator {
     replicas.retain(id);
     this.sync(id);
     if (manager === undefined || availableManagers(manager.view()).length < 2) return;
+    for (const [image, until] of this.#slowCopies) if (clock.now() >= until) this.#slowCopies.delete(image);
+    if (this.#slowCopies.has(id)) return;
     const condition = () => isReplicationSettled(manager.view(), id);
     const watch = (check: () => void) => manager.watch(check);
     await waitUntil({ clock, signal, timeoutMs: SECOND_COPY_WAIT_MS, condition, watch });
+    if (!signal.aborted && !condition()) this.#slowCopies.set(id, clock.now() + SECOND_COPY_COOLDOWN_MS);
   }
 
   /**

@@ -14,6 +14,7 @@ import {
   ImagePuller,
   PULL_STALL_MS,
   REGISTRY_TIMEOUT_MS,
+  SOURCE_OUTAGE_MS,
   TRANSFER_RETRY_DELAYS_MS,
 } from './image-puller.ts';
 
@@ -243,6 +244,53 @@ describe('fetching a missing image from another node', () => {
     await Promise.all([task, passRetries(clock)]);
     expect(attempts).toBe(3);
     expect(notices).toContain('retrying the transfer of the image from node m to n: the connection was lost');
+  });
+
+  /** Starts a transfer that is cut off after some data. Each later attempt gets the result of `retry`. */
+  function interruptTransfer(retry: FetchImage) {
+    let attempts = 0;
+    const fetch: FetchImage = async (reference, inner, onProgress) => {
+      if (attempts++ > 0) return await retry(reference, inner, onProgress);
+      onProgress(10, 100);
+      return { isAvailable: false, failure: interruption };
+    };
+    const { clock, images } = createPuller(undefined, { fetch });
+    let outcome = 'waiting';
+    images.ensure(id, undefined, signal).then(
+      () => (outcome = 'available'),
+      (error: Error) => (outcome = error.message),
+    );
+    return async function outcomeAfter(durationMs: number): Promise<string> {
+      for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 1_000) {
+        clock.advance(1_000);
+        await settled();
+      }
+      return outcome;
+    };
+  }
+
+  test.each([
+    ['is unreachable', () => interruption],
+    ['is not among the nodes that respond', () => undefined],
+  ])('completes an interrupted transfer whose source %s for minutes', async (_how, failureOf) => {
+    let isAvailable = false;
+    const outcomeAfter = interruptTransfer(async () => ({ isAvailable, failure: failureOf() }));
+    expect(await outcomeAfter(SOURCE_OUTAGE_MS - 10_000)).toBe('waiting');
+    isAvailable = true;
+    expect(await outcomeAfter(10_000)).toBe('available');
+  });
+
+  test('fails with the cause of the interruption if the source does not return', async () => {
+    const outcomeAfter = interruptTransfer(async () => ({ isAvailable: false }));
+    expect(await outcomeAfter(SOURCE_OUTAGE_MS + 60_000)).toContain('the connection was lost');
+  });
+
+  test('does not wait for minutes if every attempt fails after some data, as on a full disk', async () => {
+    const outcomeAfter = interruptTransfer(async (_reference, _signal, onProgress) => {
+      onProgress(10, 100);
+      return { isAvailable: false, failure: interruption };
+    });
+    expect(await outcomeAfter(40_000)).toContain('No such image');
   });
 
   test('fails without a delay if no node has a built image', async () => {

@@ -23,6 +23,9 @@ export const REGISTRY_TIMEOUT_MS = 2000;
 export const FAILED_PULL_TTL_MS = 60_000;
 /** The pauses between the transfers of a built image. Together, they outlast the restart of a manager's daemon. */
 export const TRANSFER_RETRY_DELAYS_MS: readonly number[] = [2_000, 4_000, 8_000, 16_000];
+/** How long an interrupted transfer waits for its source, in milliseconds. It covers a reboot, and is half of a deployment's default timeout. */
+export const SOURCE_OUTAGE_MS = 300_000;
+const SOURCE_POLL_MS = 5_000;
 const FIND_TIMEOUT_MS = 30_000;
 const MAX_PULLS_ON_FULL_DISK = 5;
 const MAX_CONCURRENT_FETCHES = 3;
@@ -86,6 +89,12 @@ interface FetchOutcome {
   readonly localImage: EngineImage | undefined;
   /** The reason that the transfer from another node failed. */
   readonly transfer?: string | undefined;
+  readonly hasCopiedData?: boolean;
+}
+
+interface FetchAttempt extends PeerFetchResult {
+  /** Whether any part of the image has arrived. */
+  readonly hasCopiedData: boolean;
 }
 
 /**
@@ -104,7 +113,7 @@ export class ImagePuller {
   readonly #pulls = new Map<string, SharedPull>();
   /** Fetches have their own limit, because pulls from an unresponsive registry can occupy all pull slots. */
   readonly #fetching = new Semaphore(MAX_CONCURRENT_FETCHES);
-  readonly #fetches = new Map<string, Promise<PeerFetchResult>>();
+  readonly #fetches = new Map<string, Promise<FetchAttempt>>();
   readonly #failures = new Map<string, { readonly at: Instant; readonly reason: string }>();
   readonly #lookingUp = new Semaphore(MAX_CONCURRENT_CREDENTIAL_LOOKUPS);
   readonly #lookups = new Map<string, Promise<PullCredentials | undefined>>();
@@ -181,17 +190,27 @@ export class ImagePuller {
   /**
    * Fetches an image that only other nodes can provide. A failed task would roll its release back, so a failed transfer is
    * repeated. The attempts are limited, because the cause may be lasting, such as a full disk.
+   *
+   * If a transfer has copied data and the next attempts get none, the sending node is probably restarting. Those attempts
+   * do not count for `SOURCE_OUTAGE_MS`, even if the remaining nodes respond that they do not have the image.
    */
   async #fetchById(reference: string, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
     this.#progress.publish(reference, 'waiting for a manager to provide the image');
-    for (let attempt = 0; ; attempt++) {
-      const { localImage, transfer } = await this.#fetchFromPeer(reference, signal);
-      if (localImage !== undefined) return;
-      const delayMs = TRANSFER_RETRY_DELAYS_MS[attempt];
+    const delaysMs = [...TRANSFER_RETRY_DELAYS_MS];
+    let outageEndsAt = Number.NEGATIVE_INFINITY;
+    let transfer: string | undefined;
+    for (;;) {
+      const outcome = await this.#fetchFromPeer(reference, signal);
+      if (outcome.localImage !== undefined) return;
+      transfer = outcome.transfer ?? transfer;
+      if (outcome.hasCopiedData) outageEndsAt = clock.now() + SOURCE_OUTAGE_MS;
+      const awaitsSource = !outcome.hasCopiedData && clock.now() < outageEndsAt;
+      const delayMs = awaitsSource ? SOURCE_POLL_MS : delaysMs.shift();
       if (transfer === undefined || delayMs === undefined)
         throw agentError('no-such-image', { image: reference, transfer });
       this.#progress.publish(reference, `retrying the transfer of the image ${transfer}`);
-      await sleep(this.#options.clock, delayMs, signal);
+      await sleep(clock, delayMs, signal);
     }
   }
 
@@ -360,20 +379,29 @@ export class ImagePuller {
   async #fetchFromPeer(reference: string, signal: AbortSignal): Promise<FetchOutcome> {
     const { clock } = this.#options;
     const limit = { what: `fetching ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };
-    const { isAvailable, id, failure } = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
+    const attempt = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
+    const { isAvailable, id, failure, hasCopiedData } = attempt;
     if (id !== undefined && id !== parseImageId(reference)) this.#engineIds.set(reference, id);
-    return { localImage: isAvailable ? await this.#find(reference, signal) : undefined, transfer: failure?.message };
+    const localImage = isAvailable ? await this.#find(reference, signal) : undefined;
+    return { localImage, transfer: failure?.message, hasCopiedData };
   }
 
-  #sharedFetch(reference: string): Promise<PeerFetchResult> {
+  #sharedFetch(reference: string): Promise<FetchAttempt> {
     const { fetch } = this.#options;
     // A digest reference can only be resolved by a registry.
-    if (fetch === undefined || reference.includes('@')) return Promise.resolve({ isAvailable: false });
+    if (fetch === undefined || reference.includes('@'))
+      return Promise.resolve({ isAvailable: false, hasCopiedData: false });
     const existing = this.#fetches.get(reference);
     if (existing !== undefined) return existing;
     const { signal } = this.#closing;
-    const onProgress: OnCopyProgress = (...bytes) => this.#progress.publish(reference, describeCopy(...bytes));
-    const fetched = this.#fetching.run(() => this.#track(fetch(reference, signal, onProgress)), signal);
+    let hasCopiedData = false;
+    const onProgress: OnCopyProgress = (copiedBytes, totalBytes) => {
+      hasCopiedData ||= copiedBytes > 0;
+      this.#progress.publish(reference, describeCopy(copiedBytes, totalBytes));
+    };
+    const fetched = this.#fetching
+      .run(() => this.#track(fetch(reference, signal, onProgress)), signal)
+      .then((result) => ({ ...result, hasCopiedData }));
     this.#fetches.set(reference, fetched);
     const forget = () => void this.#fetches.delete(reference);
     fetched.then(forget, forget);
