@@ -19,9 +19,6 @@ import { ProbeTracker } from './tracker.ts';
 export const PORT_TIMEOUT_MS = 2_000;
 const INTERVAL_MS = 2_000;
 const FAILURE_THRESHOLD = 3;
-/** Most servers open their port soon after the start, so it is checked more often at first. */
-const FAST_INTERVAL_MS = 200;
-const FAST_PERIOD_MS = 3_000;
 /** How long a task that need not open all its ports waits for the others after the first one, in milliseconds. */
 const OTHER_PORTS_WAIT_MS = 30_000;
 /** How long a starting task waits if the node cannot check its ports, in milliseconds. It then starts unchecked. */
@@ -86,9 +83,7 @@ export class PortTracker {
 
   /** Returns the time until the next round of connections, in milliseconds. */
   delayMs(now: Instant): number {
-    const isWaiting = this.#check.ports.some((port) => !this.#status.Open.includes(port));
-    if (isWaiting && now < this.#startedAt + FAST_PERIOD_MS) return FAST_INTERVAL_MS;
-    return Math.min(...Array.from(this.#ports.values(), ({ tracker }) => tracker.delayMs));
+    return Math.min(...Array.from(this.#ports.values(), ({ tracker }) => tracker.delayMs(now)));
   }
 
   /** The protocol is checked only until it is confirmed, because a server that is slow to respond must keep its requests. */

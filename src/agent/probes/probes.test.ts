@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
 import { isReady, probeProblem, type TaskStatus } from '../../model/index.ts';
 import type { ProbeResult } from '../dependencies.ts';
+import { ProbeTracker } from './tracker.ts';
 
 const OK: ProbeResult = { outcome: 'success', message: 'HTTP status 200' };
 const BUSY: ProbeResult = { outcome: 'failure', message: 'HTTP status 503' };
@@ -38,6 +39,18 @@ test('a task starts until it is first ready, however long that takes', async () 
   await answer(OK, 1_000);
   expect(isReady(status())).toBe(true);
   expect(world.manager.statuses.filter((report) => report.status.State === 'running')).toHaveLength(1);
+});
+
+test('a starting task is probed early, and less often the longer it takes', () => {
+  const thresholds = { failureThreshold: 1, successThreshold: 2 };
+  const tracker = new ProbeTracker({ kind: 'Readiness', intervalMs: 5_000, startPeriodMs: 0, ...thresholds }, 0);
+  expect(tracker.record(BUSY, 0)?.State).toBe('pending');
+  expect([0, 2_000, 60_000].map((now) => tracker.delayMs(now))).toEqual([100, 500, 1_000]);
+  // Successes in quick succession would defeat the purpose of their threshold.
+  tracker.record(OK, 100);
+  expect(tracker.delayMs(100)).toBe(1_000);
+  tracker.record(OK, 1_100);
+  expect(tracker.delayMs(1_100)).toBe(5_000);
 });
 
 test('a task loses and regains its readiness at the thresholds, and keeps running', async () => {

@@ -19,8 +19,7 @@ import { ProbeTracker } from './tracker.ts';
 
 /** How long a new task may take to respond, in milliseconds. Many applications fill their caches in the first request. */
 const RESPONSE_TIMEOUT_MS = 30_000;
-/** The check starts at the shorter interval, and slows down to the longer one. In milliseconds. */
-const MIN_INTERVAL_MS = 100;
+/** The longest pause between two rounds, in milliseconds. */
 const MAX_INTERVAL_MS = 1_000;
 
 /** A running task that can be probed. */
@@ -64,7 +63,6 @@ export class ReleaseCheckRunner {
   readonly #prober: Prober;
   readonly #task: ProbedTask;
   readonly #check: ReleaseCheck;
-  readonly #startedAt: Instant;
   readonly #tracker: ProbeTracker;
   /** Since when the node has been unable to run the probes. */
   #brokenSince: Instant | undefined;
@@ -73,7 +71,6 @@ export class ReleaseCheckRunner {
     this.#prober = prober;
     this.#task = task;
     this.#check = check;
-    this.#startedAt = now;
     const thresholds = { failureThreshold: 1, successThreshold: 1 };
     this.#tracker = new ProbeTracker(
       { kind: 'Readiness', intervalMs: MAX_INTERVAL_MS, startPeriodMs: 0, ...thresholds },
@@ -81,9 +78,9 @@ export class ReleaseCheckRunner {
     );
   }
 
-  /** Returns the time until the next round, in milliseconds. It adds at most a quarter to the time that the task takes to start. */
+  /** Returns the time until the next round, in milliseconds. */
   delayMs(now: Instant): number {
-    return Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, (now - this.#startedAt) / 4));
+    return this.#tracker.delayMs(now);
   }
 
   /** Runs one round of probes, and returns the first result that is not a success. It never rejects. */

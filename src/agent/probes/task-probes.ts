@@ -166,7 +166,7 @@ export class TaskProbes {
       cancelTimer = this.#schedule(tracker.delayMs(clock.now()), run);
       if (changed !== undefined) onStatus('Ports', changed);
     };
-    let cancelTimer = this.#schedule(random.below(tracker.delayMs(clock.now())), run);
+    let cancelTimer = this.#schedule(random.below(Math.ceil(tracker.delayMs(clock.now()))), run);
     return () => {
       isStopped = true;
       cancelTimer();
@@ -197,11 +197,11 @@ export class TaskProbes {
       if (isStopped) return;
       this.#counts[kind][result.outcome]++;
       const changed = isExcused ? undefined : tracker.record(result, clock.now());
-      cancelTimer = this.#schedule(tracker.delayMs, run);
+      cancelTimer = this.#schedule(tracker.delayMs(clock.now()), run);
       if (changed !== undefined) onStatus(kind, changed);
     };
     // The random delay spreads the probes of all tasks over their interval when the daemon restarts.
-    let cancelTimer = this.#schedule(random.below(Math.ceil(tracker.delayMs)), run);
+    let cancelTimer = this.#schedule(random.below(Math.ceil(tracker.delayMs(clock.now()))), run);
     return () => {
       isStopped = true;
       cancelTimer();

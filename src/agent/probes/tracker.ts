@@ -19,8 +19,9 @@ const MESSAGE_BACKOFF: BackoffPolicy = { initialMs: 1_000, maxMs: 120_000 };
 const STABLE_MS = 600_000;
 /** A probe also cannot run just after its container has exited, which is not worth a report. */
 const ERROR_THRESHOLD = 3;
-/** The longest interval of a readiness probe that has not passed yet, in milliseconds. It keeps updates fast. */
-const START_INTERVAL_MS = 1_000;
+/** A readiness probe that has not passed yet starts at the shorter interval, and slows down to the longer one. In milliseconds. */
+const MIN_START_INTERVAL_MS = 100;
+const MAX_START_INTERVAL_MS = 1_000;
 
 export const PENDING: ProbeStatus = { State: 'pending', Message: 'no result yet' };
 
@@ -58,11 +59,18 @@ export class ProbeTracker {
     this.#changedAt = now;
   }
 
-  /** The time until the next probe, in milliseconds. */
-  get delayMs(): number {
+  /**
+   * Returns the time until the next probe, in milliseconds. A task that has never been ready is probed early, so that
+   * the wait adds at most a quarter to the time that it takes to start. Its failures count toward no threshold.
+   */
+  delayMs(now: Instant): number {
     const { kind, intervalMs } = this.#probe;
     const isStarting = kind === 'Readiness' && this.#status.State === 'pending';
-    return isStarting ? Math.min(intervalMs, START_INTERVAL_MS) : intervalMs;
+    if (!isStarting) return intervalMs;
+    // Successes and errors do count toward thresholds, which would mean little if they were reached within moments.
+    const isCounting = this.#successes > 0 || this.#errors > 0;
+    const earlyMs = isCounting ? MAX_START_INTERVAL_MS : Math.max(MIN_START_INTERVAL_MS, (now - this.#startedAt) / 4);
+    return Math.min(intervalMs, MAX_START_INTERVAL_MS, earlyMs);
   }
 
   /** Records a result, and returns the new status if it must be reported. */

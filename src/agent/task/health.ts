@@ -1,4 +1,4 @@
-import type { ContainerInspect, Engine } from '../../engine/index.ts';
+import type { ContainerInspect } from '../../engine/index.ts';
 import {
   commandFailure,
   formatDuration,
@@ -6,6 +6,7 @@ import {
   type Integer,
   msToNanos,
   nanosToMs,
+  UNLIMITED_START_MS,
 } from '../../model/index.ts';
 
 /** The health check state that the agent needs. */
@@ -23,7 +24,8 @@ export interface HealthInfo {
 /** The settings with which the agent can run a container's health check itself. */
 export interface StartupCheck {
   readonly command: readonly string[];
-  readonly startIntervalMs: number;
+  /** Undefined unless the user has chosen one. The checks then start early and back off. */
+  readonly startIntervalMs: number | undefined;
   readonly intervalMs: number;
   readonly timeoutMs: number;
   readonly retries: number;
@@ -43,20 +45,9 @@ const HEALTH_TIMEOUT_MARGIN_MS = 30_000;
 /** Maximum length of check output in a task status, in characters. The status is sent to the managers. */
 const MAX_OUTPUT_CHARACTERS = 300;
 
-/** The Engine API has no value for an unlimited start period. This one is still a safe integer in nanoseconds. */
-const UNLIMITED_START_MS = 100 * 86_400_000;
-const START_INTERVAL_MS = 2_000;
-
 /** Returns a check whose failures count only after its first success. The engine takes the missing fields from the image. */
-export function withUnlimitedStart(check: Healthcheck, engine: Engine['kind']): Healthcheck {
-  if (check.Test?.[0] === 'NONE') return check;
-  const unlimited = { ...check, StartPeriod: msToNanos(UNLIMITED_START_MS) };
-  // Docker has a start interval only from version 25 on, so `TaskCommands` runs the early checks there.
-  return engine === 'docker' ? unlimited : { ...unlimited, StartInterval: msToNanos(startIntervalMs(check)) };
-}
-
-function startIntervalMs(check: Healthcheck): number {
-  return milliseconds(check.StartInterval) || Math.min(START_INTERVAL_MS, durationMs(check, 'Interval'));
+export function withUnlimitedStart(check: Healthcheck): Healthcheck {
+  return check.Test?.[0] === 'NONE' ? check : { ...check, StartPeriod: msToNanos(UNLIMITED_START_MS) };
 }
 
 function toStartupCheck(check: Healthcheck, shell: unknown): StartupCheck {
@@ -64,7 +55,7 @@ function toStartupCheck(check: Healthcheck, shell: unknown): StartupCheck {
   const prefix = Array.isArray(shell) && shell.length > 0 ? shell.map(String) : ['/bin/sh', '-c'];
   return {
     command: kind === 'CMD-SHELL' ? [...prefix, ...args] : args,
-    startIntervalMs: startIntervalMs(check),
+    startIntervalMs: milliseconds(check.StartInterval) || undefined,
     intervalMs: durationMs(check, 'Interval'),
     timeoutMs: durationMs(check, 'Timeout'),
     retries: retriesOf(check),

@@ -304,7 +304,7 @@ export class StepRunner {
 
   #withStartup({ ServiceLabels }: TaskTemplate, create: ContainerCreate): ContainerCreate {
     if (!hasComposeStartup({ Labels: ServiceLabels })) return create;
-    return { ...create, Healthcheck: withUnlimitedStart(create.Healthcheck ?? {}, this.#options.engine.kind) };
+    return { ...create, Healthcheck: withUnlimitedStart(create.Healthcheck ?? {}) };
   }
 
   #withDevices({ GenericResources = [] }: AssignedTask, create: ContainerCreate): ContainerWithDevices {

@@ -47,6 +47,13 @@ test('failed checks count only after the first success, even if the engine never
   expect(await after(110)).toMatchObject({ State: 'failed', ErrReason: 'exit-unhealthy' });
 });
 
+test('the first health check does not wait for a fixed time', async () => {
+  const { world, ran } = await start({ healthyAfterMs: 1e9 });
+  while (world.running().length === 0) await world.advance(10);
+  await world.advance(200);
+  expect(ran).toEqual(['check']);
+});
+
 test.each([
   ['without a check', {}, 'completed'],
   ['that was never healthy', { healthyAfterMs: 1e9 }, 'completed'],

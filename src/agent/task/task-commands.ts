@@ -1,5 +1,11 @@
 import { type Clock, maskPasswords, messageOf, sleep } from '../../base/index.ts';
-import { type ContainerCommand, type ContainerId, commandFailure, type TaskId } from '../../model/index.ts';
+import {
+  type ContainerCommand,
+  type ContainerId,
+  commandFailure,
+  earlyCheckDelayMs,
+  type TaskId,
+} from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog, Exec } from '../dependencies.ts';
 import { truncateError } from './container-info.ts';
@@ -82,13 +88,16 @@ export class TaskCommands {
 
   /** The checks continue after a success, because the engine counts no failure until one of its own checks has passed. */
   async #checkHealth({ id, signal, onEvent }: Run, check: StartupCheck): Promise<void> {
+    const { clock } = this.#options;
     const passesAfter = async (delayMs: number) => {
-      await sleep(this.#options.clock, delayMs, signal);
+      await sleep(clock, delayMs, signal);
       signal.throwIfAborted();
       return (await this.#attempt(id, [{ Cmd: check.command }], check.timeoutMs, signal)) === undefined;
     };
+    const startedAt = clock.now();
+    const startDelayMs = () => check.startIntervalMs ?? earlyCheckDelayMs(clock.now() - startedAt, check.intervalMs);
     let isHealthy = false;
-    while (!isHealthy) isHealthy = await passesAfter(check.startIntervalMs);
+    while (!isHealthy) isHealthy = await passesAfter(startDelayMs());
     onEvent({ kind: 'healthChecked', health: 'healthy' });
     let failures = 0;
     while (failures < check.retries) failures = (await passesAfter(check.intervalMs)) ? 0 : failures + 1;

@@ -186,6 +186,26 @@ export function hasComposeStartup(spec: { readonly Labels?: Labels | undefined }
   return labelValue(spec, 'ruche.startup') === 'compose';
 }
 
+/**
+ * The start period of a health check whose failures count only after its first success, in milliseconds. The Engine API
+ * has no value for an unlimited period. This one is 100 days, which is still a safe integer in nanoseconds.
+ */
+export const UNLIMITED_START_MS = 100 * 86_400_000;
+
+const MIN_EARLY_CHECK_DELAY_MS = 100;
+const MAX_EARLY_CHECK_DELAY_MS = 2_000;
+
+/**
+ * Returns the delay before the next health check of a container that has not been healthy yet. The delay grows with the
+ * container's age, because each check starts a process, which takes CPU time from a program that is slow to start.
+ * It is safe only with `UNLIMITED_START_MS`, because the failures of early checks would otherwise use up the retries.
+ *
+ * @param intervalMs The check's regular interval, which the delay never exceeds. All times are in milliseconds.
+ */
+export function earlyCheckDelayMs(ageMs: number, intervalMs: number): number {
+  return Math.min(intervalMs, MAX_EARLY_CHECK_DELAY_MS, Math.max(MIN_EARLY_CHECK_DELAY_MS, ageMs / 2));
+}
+
 /** Reports whether a task has done the work of a service that may complete, so that it is not restarted. */
 export function hasCompleted(spec: { readonly Labels?: Labels | undefined }, { Status }: Task): boolean {
   return Status.State === 'complete' && Status.Reason === 'completed' && labelValue(spec, 'ruche.may-complete');

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { UNLIMITED_START_MS } from '../../../model/index.ts';
 import {
   applyProbeResult,
   effectiveHealthcheck,
@@ -46,7 +47,6 @@ test("prefers container settings, then image settings, then Docker's defaults, a
     intervalMs: 2_000,
     timeoutMs: 30_000,
     startPeriodMs: 0,
-    startIntervalMs: 2_000,
     retries: 9,
   });
   expect(healthPlan({ Image: 'i', Healthcheck: { StartInterval: 9 * SECOND_NS } }, image)?.startIntervalMs).toBe(9_000);
@@ -84,7 +84,24 @@ describe('applying a probe result', () => {
 });
 
 test('uses the start interval while the container is starting', () => {
-  expect(nextDelay(initialHealth, plan, true)).toBe(2_000);
-  expect(nextDelay(initialHealth, plan, false)).toBe(10_000);
-  expect(nextDelay({ ...initialHealth, Status: 'healthy' }, plan, true)).toBe(10_000);
+  expect(nextDelay(initialHealth, plan, 0)).toBe(2_000);
+  expect(nextDelay(initialHealth, plan, 1)).toBe(10_000);
+  expect(nextDelay({ ...initialHealth, Status: 'healthy' }, plan, 0)).toBe(10_000);
+});
+
+describe('without a start interval', () => {
+  const unlimited = { ...plan, startIntervalMs: undefined, startPeriodMs: UNLIMITED_START_MS };
+
+  test('checks early and backs off if the start period is unlimited', () => {
+    const delays = [0, 1_000, 60_000].map((ageMs) => nextDelay(initialHealth, unlimited, ageMs));
+    expect(delays).toEqual([100, 500, 2_000]);
+    expect(nextDelay(initialHealth, { ...unlimited, intervalMs: 300 }, 60_000)).toBe(300);
+    expect(nextDelay({ ...initialHealth, Status: 'healthy' }, unlimited, 0)).toBe(10_000);
+  });
+
+  test("keeps Docker's schedule if failures can make a starting container unhealthy", () => {
+    expect(nextDelay(initialHealth, { ...unlimited, startPeriodMs: 0 }, 0)).toBe(10_000);
+    expect(nextDelay(initialHealth, { ...unlimited, startPeriodMs: 60_000 }, 0)).toBe(5_000);
+    expect(nextDelay(initialHealth, { ...unlimited, startPeriodMs: 60_000, intervalMs: 300 }, 0)).toBe(300);
+  });
 });

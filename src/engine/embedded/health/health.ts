@@ -1,5 +1,5 @@
 import type { ImageRunConfig } from '../../../images/index.ts';
-import type { Healthcheck } from '../../../model/index.ts';
+import { earlyCheckDelayMs, type Healthcheck, UNLIMITED_START_MS } from '../../../model/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 
 export type HealthStatus = 'starting' | 'healthy' | 'unhealthy';
@@ -26,7 +26,8 @@ export interface HealthPlan {
   readonly intervalMs: number;
   readonly timeoutMs: number;
   readonly startPeriodMs: number;
-  readonly startIntervalMs: number;
+  /** Undefined unless the container or its image sets one. */
+  readonly startIntervalMs: number | undefined;
   readonly retries: number;
 }
 
@@ -59,14 +60,12 @@ export function healthPlan(create: ContainerCreate, image: ImageRunConfig): Heal
   const shell = image.Shell?.length ? image.Shell : ['/bin/sh', '-c'];
   const ms = (name: (typeof durations)[number], defaultMs: number): number =>
     Number(check[name] ?? 0) / NS_PER_MS || defaultMs;
-  const intervalMs = ms('Interval', defaults.intervalMs);
   return {
     command: kind === 'CMD-SHELL' ? [...shell, ...args] : args,
-    intervalMs,
+    intervalMs: ms('Interval', defaults.intervalMs),
     timeoutMs: ms('Timeout', defaults.timeoutMs),
     startPeriodMs: ms('StartPeriod', defaults.startPeriodMs),
-    // Docker defaults to 5 s even if the regular interval is shorter. Ruche uses the shorter of the two.
-    startIntervalMs: ms('StartInterval', Math.min(defaults.startIntervalMs, intervalMs)),
+    startIntervalMs: ms('StartInterval', 0) || undefined,
     retries: Math.max(0, Number(check.Retries ?? 0)) || defaults.retries,
   };
 }
@@ -87,7 +86,16 @@ export function applyProbeResult(
   return { Status: FailingStreak >= plan.retries ? 'unhealthy' : health.Status, FailingStreak, Log };
 }
 
-/** Returns the delay until the next check, in milliseconds. */
-export function nextDelay(health: Health, plan: HealthPlan, isStartPeriod: boolean): number {
-  return isStartPeriod && health.Status === 'starting' ? plan.startIntervalMs : plan.intervalMs;
+/**
+ * Returns the delay until the next check, in milliseconds.
+ *
+ * @param ageMs The time since the container has started.
+ */
+export function nextDelay(health: Health, plan: HealthPlan, ageMs: number): number {
+  const { intervalMs, startIntervalMs, startPeriodMs } = plan;
+  if (health.Status !== 'starting' || ageMs >= startPeriodMs) return intervalMs;
+  if (startIntervalMs !== undefined) return startIntervalMs;
+  if (startPeriodMs === UNLIMITED_START_MS) return earlyCheckDelayMs(ageMs, intervalMs);
+  // Docker defaults to 5 s even if the regular interval is shorter. Ruche uses the shorter of the two.
+  return Math.min(defaults.startIntervalMs, intervalMs);
 }

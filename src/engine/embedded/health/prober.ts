@@ -40,12 +40,12 @@ class HealthProber {
     this.#cancel();
   }
 
-  #isStartPeriod(): boolean {
-    return this.#context.clock.now() < this.#startedAtMs + this.#plan.startPeriodMs;
+  #ageMs(): number {
+    return this.#context.clock.now() - this.#startedAtMs;
   }
 
   #scheduleNext(): void {
-    const delay = nextDelay(this.#container.health ?? initialHealth, this.#plan, this.#isStartPeriod());
+    const delay = nextDelay(this.#container.health ?? initialHealth, this.#plan, this.#ageMs());
     this.#cancel = this.#context.clock.after(delay, () => {
       this.#check().catch((cause: unknown) =>
         this.#context.log.warn({ container: this.#container.record.id, cause }, 'failed to run health check'),
@@ -56,7 +56,7 @@ class HealthProber {
   async #check(): Promise<void> {
     // A paused container cannot respond, but that does not make it unhealthy.
     if (this.#container.isPaused) return this.#scheduleNext();
-    const isStartPeriod = this.#isStartPeriod();
+    const isStartPeriod = this.#ageMs() < this.#plan.startPeriodMs;
     const result = await this.#probe();
     if (this.#hasStopped || !this.#container.isRunning) return;
     const before = this.#container.health ?? initialHealth;
