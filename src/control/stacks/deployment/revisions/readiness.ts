@@ -122,15 +122,30 @@ function commonStage(
   const stage = stages.findLast((proposed) => countAt(replicas, proposed) >= desired) ?? 'pending';
   const missingPrimary = hasReached(stage, 'ready') ? describeMissingPrimary(view, service) : undefined;
   if (missingPrimary !== undefined) return { state: 'started', message: missingPrimary };
-  if (!hasReached(stage, 'ready') || isJob(service.Spec)) return { state: stage, ...describeWait(view, replicas) };
+  if (isJob(service.Spec)) return { state: stage, ...(describeWait(view, replicas) ?? describeRunningJob(replicas)) };
+  if (!hasReached(stage, 'ready')) return { state: stage, ...describeWait(view, replicas) };
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
   const isChanging = replicas.length > desired || isRolling(service);
-  if (stage !== 'settled' || isChanging) return { state: 'ready', message: 'checking that the tasks keep running' };
+  if (stage !== 'settled' || isChanging) return { state: 'ready', message: describeMonitoring(service) };
   const isRegrouping =
     hasGroupNode(service.Spec) && affinityViolations(view, service).some(({ obstacle }) => !obstacle);
   if (isRegrouping) return { state: 'ready', message: 'moving to the node of its group' };
   const isOneShot = replicas.some(({ state, task }) => state === 'completed' && hasCompleted(service.Spec, task));
   return { state: 'settled', ...(isOneShot && { message: 'it has completed, and is not restarted' }) };
+}
+
+/** Describes the monitor period. All replicas get traffic by then, so the user need not wait to try the release. */
+function describeMonitoring(service: Service): string {
+  const { Labels, EndpointSpec } = service.Spec;
+  const hasVisitors = hasHttpRoutes(Labels) || (EndpointSpec?.Ports ?? []).length > 0;
+  const tasks = isRolling(service) ? 'the new tasks' : 'the tasks';
+  return `${tasks} are ${hasVisitors ? 'already serving' : 'ready'}; checking that they keep running`;
+}
+
+/** Names a task of a job that is still running. If the deployment times out, it prints the log of that task. */
+function describeRunningJob(replicas: readonly ReplicaState[]): Pick<Readiness, 'message' | 'taskId'> | undefined {
+  const task = replicas.find(({ state }) => state === 'ready')?.task;
+  return task && { message: 'the job is still running', taskId: task.ID };
 }
 
 function countAt(replicas: readonly ReplicaState[], minimum: Stage): number {

@@ -336,6 +336,33 @@ test('a suspension stops the deadline, which starts again afterward', () => {
   expect(withProgressTime(running, { hasProgressed: false, isSuspended: false }, 9_000).ProgressAt).toBe(0);
 });
 
+test('reads the log of a job that is still running at the timeout', () => {
+  const world = deployedShop();
+  world.start([...shop(), job('seed', 'endless:1')], { TimeoutSeconds: 20 });
+  while (world.record.Failure === undefined) world.run(0.5);
+  world.run(2);
+  expect(world.record.Failure?.Message).toBe('no progress for 20 s: the job is still running');
+  const task = failureLogJob(() => expect.unreachable()).input(world.view, world.stack.ID);
+  expect(task?.ServiceID).toBe(world.named('seed').ID);
+});
+
+test.each([
+  [
+    'with a published port',
+    { EndpointSpec: { Ports: [{ TargetPort: 80, PublishMode: 'host' }] } } as const,
+    'the new tasks are already serving; checking that they keep running',
+  ],
+  ['without visitors', {}, 'the new tasks are ready; checking that they keep running'],
+])('announces the monitor period of a service %s only when all replicas are updated', (_name, spec, message) => {
+  const world = new StackWorld();
+  world.deploy([service('web', 'web:1', { ...replicas(3), ...spec })]);
+  world.start([service('web', 'web:2', { ...replicas(3), ...spec })]);
+  const entry = () => world.stack.Deployment.Services[0];
+  while (entry()?.State !== 'done' && entry()?.Message !== message) world.run(0.1);
+  expect(entry()).toMatchObject({ State: 'rolling', Ready: 3, Message: message });
+  expect(world.finish().State).toBe('succeeded');
+});
+
 test('keeps a failed task until its log is stored, and stores the log without control characters', () => {
   const world = deployedShop();
   const logs = failureLogJob(() => expect.unreachable());
