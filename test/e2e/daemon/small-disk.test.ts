@@ -96,5 +96,6 @@ test('the previous release can still be restored, and an expired one is refused 
   expect((await tryRuche('stack rollback shop 12 --yes')).stderr).toContain(`${RELEASES - 1}, ${RELEASES}`);
   await ruche('stack rollback shop --yes');
   await expect.poll(runningVersion).toBe(String(RELEASES - 1));
-  expect(await docker('node ls')).not.toContain('disk pressure');
+  // The oversized build has filled the disk for a moment, and the node reports its recovery only after its next checks.
+  await expect.poll(() => docker('node ls'), { timeout: 30_000 }).not.toContain('disk pressure');
 });

@@ -22,7 +22,7 @@ describe('RabbitMQ keeps a durable queue', { ...requiresBtrfs, ...requiresRestic
   let hostname: string;
   const { ruche, tryRuche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
 
-  async function deploy(stack: string, labels: object): Promise<void> {
+  async function deploy(stack: string, labels: object, ...flags: string[]): Promise<void> {
     const queue = {
       image: 'rabbitmq',
       restart: 'always',
@@ -36,15 +36,15 @@ describe('RabbitMQ keeps a durable queue', { ...requiresBtrfs, ...requiresRestic
     };
     const file = join(root, 'compose.yaml');
     writeFileSync(file, JSON.stringify({ name: stack, services: { queue }, volumes: { data: {} } }));
-    await ruche(`deploy --yes --pull never -f ${file}`);
+    await ruche(`deploy --yes --pull never -f ${file}`, flags);
   }
 
   const inside = (stack: string, script: string) => ruche(`exec ${stack}_queue sh -ec`, [script]);
 
   /** Takes the next message from the queue. */
   async function expectMessage(stack: string): Promise<void> {
-    expect(await inside(stack, 'amqp-get --queue orders')).toMatch(/^order \d$/);
     expect(await inside(stack, 'hostname')).toBe(hostname);
+    expect(await inside(stack, 'amqp-get --queue orders')).toMatch(/^order \d$/);
   }
 
   beforeAll(async () => {
@@ -93,7 +93,8 @@ describe('RabbitMQ keeps a durable queue', { ...requiresBtrfs, ...requiresRestic
 
   test('through the restore of a backup into another stack, which a snapshot can undo', async () => {
     await ruche('backup now shop_queue');
-    await deploy('copy', { 'ruche.volume.snapshots': '24h' });
+    // The node that has lost its power is still down, so the plan cannot rule out that it has this volume.
+    await deploy('copy', { 'ruche.volume.snapshots': '24h' }, '--allow-empty-volumes');
     const ownHostname = await inside('copy', 'hostname');
     expect(ownHostname).not.toBe(hostname);
     await ruche('volume snapshot create copy_queue');
