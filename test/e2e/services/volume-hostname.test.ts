@@ -64,6 +64,9 @@ describe('RabbitMQ keeps a durable queue', { ...requiresBtrfs, ...requiresRestic
     );
     // This client does not wait for confirmations.
     await inside('shop', 'until grep -rq "order 9" /var/lib/rabbitmq; do sleep 0.2; done');
+    // If RabbitMQ 3.10 is killed just after its first start, it sometimes loses a queue that is only in Mnesia's transaction log.
+    await inside('shop', 'rabbitmqctl eval "mnesia:dump_log()."');
+    await inside('shop', 'grep -q orders /var/lib/rabbitmq/mnesia/*/rabbit_durable_queue.DC*');
   }, LONG.timeout);
   afterAll(async () => {
     await swarm?.down();
