@@ -13,10 +13,10 @@ import {
   returnWithOlderDisk,
 } from './workload/failovers.ts';
 import {
-  CALM_MS,
   deadDiskOfSlowDatabase,
   deploymentBeforeThirdManager,
   OUTAGE_MS,
+  QUIET_MS,
   restartsDuringPartition,
   scriptedOutage,
 } from './workload/outages.ts';
@@ -120,7 +120,7 @@ describe('a failure that is not a dead machine', () => {
     expect(counts.get(`branch ${branch}`)).toBe(1);
   }
   const poolFault = (kind: 'poolDead' | 'poolReadOnly' | 'poolErrors', node: string, delayMs = 0): ScenarioEvent => ({
-    atMs: CALM_MS + delayMs,
+    atMs: QUIET_MS + delayMs,
     fault: { kind, node, forMs: 2 * OUTAGE_MS - delayMs },
   });
 
@@ -145,7 +145,7 @@ describe('a failure that is not a dead machine', () => {
     ['its label', undefined],
     ['the leader', deploymentBeforeThirdManager],
   ])('restarts during a partition do not extend a lease that a task has from %s', async (_origin, setUp) => {
-    const plan = scriptedOutage(restartsDuringPartition(CALM_MS, 'primary'), setUp);
+    const plan = scriptedOutage(restartsDuringPartition(QUIET_MS, 'primary'), setUp);
     await expectBranch(plan, 'promised failover after partition');
   });
 });

@@ -421,7 +421,7 @@ export class ActiveMember {
     return { tasks: examined, traffic: this.#proxy?.readRequests(trafficOf) ?? [] };
   }
 
-  /** Has any node run `examineLocally`. It works only on a manager. */
+  /** Calls `examineLocally` on the given node. It works only on a manager. */
   async examineNode(nodeId: NodeId, query: NodeQuery, signal: AbortSignal): Promise<NodeExamination> {
     if (nodeId === this.#member.nodeId) return await this.examineLocally(query);
     const node = this.manager?.view().get('node', nodeId);

@@ -20,10 +20,10 @@ import {
   returnWithOlderDisk,
 } from '../workload/failovers.ts';
 import {
-  CALM_MS,
   deadDiskOfSlowDatabase,
   deploymentBeforeThirdManager,
   OUTAGE_MS,
+  QUIET_MS,
   restartsDuringPartition,
   scriptedOutage,
 } from '../workload/outages.ts';
@@ -288,7 +288,7 @@ export const dataBugs: readonly Bug[] = [
         return () => uptimeMs() - startedAt;
       },
     }),
-    plan: scriptedOutage(restartsDuringPartition(CALM_MS, 'primary')),
+    plan: scriptedOutage(restartsDuringPartition(QUIET_MS, 'primary')),
     symptom: 'while its task still runs',
   },
   {
@@ -311,7 +311,7 @@ export const dataBugs: readonly Bug[] = [
       loops: (loops) => loops.map((loop) => (loop.name === 'leases' ? confirmingOwnGrants(loop) : loop)),
     }),
     plan: scriptedOutage(
-      [{ atMs: CALM_MS, fault: { kind: 'partition', node: 'primary', forMs: OUTAGE_MS } }],
+      [{ atMs: QUIET_MS, fault: { kind: 'partition', node: 'primary', forMs: OUTAGE_MS } }],
       deploymentBeforeThirdManager,
     ),
     symptom: 'while its task still runs',
@@ -324,7 +324,7 @@ export const dataBugs: readonly Bug[] = [
         return { ...message, description: { ...message.description, Internal } };
       },
     }),
-    plan: scriptedOutage([{ atMs: CALM_MS, fault: { kind: 'poolReadOnly', node: 'primary', forMs: OUTAGE_MS } }]),
+    plan: scriptedOutage([{ atMs: QUIET_MS, fault: { kind: 'poolReadOnly', node: 'primary', forMs: OUTAGE_MS } }]),
     symptom: 'has not failed over',
   },
   {

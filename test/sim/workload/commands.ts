@@ -23,7 +23,7 @@ import { DATA_STACK, findDataHost } from './data.ts';
 import { sendStackAction } from './stacks.ts';
 
 /** A user stops waiting for a deployment or a restore after this long. */
-const PATIENCE_MS = 40_000;
+const TIMEOUT_MS = 40_000;
 /** A request whose manager dies can still take effect for this long. */
 const LOST_REQUEST_MS = 30_000;
 /** The old tasks of a volume are told to stop within this time after the command that discards its data. */
@@ -190,7 +190,7 @@ async function changeStack(session: Session, action: StackAction): Promise<void>
 
 async function waitUntil({ server, api }: Session, condition: (view: View) => boolean): Promise<void> {
   for (let waitedMs = 0; !condition(server.manager.view()); waitedMs += 500) {
-    if (waitedMs >= PATIENCE_MS) throw userError('the user has stopped waiting');
+    if (waitedMs >= TIMEOUT_MS) throw userError('the user has stopped waiting');
     await sleep(api.clock, 500);
   }
 }
@@ -200,7 +200,7 @@ async function discarding({ world }: Session, names: readonly string[], send: ()
   const discardFor = (durationMs: number) => {
     for (const name of names) world.data.discardedUntil.set(name, world.timeline.now + ms(durationMs));
   };
-  discardFor(PATIENCE_MS + LOST_REQUEST_MS);
+  discardFor(TIMEOUT_MS + LOST_REQUEST_MS);
   await send();
   discardFor(STOP_DELAY_MS);
 }

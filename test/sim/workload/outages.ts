@@ -6,7 +6,7 @@ import { pick, randomBetween, randomStream, withProbability } from '../virtual/i
 import { deploymentWith, slowToStop } from './data.ts';
 
 /** Each outage follows a calm period, in which the standby gets a current copy again. */
-export const CALM_MS = 100_000;
+export const QUIET_MS = 100_000;
 export const OUTAGE_MS = 120_000;
 const POOL_FAULTS = ['poolDead', 'poolReadOnly', 'poolErrors', 'poolFull'] as const;
 
@@ -16,10 +16,10 @@ const deploymentAtStart: ScenarioEvent[] = [{ atMs: 500, stack: deployment }];
 /** The databases write entries only in a scenario with a data action. */
 const firstDataAction: ScenarioEvent = { atMs: 200, data: { kind: 'backup', host: '', slot: 1 } };
 
-/** Returns a plan with only these events, which should begin at `CALM_MS`. */
+/** Returns a plan with only these events, which should begin at `QUIET_MS`. */
 export function scriptedOutage(events: readonly ScenarioEvent[], setUp = deploymentAtStart): Plan {
   const workload = { ...outagesPlan.workload, hasOutages: false };
-  const faultPhaseMs = CALM_MS + 2 * OUTAGE_MS;
+  const faultPhaseMs = QUIET_MS + 2 * OUTAGE_MS;
   return {
     ...outagesPlan,
     name: 'scripted-outage',
@@ -32,7 +32,7 @@ export function scriptedOutage(events: readonly ScenarioEvent[], setUp = deploym
 /** The disk dies under a database that is slow to stop, so only the end of its lease stops it in time. */
 export function deadDiskOfSlowDatabase(): Plan {
   return scriptedOutage(
-    [{ atMs: CALM_MS, fault: { kind: 'poolDead', node: 'primary', forMs: OUTAGE_MS } }],
+    [{ atMs: QUIET_MS, fault: { kind: 'poolDead', node: 'primary', forMs: OUTAGE_MS } }],
     [{ atMs: 500, stack: deploymentWith({ ...database, params: slowToStop }) }],
   );
 }
@@ -67,7 +67,7 @@ export function generateOutages({ workload, faultPhaseMs }: SizedPlan, seed: num
     firstDataAction,
     ...(withProbability(random, 0.4) ? deploymentBeforeThirdManager : deploymentAtStart),
   ];
-  for (let atMs = CALM_MS; atMs + OUTAGE_MS <= faultPhaseMs; atMs += CALM_MS + OUTAGE_MS)
+  for (let atMs = QUIET_MS; atMs + OUTAGE_MS <= faultPhaseMs; atMs += QUIET_MS + OUTAGE_MS)
     events.push(...drawOutage(atMs, random));
   return events;
 }

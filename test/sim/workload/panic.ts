@@ -7,7 +7,7 @@ import { DATA_STACK, deploymentWith, LEDGER } from './data.ts';
 type Action = Omit<ScenarioEvent, 'atMs'>;
 
 /** Each episode begins with a calm period, in which the database and its standby recover from the previous one. */
-const CALM_MS = 90_000;
+const QUIET_MS = 90_000;
 const PANIC_MS = 130_000;
 const ADVICE_INTERVAL_MS = 15_000;
 /** Some problems appear only at the next check of a node, after the faults have ended. */
@@ -24,8 +24,8 @@ export function generatePanics({ workload, faultPhaseMs }: SizedPlan, workers: r
   // The first data action sets the repository.
   const events: ScenarioEvent[] = [{ atMs: 200, ...backup }];
 
-  for (let startMs = 500; startMs + CALM_MS + PANIC_MS <= faultPhaseMs + 500; startMs += CALM_MS + PANIC_MS) {
-    const outageMs = startMs + CALM_MS;
+  for (let startMs = 500; startMs + QUIET_MS + PANIC_MS <= faultPhaseMs + 500; startMs += QUIET_MS + PANIC_MS) {
+    const outageMs = startMs + QUIET_MS;
     events.push(
       ...adviceBetween(startMs, outageMs),
       ...[startMs, startMs + 30_000].map((atMs) => ({ atMs, ...deployment })),

@@ -12,7 +12,7 @@ import type { Document, LocalImages } from './local-images.ts';
 
 /** The body of `docker login` holds a user name, a password and tokens, which can be several KiB long. */
 const MAX_AUTH_BYTES = 256 * 1024;
-/** A client asks for up to 1,000 digests at a time. */
+/** A client sends up to 1,000 digests in one request. */
 const MAX_CHUNK_QUERY_BYTES = 128 * 1024;
 
 export function imageHandlers(images: LocalImages): EngineHandlers {

@@ -1,4 +1,4 @@
-/** The call with which a manager asks a node how its tasks respond, and how the requests of its proxy have ended. */
+/** The RPC with which a manager queries a node for the responses of its tasks, and for the recent requests of its proxy. */
 import * as Type from 'typebox';
 import {
   MAX_PROBE_MESSAGE,

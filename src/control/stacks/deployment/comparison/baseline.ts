@@ -43,7 +43,7 @@ export function isCompared(view: View, { action, desired }: ServiceChange): bool
   return hasFeatureLevel(view, LEVEL_0_6) && labelValue(desired.Spec, COMPARE_LABEL);
 }
 
-/** Returns what to ask the nodes about the running versions of the services that a deployment changes. */
+/** Returns the queries to the nodes about the running versions of the services that a deployment changes. */
 export function planBaselineExamination(view: View, changes: readonly ServiceChange[]): ExaminationPlan {
   const subjects = changes.flatMap((change) => {
     const { live, desired } = change;
@@ -160,7 +160,7 @@ export function readinessCheckOf(baseline: ReleaseBaseline | undefined, spec: Se
   return Requests.length > 0 && updatePolicy(spec).order === 'start-first' ? { Requests } : undefined;
 }
 
-/** Returns the line of a plan about how the new tasks of a service will be judged, such as `a new task must listen on a port`. */
+/** Returns the line of a plan about how the new tasks of a service will be checked, such as `a new task must listen on a port`. */
 export function describeChecks(
   change: ServiceChange,
   running: ServiceExamination | undefined,

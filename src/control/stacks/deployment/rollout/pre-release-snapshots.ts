@@ -200,7 +200,7 @@ function findViolation(view: View, preRelease: PreReleaseSnapshot): string | und
  *
  * The user has not defined that check, so failing it does not prove that the task has done no work. It may have become a
  * worker that has been processing a queue until the deadline. Only a task that has exited before it listened, or that
- * was started a moment ago, is known to have served nobody.
+ * was started a moment ago, is known to have served no request.
  */
 export function withoutSnapshotsOfWorkers(view: View, stack: StoredStack, now: Instant): StoredStack {
   const { Checkpoints } = stack.Deployment;

@@ -99,7 +99,7 @@ function dueSnapshot(view: View, stack: StoredStack | undefined): ReleaseSnapsho
 interface SnapshotInput {
   readonly snapshot: ReleaseSnapshot;
   /**
-   * The revision and `isBetweenTasks` identify the request, so that a late result cannot answer a newer request. A
+   * The revision and `isBetweenTasks` identify the request, so that a late result is not matched to a newer one. A
    * release takes one snapshot before it starts, and another between stopping a service's old task and starting its new one.
    */
   readonly revision: number;
