@@ -4,6 +4,7 @@ import { NetworkKernel, NetworkNamespaces } from '../../src/network/index.ts';
 import type { DesiredNetwork, LocalTask } from '../../src/network/plan/desired-state.ts';
 import { stripPrefixLength } from '../../src/network/plan/names.ts';
 import { planNode } from '../../src/network/plan/plan.ts';
+import { kernelNetlink } from '../../src/os/index.ts';
 import type { NetworkNamespace } from '../../test/support/network-namespace.ts';
 import { inParallel } from '../lifecycle/pool.ts';
 
@@ -38,8 +39,10 @@ export class BareNetworks {
   /** @param host The namespace that acts as the host. */
   constructor(host: NetworkNamespace, launcher: Launcher) {
     this.#host = host;
-    this.#namespaces = new NetworkNamespaces((file, args) => launcher.run(file, args, COMMAND_TIMEOUT_MS));
+    const netlink = kernelNetlink(`/run/netns/${host.name}`);
+    this.#namespaces = new NetworkNamespaces(netlink);
     this.#kernel = new NetworkKernel({
+      netlink,
       list: () => this.#namespaces.list(),
       isSandbox: (name) => name.startsWith(`${this.#owner}-net-`),
       run: async (command, input) => {
@@ -69,14 +72,14 @@ export class BareNetworks {
         hasDnsRoute: false,
       }));
       this.#endpoints.set(task, endpoints);
-      await this.#namespaces.create(namespace, AbortSignal.timeout(COMMAND_TIMEOUT_MS));
+      await this.#namespaces.create(namespace);
     });
   }
 
   /** Removes the namespaces of tasks. The next `apply` removes their rules. */
   async remove(tasks: readonly number[]): Promise<void> {
     await inParallel(tasks, NAMESPACE_CONCURRENCY, async (task) => {
-      await this.#namespaces.remove(this.#namespaceName(task), AbortSignal.timeout(COMMAND_TIMEOUT_MS));
+      await this.#namespaces.remove(this.#namespaceName(task));
       this.#endpoints.delete(task);
       this.serving.delete(task);
     });

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { type DesiredNetworks, flushStaleConnections, NetworkKernel, planNode } from '../../src/network/index.ts';
+import { kernelNetlink } from '../../src/os/index.ts';
 import { succeed } from '../../test/support/command.ts';
 import { BusyRecords, type BusyRecordsOptions } from '../../test/support/network/busy-records.ts';
 
@@ -19,6 +20,7 @@ export class BusyNode {
     this.#kernel = new NetworkKernel({
       run: ([program = '', ...args], input) =>
         succeed('nsenter', program === 'nsenter' ? args : [enterHost, program, ...args], { input }),
+      netlink: kernelNetlink(`/run/netns/${this.#prefix}`),
       list: () => readdir('/run/netns'),
       isSandbox: (name) => name.startsWith(`${this.#prefix}-net-`),
     });

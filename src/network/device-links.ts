@@ -63,7 +63,7 @@ export class DeviceLinks {
       gateways: routing === 'none' ? [] : pools.map(gatewayOf),
       ...(routing === 'replies' && { table: FIRST_TABLE + request.interface }),
     };
-    await this.#options.kernel.apply(deviceLinkStages({ namespace, name, driver, ...options, addresses, ...routes }));
+    await this.#options.kernel.apply(deviceLinkStages({ namespace, name, ...options, addresses, ...routes }));
   }
 
   /** Lists the addresses of all tasks of this daemon. Runs `ip` once per task, which takes about 1 ms. */

@@ -2,7 +2,7 @@
  * Container networking on one node. This package knows nothing about engines, services or the store.
  * - `NodeNetworks` is the entry point. `NetworkReconciler` applies its `NetworkState` whenever `ReconcileLoop` runs a pass.
  * - `plan/` is pure. It turns the desired state into a plan for the kernel, and diffs that against the actual state.
- * - `kernel/`, `firewall/` and `wireguard/` read and change the host with system tools, in batches.
+ * - `kernel/`, `firewall/` and `wireguard/` read and change the host in batches, through netlink and system tools.
  * - `peers/` detects unreachable nodes without the managers, and `resets/` ends the connections to their tasks.
  * - `netd/` is a process that outlives the daemon. It runs the DNS server (`dns/`) and binds published ports (`ports/`).
  */

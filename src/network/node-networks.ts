@@ -26,9 +26,6 @@ import { PortReservations } from './ports/reservations.ts';
 import { NetworkReconciler, type ReconcilerOptions } from './reconciler.ts';
 import { attachedNetworks, defaultBridgeAttachment, type TaskSandbox } from './task-sandbox.ts';
 
-/** Creating or removing a namespace takes milliseconds, so a command that reaches this timeout is stuck. */
-const NAMESPACE_TIMEOUT_MS = 10_000;
-
 /** How long a task waits for the routing mesh to give up one of its host ports, and how often it checks. */
 const INGRESS_RELEASE_TIMEOUT_MS = 10_000;
 const INGRESS_RELEASE_POLL_MS = 50;
@@ -223,7 +220,7 @@ export class NodeNetworks {
    * `device` names the task's end.
    */
   async createEngineLink(address: string, device: string): Promise<Omit<EngineLink, 'creation' | 'removal'>> {
-    const link = engineLink(this.#state.desired(), address, device, process.pid);
+    const link = engineLink(this.#state.desired(), address, device);
     if (link === undefined) throw networkError('task-address-unknown', { address });
     const { kernel } = this.#options;
     // A leftover link is rare, so it is removed only after a failure. The second attempt reports any other error.
@@ -294,7 +291,7 @@ export class NodeNetworks {
   async #createNamespace(id: TaskId): Promise<string> {
     const { kernel, namespaces, owner } = this.#options;
     const name = taskNamespace(owner, id);
-    const path = await namespaces.create(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
+    const path = await namespaces.create(name);
     kernel.markCreated(name);
     return path;
   }
@@ -302,7 +299,7 @@ export class NodeNetworks {
   async release(taskId: TaskId): Promise<void> {
     const { namespaces, owner } = this.#options;
     // The namespace is removed first, because that deletes all of its links in one step.
-    await namespaces.remove(taskNamespace(owner, taskId), AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
+    await namespaces.remove(taskNamespace(owner, taskId));
     await this.unpublish(taskId);
   }
 }

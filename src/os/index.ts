@@ -109,6 +109,9 @@ export { bindMountSync, makeSpecialFileSync, readAttributeSync, tryLock, waitFor
 export { attachMountSync, changeMountSync, cloneMountSync, mountSync } from './syscalls/mounts.ts';
 export { inNewNamespaces, withFileSystemId } from './syscalls/namespaces.ts';
 export { SystemCallError } from './syscalls/native.ts';
+export { kernelNetlink, type Netlink } from './syscalls/netlink.ts';
+export type { LinkKind, NetlinkRequest, NewLink } from './syscalls/netlink-requests.ts';
+export { NAMESPACE_DIRECTORY } from './syscalls/network-namespaces.ts';
 export { type FilterInstruction, NativeSocket, type SocketOptions } from './syscalls/socket.ts';
 export { Terminal } from './syscalls/terminal.ts';
 export { openInNetwork, readAttribute, readGenerations } from './syscalls/thread.ts';

@@ -16,7 +16,7 @@ import {
   planNode,
 } from '../../src/network/index.ts';
 import { type Item, textOf } from '../../src/network/plan/items.ts';
-import { systemClock } from '../../src/os/index.ts';
+import { kernelNetlink, systemClock } from '../../src/os/index.ts';
 import { type CommandResult, run, succeed, waitFor } from './command.ts';
 
 export const HOSTS = [1, 2, 3];
@@ -52,6 +52,7 @@ export class PlannedNodes {
         host,
         new NetworkKernel({
           run: (command, input) => this.#succeed(this.hostNamespace(host), command, input),
+          netlink: kernelNetlink(`/run/netns/${this.hostNamespace(host)}`),
           list: () => readdir('/run/netns'),
           isSandbox: (name) => name.startsWith(`${this.owner(host)}-net-`),
         }),
@@ -148,7 +149,7 @@ export class PlannedNodes {
       follow,
       followRules: (handlers) => followRules(handlers, hostPath),
       sysctls: kernelSysctls(hostPath),
-      run: (command, input) => this.#succeed(this.hostNamespace(host), command, input),
+      netlink: kernelNetlink(hostPath),
       clock: systemClock(),
       isMissingTask: () => false,
       log: { warn: (fields, event) => process.stderr.write(`${event}: ${JSON.stringify(fields)}\n`) },

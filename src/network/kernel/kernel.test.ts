@@ -1,15 +1,28 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { batchLines } from '../../../test/support/network/batches.ts';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import type { Item } from '../plan/items.ts';
 import { planNode } from '../plan/plan.ts';
 import { FAMILIES } from '../plan/rules.ts';
-import { NetworkKernel } from './kernel.ts';
+import { type KernelOptions, NetworkKernel } from './kernel.ts';
+
+/** Creates a kernel whose netlink requests also arrive at `run`, as text for a program named `netlink`. */
+function fakeKernel(
+  options: Omit<KernelOptions, 'netlink'>,
+  waitUntilUp: KernelOptions['netlink']['waitUntilUp'] = async () => undefined,
+) {
+  const apply: KernelOptions['netlink']['apply'] = async (namespace, requests) => {
+    const lines = batchLines({ program: 'netlink', requests });
+    await options.run(['netlink', namespace], lines.map((line) => `${line}\n`).join(''));
+  };
+  return new NetworkKernel({ ...options, netlink: { apply, waitUntilUp } });
+}
 
 test('links a task whose namespace appears during a change in the next change', async () => {
   const namespaces: string[] = [];
   let lines = '';
-  const kernel: NetworkKernel = new NetworkKernel({
+  const kernel: NetworkKernel = fakeKernel({
     run: async (_command, text) => {
       lines += text;
       if (text.includes('netns add')) {
@@ -30,7 +43,7 @@ test('links a task whose namespace appears during a change in the next change', 
 
 test('reads the state again if a namespace is removed during the read', async () => {
   const namespaces = ['r-net-demo', 'r-web1'];
-  const kernel = new NetworkKernel({
+  const kernel = fakeKernel({
     run: async (command) => {
       if (!command.includes('--net=/run/netns/r-net-demo') || command.at(-1) !== '-s') return '';
       namespaces.splice(0);
@@ -46,7 +59,7 @@ test('reads the state again if a namespace is removed during the read', async ()
 test('excludes an unreadable task namespace until the next full resync, without blocking others', async () => {
   const namespaces = ['r-web1'];
   let failures = Number.POSITIVE_INFINITY;
-  const kernel = new NetworkKernel({
+  const kernel = fakeKernel({
     run: async (command, text) => {
       if (text.includes('netns add r-net-demo')) namespaces.push('r-net-demo');
       if (command.includes('--net=/run/netns/r-web1') && failures-- > 0) throw new Error('too much output');
@@ -70,28 +83,23 @@ test('excludes an unreadable task namespace until the next full resync, without 
   expect(await excludedAfterReconcile()).toEqual(['r-web1']);
 });
 
-test.each([
-  [['UP'], 1],
-  [['UP', 'DOWN'], 2],
-])('waits until all links are up: %j', async (states, times) => {
-  const queries: string[] = [];
+test('waits for new links without delaying the reconciliation', async () => {
   const namespaces = ['r-web1'];
-  const kernel = new NetworkKernel({
-    run: async (command, text) => {
-      if (text.includes('netns add')) namespaces.push('r-net-demo');
-      if (!text.includes('link show dev')) return '';
-      queries.push(command.join(' '));
-      return states.map((state) => `7: eth0: <BROADCAST> mtu 1500 state ${state} mode DEFAULT`).join('\n');
-    },
-    list: async () => [...namespaces],
-    isSandbox: (name) => name.startsWith('r-net-'),
-  });
+  const taskLink = Promise.withResolvers<void>();
+  const run = async (_command: readonly string[], text: string) => {
+    if (text.includes('netns add')) namespaces.push('r-net-demo');
+    return '';
+  };
+  const kernel = fakeKernel(
+    { run, list: async () => [...namespaces], isSandbox: (name) => name.startsWith('r-net-') },
+    async (namespace) => (namespace === 'r-web1' ? taskLink.promise : undefined),
+  );
   await kernel.reconcile(planNode(demoDesiredState()));
   await kernel.reconcile(planNode(demoDesiredState(demoNetwork())));
-  await kernel.waitForLinksUp();
-  const inTask = queries.filter((command) => command.includes('r-web1'));
-  expect(inTask).toHaveLength(times);
-  expect(inTask[0]).toBe('nsenter --net=/run/netns/r-web1 ip -batch -');
+  const linksUp = kernel.waitForLinksUp().then(() => 'up');
+  expect(await Promise.race([linksUp, setImmediate('waiting')])).toBe('waiting');
+  taskLink.resolve();
+  expect(await linksUp).toBe('up');
 });
 
 test('leaves foreign objects in the host namespace alone', async () => {
@@ -99,7 +107,7 @@ test('leaves foreign objects in the host namespace alone', async () => {
   const routes = [{ dst: 'default', gateway: '192.0.2.9', dev: 'eth0' }];
   const outputs = [links, routes, [], [], []].map((output) => JSON.stringify(output));
   const changes: string[] = [];
-  const kernel = new NetworkKernel({
+  const kernel = fakeKernel({
     run: async (command, text) => {
       if (text.includes('ip -j')) return [...outputs, '', ...FAMILIES.map(() => '')].join('\n');
       changes.push(`${command.join(' ')}: ${text}`);
@@ -126,7 +134,7 @@ describe('a namespace that was not in any earlier plan', () => {
   function setUp(links: Map<string, readonly string[]>, onChange: (text: string) => void = () => undefined) {
     const changes: string[] = [];
     const reads: string[] = [];
-    const kernel = new NetworkKernel({
+    const kernel = fakeKernel({
       run: async (command, text) => {
         if (text.includes('ip -j')) {
           const namespace = /netns\/(\S+)/.exec(command.join(' '))?.[1] ?? '';
@@ -199,7 +207,7 @@ test('reads only the affected namespaces after a failed command, and limits conc
   const tasks = Array.from({ length: 50 }, (_, number) => `r-task${number}`);
   const reads: string[] = [];
   const commands = { running: 0, peak: 0, failuresLeft: 0 };
-  const kernel = new NetworkKernel({
+  const kernel = fakeKernel({
     run: async (command, text) => {
       commands.peak = Math.max(commands.peak, ++commands.running);
       await setImmediate();
@@ -219,13 +227,15 @@ test('reads only the affected namespaces after a failed command, and limits conc
   expect(new Set(reads)).toEqual(new Set(['r-task7']));
 });
 
-test('does not read the kernel again if a link has disappeared before its deletion', async () => {
-  const scripts: string[] = [];
+test('deletes the links of a sandbox as one group, and accepts that some have disappeared', async () => {
+  const deletions: unknown[] = [];
   const kernel = new NetworkKernel({
-    run: async (_command, text) => {
-      scripts.push(text);
-      if (text.includes('link delete')) throw new Error('Cannot find device "t1"');
-      return '';
+    run: async () => '',
+    netlink: {
+      apply: async (_namespace, requests, options) => {
+        if (options?.ignoresMissingLinks) deletions.push(batchLines({ program: 'netlink', requests }));
+      },
+      waitUntilUp: async () => undefined,
     },
     list: async () => ['r-net-demo'],
     isSandbox: (name) => name === 'r-net-demo',
@@ -237,7 +247,6 @@ test('does not read the kernel again if a link has disappeared before its deleti
     ]);
   await kernel.reconcile(planWith());
   await kernel.reconcile(planWith('t1', 't2'));
-  scripts.splice(0);
   await kernel.reconcile(planWith());
-  expect(scripts).toEqual(['link set dev t1 group 1\nlink set dev t2 group 1\nlink delete group 1\n']);
+  expect(deletions).toEqual([['link set dev t1 group 1', 'link set dev t2 group 1', 'link delete group 1']]);
 });

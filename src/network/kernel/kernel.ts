@@ -1,6 +1,7 @@
-import { messageOf, Semaphore } from '../../base/index.ts';
+import { Semaphore } from '../../base/index.ts';
+import type { Netlink } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
-import type { Batch } from '../plan/commands.ts';
+import type { Batch, ProgramBatch } from '../plan/commands.ts';
 import { DELETE_USED_FLOWS_SCRIPT } from '../plan/conntrack.ts';
 import {
   diffPlan,
@@ -47,6 +48,7 @@ const MAX_COMMANDS = 8;
 
 export interface KernelOptions {
   readonly run: RunWithInput;
+  readonly netlink: Pick<Netlink, 'apply' | 'waitUntilUp'>;
   /** Lists all named network namespaces on the host. */
   readonly list: () => Promise<readonly string[]>;
   /** Whether a namespace is a sandbox of this daemon. */
@@ -123,6 +125,7 @@ export class NetworkKernel {
       // Most likely a namespace was removed while it was being read.
       progress.failure = result.reason;
       progress.applied = undefined;
+      await this.#restoreSandboxFiles();
       return undefined;
     }
     if (round < ROUNDS_BEFORE_EXCLUSION) return result.value;
@@ -133,6 +136,15 @@ export class NetworkKernel {
     this.#excluded = this.#excluded.union(unconverged);
     progress.plan = without(progress.plan, unconverged);
     return { state: without(state, unconverged), unreadable };
+  }
+
+  /** A crash while a sandbox is created or removed can leave a file that is not a namespace, and cannot be read. */
+  async #restoreSandboxFiles(): Promise<void> {
+    const { isSandbox, list, netlink } = this.#options;
+    const sandboxes = (await list()).filter(isSandbox);
+    const requests = sandboxes.map((name) => ({ object: 'namespace', action: 'add', name }) as const);
+    // If this fails, so does the next read, whose error is reported.
+    await Promise.allSettled([netlink.apply(HOST_NAMESPACE, requests)]);
   }
 
   /** Applies the differences. Returns the part of the plan that is now in effect, unless another round is needed. */
@@ -275,7 +287,7 @@ export class NetworkKernel {
 
   /** Runs commands that are not part of the plan. Errors are ignored, because a namespace may have been removed. */
   async runAll(batches: readonly Batch[]): Promise<void> {
-    await Promise.allSettled(batches.map((batch) => this.#execute(commandLine(batch), batch.text)));
+    await Promise.allSettled(batches.map((batch) => this.#runBatch(batch, false)));
   }
 
   /**
@@ -301,17 +313,14 @@ export class NetworkKernel {
     // name.
     const isShared = ({ namespace = HOST_NAMESPACE }: Batch) =>
       namespace === HOST_NAMESPACE || this.#options.isSandbox(namespace);
-    const run = (batch: Batch) =>
-      batch.isDeletion
-        ? this.#deleteLinks(batch)
-        : this.#execute(commandLine(batch, isForced && isShared(batch)), batch.text);
+    const run = (batch: Batch) => this.#runBatch(batch, isForced && isShared(batch));
     const done = new Set<Batch>();
     const failures: unknown[] = [];
     for (const stage of stages) {
-      const waits = stage.filter(({ program }) => program === 'wait');
+      const waits = stage.filter((batch) => batch.program === 'wait');
       await Promise.all(
         stage
-          .filter((batch) => !waits.includes(batch))
+          .filter(({ program }) => program !== 'wait')
           .map((batch) =>
             run(batch).then(
               () => done.add(batch),
@@ -322,40 +331,27 @@ export class NetworkKernel {
       if (failures.length > 0 && !isForced) break;
       // Errors are ignored, because the link's namespace may have been removed.
       if (waits.length > 0)
-        this.#linksUp = Promise.allSettled([this.#linksUp, ...waits.map((batch) => this.#waitUntilUp(batch))]).then(
-          () => undefined,
-        );
+        this.#linksUp = Promise.allSettled([this.#linksUp, ...waits.map(run)]).then(() => undefined);
     }
     return { done, failures };
   }
 
-  /** A link disappears when the namespace of its peer is removed, which often happens at the same time. */
-  async #deleteLinks(batch: Batch): Promise<void> {
-    try {
-      await this.#execute(commandLine(batch, true), batch.text);
-    } catch (error) {
-      if (!/Cannot find device|No such device/.test(messageOf(error))) throw error;
-    }
+  async #runBatch(batch: Batch, isForced: boolean): Promise<void> {
+    const { netlink } = this.#options;
+    const { namespace = HOST_NAMESPACE } = batch;
+    if (batch.program === 'wait') return await netlink.waitUntilUp(namespace, batch.links);
+    // A link disappears when the namespace of its peer is removed, which often happens during its own deletion.
+    if (batch.program === 'netlink')
+      return await netlink.apply(namespace, batch.requests, {
+        isForced,
+        ignoresMissingLinks: batch.isDeletion === true,
+      });
+    await this.#execute(commandLine(batch), batch.text);
   }
 
   #execute(command: readonly string[], input: string): Promise<string> {
     return this.#commands.run(() => this.#options.run(command, input));
   }
-
-  /** Since Linux 6.8, querying a link refreshes its operational state, so the first query is usually enough. */
-  async #waitUntilUp(batch: Batch): Promise<void> {
-    const { run } = this.#options;
-    // The command fails if one of the links has been removed.
-    const states = await run(commandLine(batch), batch.text).catch(() => 'state UNKNOWN');
-    if (/state (?!UP )/.test(states))
-      await run(commandLine({ ...batch, program: 'sh' }), waitUntilUpScript(batch.text));
-  }
-}
-
-/** Returns a script that polls for up to 2 seconds until the links are up. Missing links are ignored. */
-function waitUntilUpScript(queries: string): string {
-  const states = `printf '%s' '${queries}' | ip -o -force -batch - 2> /dev/null`;
-  return `i=0; while ${states} | grep -qv 'state UP' && [ $i -lt 200 ]; do i=$((i+1)); sleep 0.01; done\n`;
 }
 
 /** Returns the namespaces in which the stages run commands, and those that leave the plan. */
@@ -404,15 +400,10 @@ export function inNamespace(namespace: string | undefined): readonly string[] {
   return namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
 }
 
-/** Returns the command line that reads a batch from stdin. With `isForced`, it continues after a line fails. */
-export function commandLine({ program, namespace }: Omit<Batch, 'text'>, isForced = false): readonly string[] {
+/** Returns the command line that reads a batch from stdin. */
+function commandLine({ program, namespace }: Omit<ProgramBatch, 'text'>): readonly string[] {
   const inside = inNamespace(namespace);
   switch (program) {
-    case 'ip':
-    case 'wait':
-    case 'bridge':
-      // `ip -n` would copy the mount table, which grows with the number of tasks.
-      return [...inside, program === 'wait' ? 'ip' : program, ...(isForced ? ['-force'] : []), '-batch', '-'];
     case 'nft':
       return [...inside, 'nft', '-f', '-'];
     case 'wg':

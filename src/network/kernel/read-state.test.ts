@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { batchLines } from '../../../test/support/network/batches.ts';
 import { diffPlan } from '../plan/diff.ts';
 import type { Item } from '../plan/items.ts';
 import { parseJsonList, parseState } from './read-state.ts';
@@ -18,7 +19,7 @@ function linesFor(planned: readonly Item[], entries: readonly object[]): readonl
   const text = ['[]', '[]', '[]', '[]', JSON.stringify([...entries, ...automaticEntries])].join('\n');
   const found = parseState({ text, planned, isManaged: () => true, knownRules: () => undefined });
   const stages = diffPlan(new Map([['sandbox', planned]]), new Map([['sandbox', found]]), () => true);
-  return stages.flat().flatMap((batch) => batch.text.trimEnd().split('\n'));
+  return stages.flat().flatMap(batchLines);
 }
 
 test('restores a forwarding item unless both the device and the bridge have its entry', () => {

@@ -12,6 +12,7 @@ async function setUp(missingTask?: string) {
   const clock = new ManualClock();
   const reports: (readonly string[] | undefined)[] = [];
   const monitors: ((chunk: Buffer) => void)[] = [];
+  const namespaceIds = new Map(['r-net-demo', 'r-web1'].entries());
   const watch = new KernelWatch({
     clock,
     log: { warn: () => undefined },
@@ -24,7 +25,9 @@ async function setUp(missingTask?: string) {
       return () => undefined;
     },
     sysctls: { has: () => false, open: async () => new Map() },
-    run: async () => '[{"nsid":0,"name":"r-net-demo"},{"nsid":1,"name":"r-web1"},{"nsid":2}]',
+    netlink: {
+      assignNamespaceIds: async (names) => new Map([...namespaceIds].filter(([, name]) => names.includes(name))),
+    },
     isMissingTask: (namespace) => namespace === missingTask,
     onDrift: (namespaces) => reports.push(namespaces),
   });
@@ -36,6 +39,7 @@ async function setUp(missingTask?: string) {
     clock,
     reports,
     rules,
+    namespaceIds,
     emit: (...lines: readonly string[]) => links(Buffer.from(`${lines.join('\n')}\n`)),
   };
 }
@@ -188,4 +192,16 @@ test('does not report the links that disappear with the namespace of a task that
   emit('[nsid 0]Deleted default via 169.254.255.1 dev eth0 onlink ');
   clock.advance(250);
   expect(reports).toEqual([['r-net-demo']]);
+});
+
+test('learns the new ID of a namespace that has left the plan and returned', async () => {
+  const { clock, emit, namespaceIds, reports, watch } = await setUp();
+  watch.expect(planNode(demoDesiredState()));
+  namespaceIds.delete(1);
+  namespaceIds.set(5, 'r-web1');
+  watch.expect(plan);
+  await watch.resume();
+  emit('[nsid 5]default via 10.0.1.77 dev eth0 onlink ');
+  await clock.advance(250);
+  expect(reports).toEqual([['r-web1']]);
 });

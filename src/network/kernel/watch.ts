@@ -1,4 +1,5 @@
 import { type Cancel, type Clock, LineBuffer, messageOf } from '../../base/index.ts';
+import type { Netlink } from '../../os/index.ts';
 import { linkedNamespaces, withoutLinks } from '../plan/diff.ts';
 import type { Item } from '../plan/items.ts';
 import { HOST_NAMESPACE } from '../plan/names.ts';
@@ -6,7 +7,6 @@ import type { NodePlan } from '../plan/plan.ts';
 import { DriftPoller } from './drift-poller.ts';
 import { expectedChanges, parseEvent } from './events.ts';
 import type { Follow, FollowHandlers } from './follow.ts';
-import type { RunWithInput } from './kernel.ts';
 import { detectForeignChanges } from './nft-events.ts';
 import type { Sysctls } from './sysctls.ts';
 
@@ -24,7 +24,7 @@ export interface KernelWatchOptions {
   readonly follow: Follow;
   readonly followRules: (handlers: FollowHandlers) => Cancel;
   readonly sysctls: Sysctls;
-  readonly run: RunWithInput;
+  readonly netlink: Pick<Netlink, 'assignNamespaceIds'>;
   readonly clock: Clock;
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
   /** Whether this is the namespace of a task, and it does not exist. Its links are then expected to be missing. */
@@ -64,6 +64,8 @@ export class KernelWatch {
   expect(plan: NodePlan): void {
     this.#plan = plan;
     this.#expected.clear();
+    // A namespace that returns to the plan may have been recreated, with a new ID.
+    this.#namespaces = new Map([...this.#namespaces].filter(([, name]) => plan.has(name)));
     this.#isChanging = true;
     this.#poller.expect(plan);
     if (this.#monitors.size > 0) return;
@@ -82,21 +84,16 @@ export class KernelWatch {
    * events.
    */
   async resume(): Promise<void> {
-    const { isMissingTask, run, log } = this.#options;
+    const { isMissingTask, netlink, log } = this.#options;
     this.#isChanging = false;
     this.#poller.resume();
     this.#scheduleReport();
     const registered = new Set([HOST_NAMESPACE, ...this.#namespaces.values()]);
-    const lines = [...this.#plan.keys()]
-      .filter((name) => !registered.has(name) && !isMissingTask(name))
-      .map((name) => `netns set ${name} auto\n`);
-    if (lines.length === 0) return;
+    const unregistered = [...this.#plan.keys()].filter((name) => !registered.has(name) && !isMissingTask(name));
+    if (unregistered.length === 0) return;
     try {
-      // `-force` skips namespaces that already have an ID or do not exist.
-      const script = 'ip -force -batch - 2> /dev/null; ip -j netns list-id';
-      // The output of `ip` is trusted.
-      const list = JSON.parse(await run(['sh', '-c', script], lines.join(''))) as readonly NamespaceIdEntry[];
-      this.#namespaces = new Map(list.flatMap(({ nsid, name }) => (name === undefined ? [] : [[nsid, name] as const])));
+      const assigned = await netlink.assignNamespaceIds(unregistered);
+      this.#namespaces = new Map([...this.#namespaces, ...assigned]);
     } catch (error) {
       log.warn({ error: messageOf(error) }, 'failed to assign namespace IDs; drift detection may be delayed');
     }
@@ -116,6 +113,7 @@ export class KernelWatch {
     this.#poller.close();
     for (const cancel of this.#monitors.values()) cancel();
     this.#monitors.clear();
+    this.#namespaces = new Map();
     this.#cancelReport?.();
     this.#cancelReport = undefined;
     this.#drifted.clear();
@@ -208,12 +206,6 @@ export class KernelWatch {
     this.#lostRules = lost === 'shared' ? 'everywhere' : undefined;
     this.#cancelReport = clock.after(MIN_REPORT_INTERVAL_MS, () => this.#report());
   }
-}
-
-/** An entry in the output of `ip netns list-id`. Unnamed namespaces have no `name`. */
-interface NamespaceIdEntry {
-  readonly nsid: number;
-  readonly name?: string;
 }
 
 function byLine(onLine: (line: string) => void): (chunk: Buffer) => void {

@@ -1,36 +1,68 @@
+import type { LinkKind, NetlinkRequest, NewLink } from '../../os/index.ts';
 import {
+  FALLBACK_METRIC,
   type Forwarding,
   type Item,
   type Link,
   type Peer,
   type Route,
   type Rules,
-  routeQualifiers,
-  type Sysctl,
   type Veth,
   type Wireguard,
 } from './items.ts';
-import { HOST_NAMESPACE } from './names.ts';
+import { HOST_NAMESPACE, isIpv4 } from './names.ts';
 import { tableName } from './rules.ts';
 
-/**
- * The input for one run of a command in one network namespace (by default, the host's). A `wait` batch changes nothing
- * and only polls links until they are up.
- *
- * An `sh` batch is a script, so it must not contain any value that another node has chosen.
- */
-export interface Batch {
-  readonly program: 'ip' | 'bridge' | 'nft' | 'wg' | 'conntrack' | 'conntrack-used' | 'sh' | 'wait';
+/** Changes that are applied in order, in one network namespace (by default, the host's). */
+export type Batch = ProgramBatch | NetlinkBatch | WaitBatch;
+
+/** The input for one run of a program. An `sh` batch is a script, so it must not contain any value that another node has chosen. */
+export interface ProgramBatch {
+  readonly program: 'nft' | 'wg' | 'conntrack' | 'conntrack-used' | 'sh';
   readonly namespace?: string;
   readonly text: string;
+}
+
+export interface NetlinkBatch {
+  readonly program: 'netlink';
+  readonly namespace?: string;
+  readonly requests: readonly NetlinkRequest[];
   /** Set for a batch that only deletes links. It is not an error if they have disappeared in the meantime. */
   readonly isDeletion?: true;
 }
 
+/** Changes nothing, and only waits until these links are up. */
+export interface WaitBatch {
+  readonly program: 'wait';
+  readonly namespace?: string;
+  readonly links: readonly string[];
+}
+
 /** Returns a list with one batch, or an empty list if there are no lines. */
-export function batch(program: Batch['program'], namespace: string, lines: readonly string[]): readonly Batch[] {
-  if (lines.length === 0) return [];
-  return [{ program, ...(namespace !== HOST_NAMESPACE && { namespace }), text: `${lines.join('\n')}\n` }];
+export function batch(
+  program: ProgramBatch['program'],
+  namespace: string,
+  lines: readonly string[],
+): readonly ProgramBatch[] {
+  return lines.length === 0 ? [] : [{ program, ...namespaceField(namespace), text: `${lines.join('\n')}\n` }];
+}
+
+/** Returns a list with one batch, or an empty list if there are no requests. */
+export function netlinkBatch(namespace: string, requests: readonly NetlinkRequest[]): readonly NetlinkBatch[] {
+  return requests.length === 0 ? [] : [{ program: 'netlink', ...namespaceField(namespace), requests }];
+}
+
+/**
+ * Returns the batch that waits for the veth ends among these links. The end that comes up first drops packets until the
+ * kernel updates its state, which can be late on a host that creates or removes many networks.
+ */
+export function waitBatch(namespace: string, newLinks: readonly Link[]): readonly WaitBatch[] {
+  const links = newLinks.filter(({ type }) => type === 'veth').map(({ name }) => name);
+  return links.length === 0 ? [] : [{ program: 'wait', ...namespaceField(namespace), links }];
+}
+
+function namespaceField(namespace: string): { readonly namespace?: string } {
+  return namespace === HOST_NAMESPACE ? {} : { namespace };
 }
 
 /** The device group of a sandbox's links that are about to be deleted. */
@@ -41,17 +73,39 @@ const DELETION_GROUP = 1;
  * deleted as one group. In other namespaces, the group could contain devices that are not Ruche's.
  */
 export function deleteLinksBatch(namespace: string, names: readonly string[], isSandbox: boolean): readonly Batch[] {
-  const lines =
-    isSandbox && names.length > 1
-      ? [...names.map((name) => `link set dev ${name} group ${DELETION_GROUP}`), `link delete group ${DELETION_GROUP}`]
-      : names.map((name) => `link delete ${name}`);
-  return batch('ip', namespace, lines).map((deletion) => ({ ...deletion, isDeletion: true }));
+  const requests = isSandbox && names.length > 1 ? deleteAsGroup(names) : names.map(deleteLink);
+  return netlinkBatch(namespace, requests).map((deletion) => ({ ...deletion, isDeletion: true }));
 }
 
-/** One line of a batch that runs in the item's namespace. */
-export interface Command {
-  readonly program: Batch['program'];
-  readonly line: string;
+function deleteLink(name: string): NetlinkRequest {
+  return { object: 'link', action: 'delete', name };
+}
+
+function deleteAsGroup(names: readonly string[]): readonly NetlinkRequest[] {
+  const group = DELETION_GROUP;
+  return [
+    ...names.map((name): NetlinkRequest => ({ object: 'link', action: 'set', link: { name, group } })),
+    { object: 'link', action: 'delete-group', group },
+  ];
+}
+
+/** One element of a batch: a netlink request, or a line of a program's input. */
+export type Command =
+  | NetlinkRequest
+  | { readonly object: 'line'; readonly program: 'nft' | 'wg' | 'sh'; readonly line: string };
+
+/** Returns the batches for commands in one namespace: one for each program, and one for all netlink requests. */
+export function batchesOf(namespace: string, commands: readonly Command[]): readonly Batch[] {
+  const requests = commands.filter((command) => command.object !== 'line');
+  const lines = commands.filter((command) => command.object === 'line');
+  const programBatches = [...Map.groupBy(lines, ({ program }) => program)].flatMap(([program, ofProgram]) =>
+    batch(
+      program,
+      namespace,
+      ofProgram.map(({ line }) => line),
+    ),
+  );
+  return [...netlinkBatch(namespace, requests), ...programBatches];
 }
 
 /**
@@ -59,7 +113,7 @@ export interface Command {
  * as a separate connection, so with the default 28,000 ports a few busy nodes would fill their conntrack tables. An
  * existing device keeps its range, because recreating it would interrupt the network.
  */
-const SOURCE_PORTS = '49152 49407';
+const SOURCE_PORTS = [49_152, 49_407] as const;
 
 /**
  * Returns the command that creates a link. It runs in the link's `creationNamespace`, because VXLAN and WireGuard
@@ -67,22 +121,19 @@ const SOURCE_PORTS = '49152 49407';
  * its peer creates it.
  */
 export function createLinkCommands(link: Link, namespace: string): readonly Command[] {
-  const add = `link add ${link.name}${netnsArgument(namespace)} ${linkAttributes(link)} type ${link.type}`;
+  const { name, mtu, mac } = link;
+  const add = (kind: LinkKind): readonly Command[] => [
+    { object: 'link', action: 'add', link: { name, namespace, mtu, mac }, kind },
+  ];
   switch (link.type) {
     case 'bridge':
-      return [ip(add)];
+      return add({ type: 'bridge' });
     case 'vxlan':
-      return [
-        ip(
-          `${add} id ${link.vxlanId} dstport ${link.port} srcport ${SOURCE_PORTS} local ${link.local} nolearning proxy`,
-        ),
-      ];
+      return add({ type: 'vxlan', id: link.vxlanId, port: link.port, sourcePorts: SOURCE_PORTS, local: link.local });
     case 'veth':
-      return link.peer === undefined
-        ? []
-        : [ip(`${add} peer name ${link.peer.name}${netnsArgument(link.peer.namespace)}`)];
+      return link.peer === undefined ? [] : add({ type: 'veth', peer: link.peer });
     case 'wireguard':
-      return [{ program: 'sh', line: createTunnelScript(link, namespace) }];
+      return [{ object: 'line', program: 'sh', line: createTunnelScript(link, namespace) }];
   }
 }
 
@@ -97,11 +148,10 @@ export function isBridgePort(link: Link): link is BridgePort {
  * Returns the command that creates a bridge port, attaches it and brings it up. It runs in the port's own namespace,
  * after the bridge has been created.
  *
- * @param peerAttributes Further arguments of `ip link add` for the other end, which stays down.
+ * @param peer The other end, which stays down.
  */
-export function createPortCommand({ name, mtu, master, peer }: BridgePort, peerAttributes = ''): Command {
-  const peerEnd = `peer name ${peer.name} netns ${peer.namespace} ${peerAttributes}`.trimEnd();
-  return ip(`link add ${name} mtu ${mtu} master ${master} up type veth ${peerEnd}`);
+export function createPortCommand({ name, mtu, master }: BridgePort, peer: NewLink): NetlinkRequest {
+  return { object: 'link', action: 'add', link: { name, mtu, master, isUp: true }, kind: { type: 'veth', peer } };
 }
 
 /** Returns the namespace in which the command that creates a link must run. */
@@ -109,65 +159,47 @@ export function creationNamespace(link: Link): string {
   return (link.type === 'vxlan' ? link.socketNamespace : undefined) ?? HOST_NAMESPACE;
 }
 
-function netnsArgument(namespace: string): string {
-  return namespace === HOST_NAMESPACE ? '' : ` netns ${namespace}`;
-}
-
-export function linkAttributes({ mtu, mac }: Link): string {
-  return mac === undefined ? `mtu ${mtu}` : `mtu ${mtu} address ${mac}`;
-}
-
 /** Returns the command that sets an existing link's attributes and brings it up. */
-export function configureLinkCommand(link: Link): Command {
-  const master = link.master === undefined ? '' : ` master ${link.master}`;
-  return ip(`link set dev ${link.name} ${linkAttributes(link)}${master} up`);
+export function configureLinkCommand({ name, mtu, mac, master }: Link): Command {
+  return { object: 'link', action: 'set', link: { name, mtu, mac, master, isUp: true } };
 }
 
 /** Returns the commands that create an item or replace one with the same key. */
 export function replaceCommands(item: Exclude<Item, Link | Rules | Peer>): readonly Command[] {
+  const action = 'replace';
   switch (item.kind) {
     case 'address':
-      // The address is unique, so IPv6 duplicate address detection is skipped.
-      return [ip(`address replace ${item.address} dev ${item.device}${item.address.includes(':') ? ' nodad' : ''}`)];
-    case 'route':
       return [
-        ip(
-          `route replace ${routeTarget(item)}${item.via === undefined ? '' : ` via ${item.via} onlink`} dev ${item.device}`,
-        ),
+        { object: 'address', action, device: item.device, address: item.address, isUnique: !isIpv4(item.address) },
       ];
+    case 'route':
+      return [{ object: 'route', action, ...routeKey(item), via: item.via, isOnLink: item.via !== undefined }];
     case 'neighbor':
-      return [ip(`neigh replace ${item.address} lladdr ${item.mac} dev ${item.device} nud permanent`)];
+      return [{ object: 'neighbor', action, device: item.device, address: item.address, mac: item.mac }];
     case 'forwarding':
-      return fdbCommands(item, 'replace', ' permanent', ' static');
+      return fdbCommands(item, action);
     case 'setting':
-      return [sysctlCommand(item)];
+      return [{ object: 'sysctl', name: item.name, value: item.value, ifEqualTo: item.kernelDefault }];
   }
 }
 
 /** Returns the commands that remove an item. Links are deleted separately, and sysctls keep their values. */
 export function removeCommands(item: Exclude<Item, Peer>): readonly Command[] {
+  const action = 'delete';
   switch (item.kind) {
     case 'address':
-      return [ip(`address delete ${item.address} dev ${item.device}`)];
+      return [{ object: 'address', action, device: item.device, address: item.address }];
     case 'route':
-      return [ip(`route delete ${routeTarget(item)} dev ${item.device}`)];
+      return [{ object: 'route', action, ...routeKey(item) }];
     case 'neighbor':
-      return [ip(`neigh delete ${item.address} dev ${item.device}`)];
+      return [{ object: 'neighbor', action, device: item.device, address: item.address }];
     case 'forwarding':
-      return fdbCommands(item, 'delete');
+      return fdbCommands(item, action);
     case 'rules':
-      return [{ program: 'nft', line: `delete table ${tableName(item.family)}` }];
+      return [{ object: 'line', program: 'nft', line: `delete table ${tableName(item.family)}` }];
     default:
       return [];
   }
-}
-
-/**
- * Returns the queries that wait for the veth ends among these links. The end that comes up first drops packets until
- * the kernel updates its state, which can be late on a host that creates or removes many networks.
- */
-export function waitCommands(links: readonly Link[]): readonly string[] {
-  return links.flatMap(({ type, name }) => (type === 'veth' ? `link show dev ${name}` : []));
 }
 
 /**
@@ -206,38 +238,19 @@ export function peerCommands(removed: readonly Peer[], added: readonly Peer[]): 
   return [...Map.groupBy(changes, ({ device }) => device)].flatMap(([device, all]) =>
     Array.from({ length: Math.ceil(all.length / PEERS_PER_COMMAND) }, (_, index): Command => {
       const chunk = all.slice(index * PEERS_PER_COMMAND, (index + 1) * PEERS_PER_COMMAND);
-      return { program: 'wg', line: `set ${device} ${chunk.map(({ text }) => text).join(' ')}` };
+      return { object: 'line', program: 'wg', line: `set ${device} ${chunk.map(({ text }) => text).join(' ')}` };
     }),
   );
 }
 
-function ip(line: string): Command {
-  return { program: 'ip', line };
-}
-
-/** `ip` would treat `default` as the IPv4 default route. */
-function routeTarget(route: Route): string {
-  const target = route.to === 'default' && route.family === 6 ? '::/0' : route.to;
-  return `${target}${routeQualifiers(route)}`;
+/** Returns the fields that select a route. */
+function routeKey({ family, to, device, table, isFallback }: Route) {
+  return { family, to, device, table, metric: isFallback ? FALLBACK_METRIC : undefined };
 }
 
 /** Returns the commands for both FDB entries. The bridge's selects the VXLAN device, and the device's the node. */
-function fdbCommands(
-  { mac, device, node, only }: Forwarding,
-  verb: string,
-  deviceFlags = '',
-  bridgeFlags = '',
-): readonly Command[] {
-  const entries = [
-    ...(only === 'bridge' ? [] : [`dst ${node} self${deviceFlags}`]),
-    ...(only === 'device' ? [] : [`master${bridgeFlags}`]),
-  ];
-  return entries.map((entry) => ({ program: 'bridge', line: `fdb ${verb} ${mac} dev ${device} ${entry}` }));
-}
-
-/** A sysctl that this kernel does not have is skipped. */
-function sysctlCommand({ name, value, kernelDefault }: Sysctl): Command {
-  const file = `/proc/sys/net/${name}`;
-  const isChosen = kernelDefault === undefined ? '' : ` || ! grep -qx ${kernelDefault} ${file}`;
-  return { program: 'sh', line: `[ ! -e ${file} ]${isChosen} || echo ${value} > ${file}` };
+function fdbCommands({ mac, device, node, only }: Forwarding, action: 'replace' | 'delete'): readonly Command[] {
+  const bridgeEntry = { object: 'fdb', action, device, mac } as const;
+  const deviceEntry = { ...bridgeEntry, destination: node };
+  return [...(only === 'bridge' ? [] : [deviceEntry]), ...(only === 'device' ? [] : [bridgeEntry])];
 }

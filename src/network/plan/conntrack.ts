@@ -1,4 +1,4 @@
-import { type Batch, batch } from './commands.ts';
+import { batch, type ProgramBatch } from './commands.ts';
 import type { DesiredNetwork, DesiredNetworks } from './desired-state.ts';
 import { changedElements } from './memoize.ts';
 import { familyOf, HOST_NAMESPACE, LINK_PREFIX, sandboxName, stripPrefixLength } from './names.ts';
@@ -10,7 +10,10 @@ import { uplinkAddresses } from './uplink.ts';
  * as packets arrive, even if it had no backend, so its entry is deleted to rebalance it. There is at most one
  * batch for each changed network and one for the host.
  */
-export function flushStaleConnections(before: DesiredNetworks | undefined, after: DesiredNetworks): readonly Batch[] {
+export function flushStaleConnections(
+  before: DesiredNetworks | undefined,
+  after: DesiredNetworks,
+): readonly ProgramBatch[] {
   const earlier = new Map(before?.networks.map((network) => [network.id, network]));
   const inSandboxes = after.networks.flatMap((network) => {
     const previous = earlier.get(network.id);
@@ -89,7 +92,7 @@ export const DELETE_USED_FLOWS_SCRIPT = `{ ${LIST_FLOWS}; } 2> /dev/null | awk '
  * Returns the batch that deletes flows. Each deletion scans the kernel's whole table. With several addresses, the
  * table is therefore listed first, and the addresses without flows are skipped.
  */
-function deleteFlows(namespace: string, flows: readonly Flows[]): readonly Batch[] {
+function deleteFlows(namespace: string, flows: readonly Flows[]): readonly ProgramBatch[] {
   const argumentsFor = ({ address, isUdpOnly }: Flows) =>
     `-D -f ${familyName(address)} -r ${address}${isUdpOnly ? ' -p udp' : ''}`;
   if (flows.length <= 1) return batch('conntrack', namespace, flows.map(argumentsFor));

@@ -8,16 +8,17 @@ import {
   parsePrefix,
   prefixSize,
 } from '../../model/index.ts';
+import type { NetlinkRequest } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
-import { type Batch, batch } from './commands.ts';
-import { familyOf, HOST_NAMESPACE, isIpv4, stripPrefixLength } from './names.ts';
+import { type Batch, deleteLinksBatch, netlinkBatch } from './commands.ts';
+import { familyOf, HOST_NAMESPACE, stripPrefixLength } from './names.ts';
 
 /** A task's macvlan or ipvlan link. Its traffic bypasses the host's network stack. */
 export interface DeviceLink {
   readonly namespace: string;
   /** The interface name in the task's namespace. */
   readonly name: string;
-  readonly driver: string;
+  readonly driver: 'macvlan' | 'ipvlan';
   readonly mode: string;
   readonly parent: string;
   /** The addresses in CIDR notation. */
@@ -35,49 +36,51 @@ export interface DeviceLink {
 export function deviceLinkStages(link: DeviceLink): readonly (readonly Batch[])[] {
   const { addresses, driver, mode, name, namespace, parent } = link;
   // An ipvlan link shares the MAC address of its parent.
-  const mac = driver === 'macvlan' ? ` address ${deriveMac(addresses)}` : '';
+  const mac = driver === 'macvlan' ? deriveMac(addresses) : undefined;
   return [
-    batch('sh', namespace, [`ip link delete ${name} 2> /dev/null || true`]),
-    batch('ip', HOST_NAMESPACE, [
-      `link add ${name} netns ${namespace} link ${parent}${mac} type ${driver} mode ${mode}`,
+    deleteLinksBatch(namespace, [name], false),
+    netlinkBatch(HOST_NAMESPACE, [
+      { object: 'link', action: 'add', link: { name, namespace, mac }, kind: { type: driver, parent, mode } },
     ]),
-    batch('ip', namespace, [
-      ...addresses.map((address) => `address add ${address} dev ${name}`),
-      `link set dev ${name} up`,
-      ...routeCommands(link),
+    netlinkBatch(namespace, [
+      ...addresses.map((address) => ({ object: 'address', action: 'add', device: name, address }) as const),
+      { object: 'link', action: 'set', link: { name, isUp: true } },
+      ...routeRequests(link),
+      ...policyRequests(link),
     ]),
-    batch('sh', namespace, policyCommands(link)),
-  ].filter((stage) => stage.length > 0);
+  ];
 }
 
-function routeCommands({ addresses, gateways, name, table }: DeviceLink): readonly string[] {
+function routeRequests({ addresses, gateways, name: device, table }: DeviceLink): readonly NetlinkRequest[] {
   if (gateways.length === 0) return [];
-  const where = table === undefined ? `dev ${name}` : `dev ${name} table ${table}`;
+  const route = { object: 'route', action: 'add', device, table } as const;
   const subnets = table === undefined ? [] : addresses.flatMap((cidr) => parsePrefix(cidr) ?? []).map(formatPrefix);
   const routers = [...Map.groupBy(gateways, familyOf).values()].flatMap((ofFamily) => ofFamily.slice(0, 1));
   return [
-    ...subnets.map((subnet) => `route add ${subnet} ${where}`),
-    ...routers.map((via) => `route add ${isIpv4(via) ? 'default' : '::/0'} via ${via} ${where}`),
+    ...subnets.map((to) => ({ ...route, family: familyOf(to), to })),
+    ...routers.map((via) => ({ ...route, family: familyOf(via), to: 'default', via })),
   ];
 }
 
 /** Returns the policy rules that make replies leave through the LAN on which the request arrived. */
-function policyCommands({ addresses, gateways, table }: DeviceLink): readonly string[] {
+function policyRequests({ addresses, gateways, table }: DeviceLink): readonly NetlinkRequest[] {
   if (table === undefined || gateways.length === 0) return [];
-  // A batch of `ip` has only one address family for rules. The node has formatted these addresses itself.
-  return addresses.map(
-    (cidr) => `ip -${familyOf(cidr)} rule add from ${stripPrefixLength(cidr)} table ${table} || exit`,
-  );
+  return addresses.map((cidr) => ({ object: 'rule', action: 'add', from: stripPrefixLength(cidr), table }));
 }
 
-const defaultModes: Readonly<Record<string, string>> = { macvlan: 'bridge', ipvlan: 'l2' };
+const DEFAULT_MODES = { macvlan: 'bridge', ipvlan: 'l2' } as const;
 
 /**
  * Returns the parent device and mode from a network's options, using Docker's option names. Other options are rejected
  * rather than silently ignored.
  */
-export function deviceOptions(driver: string, { Options = {} }: NetworkSettings): Pick<DeviceLink, 'mode' | 'parent'> {
-  const { parent = '', [`${driver}_mode`]: mode = defaultModes[driver] ?? '', ...others } = Options;
+export function deviceOptions(
+  driver: string,
+  { Options = {} }: NetworkSettings,
+): Pick<DeviceLink, 'driver' | 'mode' | 'parent'> {
+  if (driver !== 'macvlan' && driver !== 'ipvlan')
+    throw baseError('not-implemented', { what: `the network driver ${driver}` });
+  const { parent = '', [`${driver}_mode`]: mode = DEFAULT_MODES[driver], ...others } = Options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
     throw baseError('not-implemented', { what: `the option ${unknown} of ${driver} networks` });
@@ -86,7 +89,7 @@ export function deviceOptions(driver: string, { Options = {} }: NetworkSettings)
       throw networkError('network-settings-unusable', {
         reason: 'the parent device or mode is missing or invalid: specify it, for example with -o parent=eth0',
       });
-  return { mode, parent };
+  return { driver, mode, parent };
 }
 
 /** An IPAM pool: a subnet and the part of it that is allocatable. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { batchLines } from '../../../test/support/network/batches.ts';
 import { demoDesiredState, demoNetwork, taskId } from '../../../test/support/network/plan.ts';
 import type { TaskId } from '../../model/index.ts';
 import { diffPlan, type NodeState, withoutLinks } from './diff.ts';
@@ -12,11 +13,8 @@ const isSandbox = (name: string) => name.startsWith('r-net-');
 const plan = planNode(demoDesiredState(demoNetwork()));
 const diffLines = (state: NodeState, desired: NodePlan = plan) =>
   diffPlan(desired, state, isSandbox).map((stage) =>
-    stage.flatMap(({ program, namespace = 'machine', text }) =>
-      text
-        .trimEnd()
-        .split('\n')
-        .map((line) => `${namespace} ${program}: ${line}`),
+    stage.flatMap((batch) =>
+      batchLines(batch).map((line) => `${batch.namespace ?? 'machine'} ${batch.program}: ${line}`),
     ),
   );
 /** Returns the state after the plan is applied, without the items that match `isMissing`. */
@@ -30,43 +28,43 @@ test('creates everything in stages, with load balancers last', () => {
   expect(diffLines(new Map([HOST_NAMESPACE, 'r-web1'].map((name) => [name, []])))).toMatchInlineSnapshot(`
     [
       [
-        "machine ip: netns add r-net-demo",
+        "machine netlink: netns add r-net-demo",
       ],
       [
-        "machine ip: link add vx0 netns r-net-demo mtu 1450 type vxlan id 4097 dstport 4789 srcport 49152 49407 local 192.0.2.1 nolearning proxy",
-        "machine ip: link add tweb1 netns r-net-demo mtu 1450 type veth peer name eth0 netns r-web1",
-        "machine ip: link add br0 netns r-net-demo mtu 1450 address 02:42:0a:00:01:02 type bridge",
-        "machine ip: link add gw netns r-net-demo mtu 1500 address 02:42:a9:fe:ff:02 type veth peer name ruche.demo",
+        "machine netlink: link add vx0 netns r-net-demo mtu 1450 type vxlan id 4097 dstport 4789 srcport 49152 49407 local 192.0.2.1 nolearning proxy",
+        "machine netlink: link add tweb1 netns r-net-demo mtu 1450 type veth peer name eth0 netns r-web1",
+        "machine netlink: link add br0 netns r-net-demo mtu 1450 address 02:42:0a:00:01:02 type bridge",
+        "machine netlink: link add gw netns r-net-demo mtu 1500 address 02:42:a9:fe:ff:02 type veth peer name ruche.demo",
       ],
       [
-        "machine sh: [ ! -e /proc/sys/net/ipv4/ip_forward ] || echo 1 > /proc/sys/net/ipv4/ip_forward",
-        "machine sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait ] || ! grep -qx 60 /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait || echo 3600 > /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait",
-        "machine sh: [ ! -e /proc/sys/net/ipv4/neigh/default/gc_thresh2 ] || ! grep -qx 512 /proc/sys/net/ipv4/neigh/default/gc_thresh2 || echo 32768 > /proc/sys/net/ipv4/neigh/default/gc_thresh2",
-        "machine sh: [ ! -e /proc/sys/net/ipv4/neigh/default/gc_thresh3 ] || ! grep -qx 1024 /proc/sys/net/ipv4/neigh/default/gc_thresh3 || echo 65536 > /proc/sys/net/ipv4/neigh/default/gc_thresh3",
-        "machine sh: [ ! -e /proc/sys/net/ipv6/neigh/default/gc_thresh2 ] || ! grep -qx 512 /proc/sys/net/ipv6/neigh/default/gc_thresh2 || echo 32768 > /proc/sys/net/ipv6/neigh/default/gc_thresh2",
-        "machine sh: [ ! -e /proc/sys/net/ipv6/neigh/default/gc_thresh3 ] || ! grep -qx 1024 /proc/sys/net/ipv6/neigh/default/gc_thresh3 || echo 65536 > /proc/sys/net/ipv6/neigh/default/gc_thresh3",
-        "machine sh: [ ! -e /proc/sys/net/ipv4/conf/ruche.demo/route_localnet ] || echo 1 > /proc/sys/net/ipv4/conf/ruche.demo/route_localnet",
-        "machine sh: [ ! -e /proc/sys/net/ipv4/conf/ruche.demo/forwarding ] || echo 1 > /proc/sys/net/ipv4/conf/ruche.demo/forwarding",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/ip_forward ] || echo 1 > /proc/sys/net/ipv4/ip_forward",
-        "r-net-demo sh: [ ! -e /proc/sys/net/bridge/bridge-nf-call-iptables ] || echo 0 > /proc/sys/net/bridge/bridge-nf-call-iptables",
-        "r-net-demo sh: [ ! -e /proc/sys/net/bridge/bridge-nf-call-ip6tables ] || echo 0 > /proc/sys/net/bridge/bridge-nf-call-ip6tables",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/all/send_redirects ] || echo 0 > /proc/sys/net/ipv4/conf/all/send_redirects",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/default/send_redirects ] || echo 0 > /proc/sys/net/ipv4/conf/default/send_redirects",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/br0/send_redirects ] || echo 0 > /proc/sys/net/ipv4/conf/br0/send_redirects",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/br0/forwarding ] || echo 1 > /proc/sys/net/ipv4/conf/br0/forwarding",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/gw/forwarding ] || echo 1 > /proc/sys/net/ipv4/conf/gw/forwarding",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/all/arp_ignore ] || echo 0 > /proc/sys/net/ipv4/conf/all/arp_ignore",
-        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/br0/arp_ignore ] || echo 0 > /proc/sys/net/ipv4/conf/br0/arp_ignore",
-        "r-net-demo sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait ] || ! grep -qx 60 /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait || echo 3600 > /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait",
-        "r-net-demo sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal ] || ! grep -qx 0 /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal || echo 1 > /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal",
-        "r-net-demo sh: [ ! -e /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait ] || ! grep -qx 120 /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait || echo 65 > /proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait",
+        "machine netlink: sysctl net/ipv4/ip_forward=1",
+        "machine netlink: sysctl net/netfilter/nf_conntrack_tcp_timeout_close_wait=3600 if it is 60",
+        "machine netlink: sysctl net/ipv4/neigh/default/gc_thresh2=32768 if it is 512",
+        "machine netlink: sysctl net/ipv4/neigh/default/gc_thresh3=65536 if it is 1024",
+        "machine netlink: sysctl net/ipv6/neigh/default/gc_thresh2=32768 if it is 512",
+        "machine netlink: sysctl net/ipv6/neigh/default/gc_thresh3=65536 if it is 1024",
+        "machine netlink: sysctl net/ipv4/conf/ruche.demo/route_localnet=1",
+        "machine netlink: sysctl net/ipv4/conf/ruche.demo/forwarding=1",
+        "r-net-demo netlink: sysctl net/ipv4/ip_forward=1",
+        "r-net-demo netlink: sysctl net/bridge/bridge-nf-call-iptables=0",
+        "r-net-demo netlink: sysctl net/bridge/bridge-nf-call-ip6tables=0",
+        "r-net-demo netlink: sysctl net/ipv4/conf/all/send_redirects=0",
+        "r-net-demo netlink: sysctl net/ipv4/conf/default/send_redirects=0",
+        "r-net-demo netlink: sysctl net/ipv4/conf/br0/send_redirects=0",
+        "r-net-demo netlink: sysctl net/ipv4/conf/br0/forwarding=1",
+        "r-net-demo netlink: sysctl net/ipv4/conf/gw/forwarding=1",
+        "r-net-demo netlink: sysctl net/ipv4/conf/all/arp_ignore=0",
+        "r-net-demo netlink: sysctl net/ipv4/conf/br0/arp_ignore=0",
+        "r-net-demo netlink: sysctl net/netfilter/nf_conntrack_tcp_timeout_close_wait=3600 if it is 60",
+        "r-net-demo netlink: sysctl net/netfilter/nf_conntrack_tcp_be_liberal=1 if it is 0",
+        "r-net-demo netlink: sysctl net/netfilter/nf_conntrack_tcp_timeout_time_wait=65 if it is 120",
       ],
       [
-        "machine ip: link set dev ruche.demo mtu 1500 address 02:42:a9:fe:ff:01 up",
-        "machine ip: address replace 169.254.255.1/32 dev ruche.demo",
-        "machine ip: neigh replace 169.254.255.2 lladdr 02:42:a9:fe:ff:02 dev ruche.demo nud permanent",
-        "machine ip: address replace 169.254.255.53/32 dev ruche.demo",
-        "machine ip: route replace 10.0.1.0/24 via 169.254.255.2 onlink dev ruche.demo",
+        "machine netlink: link set dev ruche.demo mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine netlink: address replace 169.254.255.1/32 dev ruche.demo",
+        "machine netlink: neigh replace 169.254.255.2 lladdr 02:42:a9:fe:ff:02 dev ruche.demo nud permanent",
+        "machine netlink: address replace 169.254.255.53/32 dev ruche.demo",
+        "machine netlink: route replace 10.0.1.0/24 via 169.254.255.2 onlink dev ruche.demo",
         "machine nft: add table inet ruche_networks",
         "machine nft: delete table inet ruche_networks",
         "machine nft: table inet ruche_networks {",
@@ -231,28 +229,28 @@ test('creates everything in stages, with load balancers last', () => {
         "machine nft:   }",
         "machine nft: }",
         "machine nft: add chain inet ruche_networks by_ruche",
-        "r-net-demo ip: link set dev vx0 mtu 1450 master br0 up",
-        "r-net-demo ip: link set dev tweb1 mtu 1450 master br0 up",
-        "r-net-demo ip: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up",
-        "r-net-demo ip: address replace 10.0.1.2/24 dev br0",
-        "r-net-demo ip: address replace 10.0.1.9/32 dev br0",
-        "r-net-demo ip: link set dev gw mtu 1500 address 02:42:a9:fe:ff:02 up",
-        "r-net-demo ip: address replace 169.254.255.2/32 dev gw",
-        "r-net-demo ip: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev gw nud permanent",
-        "r-net-demo ip: route replace default via 169.254.255.1 onlink dev gw",
-        "r-net-demo ip: neigh replace 10.0.1.4 lladdr 02:42:0a:00:01:04 dev vx0 nud permanent",
-        "r-web1 ip: link set dev eth0 mtu 1450 address 02:42:0a:00:01:03 up",
-        "r-web1 ip: address replace 10.0.1.3/24 dev eth0",
-        "r-web1 ip: route replace default via 10.0.1.2 onlink dev eth0",
-        "r-web1 ip: route replace 169.254.255.53 via 10.0.1.2 onlink dev eth0",
-        "r-web1 ip: route replace 127.0.0.11 via 10.0.1.2 onlink dev eth0",
+        "r-net-demo netlink: link set dev vx0 mtu 1450 master br0 up",
+        "r-net-demo netlink: link set dev tweb1 mtu 1450 master br0 up",
+        "r-net-demo netlink: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up",
+        "r-net-demo netlink: address replace 10.0.1.2/24 dev br0",
+        "r-net-demo netlink: address replace 10.0.1.9/32 dev br0",
+        "r-net-demo netlink: link set dev gw mtu 1500 address 02:42:a9:fe:ff:02 up",
+        "r-net-demo netlink: address replace 169.254.255.2/32 dev gw",
+        "r-net-demo netlink: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev gw nud permanent",
+        "r-net-demo netlink: route replace default via 169.254.255.1 onlink dev gw",
+        "r-net-demo netlink: neigh replace 10.0.1.4 lladdr 02:42:0a:00:01:04 dev vx0 nud permanent",
+        "r-web1 netlink: link set dev eth0 mtu 1450 address 02:42:0a:00:01:03 up",
+        "r-web1 netlink: address replace 10.0.1.3/24 dev eth0",
+        "r-web1 netlink: route replace default via 10.0.1.2 onlink dev eth0",
+        "r-web1 netlink: route replace 169.254.255.53 via 10.0.1.2 onlink dev eth0",
+        "r-web1 netlink: route replace 127.0.0.11 via 10.0.1.2 onlink dev eth0",
       ],
       [
-        "r-net-demo bridge: fdb replace 02:42:0a:00:01:04 dev vx0 dst 192.0.2.2 self permanent",
-        "r-net-demo bridge: fdb replace 02:42:0a:00:01:04 dev vx0 master static",
+        "r-net-demo netlink: fdb replace 02:42:0a:00:01:04 dev vx0 dst 192.0.2.2 self permanent",
+        "r-net-demo netlink: fdb replace 02:42:0a:00:01:04 dev vx0 master static",
       ],
       [
-        "machine wait: link show dev ruche.demo",
+        "machine wait: ruche.demo",
         "r-net-demo nft: add table bridge ruche_networks",
         "r-net-demo nft: delete table bridge ruche_networks",
         "r-net-demo nft: table bridge ruche_networks {",
@@ -327,8 +325,8 @@ test('creates everything in stages, with load balancers last', () => {
         "r-net-demo nft:   }",
         "r-net-demo nft: }",
         "r-net-demo nft: add chain inet ruche_networks by_ruche",
-        "r-net-demo wait: link show dev tweb1",
-        "r-net-demo wait: link show dev gw",
+        "r-net-demo wait: tweb1",
+        "r-net-demo wait: gw",
         "r-web1 nft: add table inet ruche_networks",
         "r-web1 nft: delete table inet ruche_networks",
         "r-web1 nft: table inet ruche_networks {",
@@ -338,7 +336,7 @@ test('creates everything in stages, with load balancers last', () => {
         "r-web1 nft:   }",
         "r-web1 nft: }",
         "r-web1 nft: add chain inet ruche_networks by_ruche",
-        "r-web1 wait: link show dev eth0",
+        "r-web1 wait: eth0",
       ],
     ]
   `);
@@ -360,42 +358,42 @@ test('links new tasks without networks in shared batches, with no commands for e
   expect(diffLines(state, after)).toMatchInlineSnapshot(`
     [
       [
-        "machine ip: link add ruche._one mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-one",
-        "machine ip: link set dev ruche._one mtu 1500 address 02:42:a9:fe:ff:01 up",
-        "machine ip: link add ruche._two mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-two",
-        "machine ip: link set dev ruche._two mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine netlink: link add ruche._one mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-one",
+        "machine netlink: link set dev ruche._one mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine netlink: link add ruche._two mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-two",
+        "machine netlink: link set dev ruche._two mtu 1500 address 02:42:a9:fe:ff:01 up",
       ],
       [
-        "machine sh: [ ! -e /proc/sys/net/ipv4/conf/ruche._one/forwarding ] || echo 1 > /proc/sys/net/ipv4/conf/ruche._one/forwarding",
-        "machine sh: [ ! -e /proc/sys/net/ipv4/conf/ruche._two/forwarding ] || echo 1 > /proc/sys/net/ipv4/conf/ruche._two/forwarding",
+        "machine netlink: sysctl net/ipv4/conf/ruche._one/forwarding=1",
+        "machine netlink: sysctl net/ipv4/conf/ruche._two/forwarding=1",
       ],
       [
-        "machine ip: link set dev ruche._one mtu 1500 address 02:42:a9:fe:ff:01 up",
-        "machine ip: address replace 169.254.255.1/32 dev ruche._one",
-        "machine ip: neigh replace 169.254.0.2 lladdr 02:42:a9:fe:00:02 dev ruche._one nud permanent",
-        "machine ip: address replace 169.254.255.53/32 dev ruche._one",
-        "machine ip: route replace 169.254.0.2 dev ruche._one",
-        "machine ip: link set dev ruche._two mtu 1500 address 02:42:a9:fe:ff:01 up",
-        "machine ip: address replace 169.254.255.1/32 dev ruche._two",
-        "machine ip: neigh replace 169.254.0.3 lladdr 02:42:a9:fe:00:03 dev ruche._two nud permanent",
-        "machine ip: address replace 169.254.255.53/32 dev ruche._two",
-        "machine ip: route replace 169.254.0.3 dev ruche._two",
-        "r-one ip: link set dev eth0 mtu 1500 address 02:42:a9:fe:00:02 up",
-        "r-one ip: address replace 169.254.0.2/32 dev eth0",
-        "r-one ip: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev eth0 nud permanent",
-        "r-one ip: route replace 169.254.255.1 dev eth0",
-        "r-one ip: route replace default via 169.254.255.1 onlink dev eth0",
-        "r-one ip: route replace 169.254.255.53 via 169.254.255.1 onlink dev eth0",
-        "r-two ip: link set dev eth0 mtu 1500 address 02:42:a9:fe:00:03 up",
-        "r-two ip: address replace 169.254.0.3/32 dev eth0",
-        "r-two ip: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev eth0 nud permanent",
-        "r-two ip: route replace 169.254.255.1 dev eth0",
-        "r-two ip: route replace default via 169.254.255.1 onlink dev eth0",
-        "r-two ip: route replace 169.254.255.53 via 169.254.255.1 onlink dev eth0",
+        "machine netlink: link set dev ruche._one mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine netlink: address replace 169.254.255.1/32 dev ruche._one",
+        "machine netlink: neigh replace 169.254.0.2 lladdr 02:42:a9:fe:00:02 dev ruche._one nud permanent",
+        "machine netlink: address replace 169.254.255.53/32 dev ruche._one",
+        "machine netlink: route replace 169.254.0.2 dev ruche._one",
+        "machine netlink: link set dev ruche._two mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine netlink: address replace 169.254.255.1/32 dev ruche._two",
+        "machine netlink: neigh replace 169.254.0.3 lladdr 02:42:a9:fe:00:03 dev ruche._two nud permanent",
+        "machine netlink: address replace 169.254.255.53/32 dev ruche._two",
+        "machine netlink: route replace 169.254.0.3 dev ruche._two",
+        "r-one netlink: link set dev eth0 mtu 1500 address 02:42:a9:fe:00:02 up",
+        "r-one netlink: address replace 169.254.0.2/32 dev eth0",
+        "r-one netlink: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev eth0 nud permanent",
+        "r-one netlink: route replace 169.254.255.1 dev eth0",
+        "r-one netlink: route replace default via 169.254.255.1 onlink dev eth0",
+        "r-one netlink: route replace 169.254.255.53 via 169.254.255.1 onlink dev eth0",
+        "r-two netlink: link set dev eth0 mtu 1500 address 02:42:a9:fe:00:03 up",
+        "r-two netlink: address replace 169.254.0.3/32 dev eth0",
+        "r-two netlink: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev eth0 nud permanent",
+        "r-two netlink: route replace 169.254.255.1 dev eth0",
+        "r-two netlink: route replace default via 169.254.255.1 onlink dev eth0",
+        "r-two netlink: route replace 169.254.255.53 via 169.254.255.1 onlink dev eth0",
       ],
       [
-        "machine wait: link show dev ruche._one",
-        "machine wait: link show dev ruche._two",
+        "machine wait: ruche._one",
+        "machine wait: ruche._two",
       ],
     ]
   `);
@@ -410,17 +408,17 @@ test('adds or removes a remote endpoint without touching the others', () => {
   const endpoint = (index: number) => ({ addresses: [`10.0.1.${index}/24`], node: '192.0.2.2' });
   const next = planNode(demoDesiredState(demoNetwork({ remote: [endpoint(4), endpoint(5)] })));
   expect(diffLines(complete, next)).toEqual([
-    [`${SANDBOX} ip: neigh replace 10.0.1.5 lladdr 02:42:0a:00:01:05 dev vx0 nud permanent`],
+    [`${SANDBOX} netlink: neigh replace 10.0.1.5 lladdr 02:42:0a:00:01:05 dev vx0 nud permanent`],
     [
-      `${SANDBOX} bridge: fdb replace 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self permanent`,
-      `${SANDBOX} bridge: fdb replace 02:42:0a:00:01:05 dev vx0 master static`,
+      `${SANDBOX} netlink: fdb replace 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self permanent`,
+      `${SANDBOX} netlink: fdb replace 02:42:0a:00:01:05 dev vx0 master static`,
     ],
   ]);
   expect(diffLines(next)).toEqual([
-    [`${SANDBOX} ip: neigh delete 10.0.1.5 dev vx0`],
+    [`${SANDBOX} netlink: neigh delete 10.0.1.5 dev vx0`],
     [
-      `${SANDBOX} bridge: fdb delete 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self`,
-      `${SANDBOX} bridge: fdb delete 02:42:0a:00:01:05 dev vx0 master`,
+      `${SANDBOX} netlink: fdb delete 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self`,
+      `${SANDBOX} netlink: fdb delete 02:42:0a:00:01:05 dev vx0 master`,
     ],
   ]);
 });
@@ -431,19 +429,19 @@ test('updates a link that is down or has the wrong MTU, and recreates a VXLAN de
   const down = changed((item) =>
     item.kind === 'link' && item.name === 'br0' ? { ...item, isDown: true, mtu: 9000 } : item,
   );
-  expect(diffLines(down)).toEqual([[`${SANDBOX} ip: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up`]]);
+  expect(diffLines(down)).toEqual([[`${SANDBOX} netlink: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up`]]);
   const other = changed((item) => (item.kind === 'link' && item.type === 'vxlan' ? { ...item, vxlanId: 5 } : item));
   const lines = diffLines(other).flat();
-  expect(lines[0]).toBe(`${SANDBOX} ip: link delete vx0`);
+  expect(lines[0]).toBe(`${SANDBOX} netlink: link delete vx0`);
   expect(lines.filter((line) => /link add vx0|neigh replace|fdb replace/.test(line))).toHaveLength(4);
 });
 
 test('recreates a veth pair if one end is missing', () => {
   const lost = without('r-web1', (item) => item.kind === 'link');
   const lines = diffLines(lost).flat();
-  expect(lines[0]).toBe(`${SANDBOX} ip: link delete ${bridgePortName(taskId)}`);
+  expect(lines[0]).toBe(`${SANDBOX} netlink: link delete ${bridgePortName(taskId)}`);
   expect(lines[1]).toBe(
-    `${SANDBOX} ip: link add ${bridgePortName(taskId)} mtu 1450 master br0 up type veth peer name eth0 netns r-web1`,
+    `${SANDBOX} netlink: link add ${bridgePortName(taskId)} mtu 1450 master br0 up type veth peer name eth0 netns r-web1`,
   );
 });
 
@@ -456,16 +454,16 @@ test.each([
   const sandbox = withoutLinks(desired.get(SANDBOX) ?? [], ({ name }) => name !== bridgePortName(taskId));
   const stages = diffPlan(desired, new Map([...desired, [SANDBOX, sandbox], ['r-web1', []]]), isSandbox);
   expect(stages.map((stage) => stage.map(({ namespace, program }) => `${namespace} ${program}`))).toEqual([
-    [`${SANDBOX} ip`],
-    ['r-web1 ip'],
+    [`${SANDBOX} netlink`],
+    ['r-web1 netlink'],
     lastStage,
   ]);
 });
 
 test("sets a link's sysctls again when it is recreated", () => {
   const lines = diffLines(new Map([...complete].filter(([name]) => name !== SANDBOX))).flat();
-  expect(lines).toContain('machine ip: link delete ruche.demo');
-  expect(lines.filter((line) => line.startsWith('machine sh:'))).toEqual([
+  expect(lines).toContain('machine netlink: link delete ruche.demo');
+  expect(lines.filter((line) => line.startsWith('machine netlink: sysctl'))).toEqual([
     expect.stringContaining('ruche.demo/route_localnet'),
     expect.stringContaining('ruche.demo/forwarding'),
   ]);
@@ -485,8 +483,8 @@ test("skips a task whose namespace does not exist yet and keeps a task's own ite
 
 test('removes unplanned sandboxes, links and tables', () => {
   expect(diffLines(complete, planNode(demoDesiredState()))).toEqual([
-    [`machine ip: netns delete ${SANDBOX}`],
-    ['machine ip: link delete ruche.demo'],
+    [`machine netlink: netns delete ${SANDBOX}`],
+    ['machine netlink: link delete ruche.demo'],
     ['machine nft: delete table inet ruche_networks'],
   ]);
 });

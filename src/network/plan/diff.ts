@@ -1,7 +1,7 @@
 import {
   type Batch,
   type BridgePort,
-  batch,
+  batchesOf,
   type Command,
   configureLinkCommand,
   createLinkCommands,
@@ -9,10 +9,11 @@ import {
   creationNamespace,
   deleteLinksBatch,
   isBridgePort,
+  netlinkBatch,
   peerCommands,
   removeCommands,
   replaceCommands,
-  waitCommands,
+  waitBatch,
 } from './commands.ts';
 import { deviceOf, type Item, keyOf, type Link, type Peer, type Rules, textOf, type Veth } from './items.ts';
 import { changedElements, memoize } from './memoize.ts';
@@ -62,45 +63,59 @@ export function diffPlan(
   // A task's end of a link exists only after its sandbox's batch has created the port.
   const portPeers = new Set(changes.flatMap(({ newPorts }) => newPorts).map(({ peer }) => peer.namespace));
   const isShared = (namespace: string) => namespace === HOST_NAMESPACE || isSandbox(namespace);
-  const batchFor = (program: Batch['program']) => (change: Changes) =>
-    batch(
-      program,
-      change.namespace,
-      change.commands.flatMap((command) => (command.program === program ? command.line : [])),
+  const batchFor = (wanted: CommandGroup, { namespace, commands }: Changes) =>
+    batchesOf(
+      namespace,
+      commands.filter((command) => groupOf(command) === wanted),
     );
   return [
-    batch('ip', HOST_NAMESPACE, [
-      ...removed.map((name) => `netns delete ${name}`),
-      ...missing.map((name) => `netns add ${name}`),
+    netlinkBatch(HOST_NAMESPACE, [
+      ...removed.map((name) => ({ object: 'namespace', action: 'delete', name }) as const),
+      ...missing.map((name) => ({ object: 'namespace', action: 'add', name }) as const),
     ]),
     changes.flatMap(({ namespace, removedLinks }) => deleteLinksBatch(namespace, removedLinks, isSandbox(namespace))),
     createLinkBatches(changes),
     // Some sysctls must be set before their link is configured. For example, `disable_ipv6` rejects addresses.
     changes
       .filter(({ namespace }) => isShared(namespace))
-      .flatMap((change) => [...batchFor('sh')(change), ...batchFor('wg')(change)]),
+      .flatMap((change) => [...batchFor('sysctls', change), ...batchFor('peers', change)]),
     // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
     changes.flatMap((change) => [
-      ...(isShared(change.namespace) ? [] : batchFor('sh')(change)),
-      ...(portPeers.has(change.namespace) ? [] : batchFor('ip')(change)),
-      ...(change.namespace === HOST_NAMESPACE ? batchFor('nft')(change) : []),
+      ...(isShared(change.namespace) ? [] : batchFor('sysctls', change)),
+      ...(portPeers.has(change.namespace) ? [] : batchFor('links', change)),
+      ...(change.namespace === HOST_NAMESPACE ? batchFor('rules', change) : []),
     ]),
     // FDB entries can be added only after their device is a bridge port.
     changes.flatMap((change) => [
-      ...batchFor('bridge')(change),
-      ...(portPeers.has(change.namespace) ? batchFor('ip')(change) : []),
+      ...batchFor('fdb', change),
+      ...(portPeers.has(change.namespace) ? batchFor('links', change) : []),
     ]),
     // Load balancers come last. If one chose a task that is not reachable yet, the first packet would be lost and the
     // client delayed by a second.
     changes.flatMap((change) => [
-      ...(change.namespace === HOST_NAMESPACE ? [] : batchFor('nft')(change)),
-      ...batch(
-        'wait',
+      ...(change.namespace === HOST_NAMESPACE ? [] : batchFor('rules', change)),
+      ...waitBatch(
         change.namespace,
-        waitCommands(change.newLinks.filter(({ name }) => !late.has(`${change.namespace} ${name}`))),
+        change.newLinks.filter(({ name }) => !late.has(`${change.namespace} ${name}`)),
       ),
     ]),
   ].filter((stage) => stage.length > 0);
+}
+
+/** The commands of a namespace that run in the same stage. `links` includes their addresses, routes and neighbors. */
+type CommandGroup = 'sysctls' | 'peers' | 'links' | 'fdb' | 'rules';
+
+function groupOf(command: Command): CommandGroup {
+  switch (command.object) {
+    case 'line':
+      return command.program === 'wg' ? 'peers' : 'rules';
+    case 'sysctl':
+      return 'sysctls';
+    case 'fdb':
+      return 'fdb';
+    default:
+      return 'links';
+  }
 }
 
 /** Returns the task namespaces that differ from the plan, possibly because a container used CAP_NET_ADMIN. */
@@ -159,20 +174,15 @@ export const linksOf = memoize((items: readonly Item[]): readonly Link[] =>
 const linkNames = memoize((items: readonly Item[]) => new Set(linksOf(items).map(({ name }) => name)));
 
 function createLinkBatches(changes: readonly Changes[]): readonly Batch[] {
-  const all = changes.flatMap(({ namespace, newLinks, newPorts }) =>
-    [...new Set(newLinks).difference(new Set(newPorts))].flatMap((link) =>
-      [
-        ...createLinkCommands(link, namespace),
-        ...(isFirstEnd(link, namespace) ? [configureLinkCommand(link)] : []),
-      ].map((command) => ({
-        ...command,
-        createdIn: creationNamespace(link),
-      })),
-    ),
+  const links = changes.flatMap(({ namespace, newLinks, newPorts }) =>
+    [...new Set(newLinks).difference(new Set(newPorts))].map((link) => ({ link, namespace })),
   );
-  return [...Map.groupBy(all, ({ program, createdIn }) => `${program} ${createdIn}`).values()].flatMap((group) => {
-    const lines = group.map(({ line }) => line);
-    return group[0] === undefined ? [] : batch(group[0].program, group[0].createdIn, lines);
+  return [...Map.groupBy(links, ({ link }) => creationNamespace(link))].flatMap(([createdIn, group]) => {
+    const commands = group.flatMap(({ link, namespace }) => [
+      ...createLinkCommands(link, namespace),
+      ...(isFirstEnd(link, namespace) ? [configureLinkCommand(link)] : []),
+    ]);
+    return batchesOf(createdIn, commands);
   });
 }
 
@@ -262,7 +272,7 @@ function diffNamespace({ namespace, planned, found, orphaned, isManaged }: Names
   // The ports of a new bridge must exist before the bridge comes up, so they are created together with it.
   const hasNewBridge = newLinks.some(({ type }) => type === 'bridge');
   const newPorts = hasNewBridge ? [] : newLinks.filter(isBridgePort);
-  const portCommands = new Map<Item, Command>(newPorts.map((port) => [port, createPortCommand(port)]));
+  const portCommands = new Map<Item, Command>(newPorts.map((port) => [port, createPortCommand(port, port.peer)]));
   const commandsFor = (item: Item): readonly Command[] => {
     if (item.kind === 'peer') return [];
     const createPort = portCommands.get(item);
@@ -301,7 +311,8 @@ function applyCommands(item: Exclude<Item, Peer>, rules: readonly Rules[]): read
   if (item.kind === 'link') return [configureLinkCommand(item)];
   if (item.kind !== 'rules') return replaceCommands(item);
   const before = rules.find(({ family }) => family === item.family)?.rules;
-  return item.rules === undefined ? [] : ruleLines(before, item.rules).map((line) => ({ program: 'nft', line }));
+  const lines = item.rules === undefined ? [] : ruleLines(before, item.rules);
+  return lines.map((line) => ({ object: 'line', program: 'nft', line }));
 }
 
 /** Whether a link can be updated in place to match the other item. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { batchLines } from '../../../test/support/network/batches.ts';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import { diffPlan } from './diff.ts';
 import { engineLink } from './engine-link.ts';
@@ -8,13 +9,17 @@ import { planNode } from './plan.ts';
 const desired = demoDesiredState(demoNetwork());
 
 test("creates a task's link with its end in the host namespace and returns the planned routes", () => {
-  const { creation, removal, ...rest } = engineLink(desired, '10.0.1.3', 'rd1', 77) ?? {};
+  const { creation, removal, ...rest } = engineLink(desired, '10.0.1.3', 'rd1') ?? {};
   expect(rest).toEqual({ gateway: '10.0.1.2', routes: [{ to: '169.254.255.53/32', via: '10.0.1.2' }] });
-  const text =
-    'link add tweb1 mtu 1450 master br0 up type veth peer name rd1 netns 77 mtu 1450 address 02:42:0a:00:01:03\n';
-  expect(creation).toEqual([{ program: 'ip', namespace: 'r-net-demo', text }]);
-  expect(removal).toEqual([{ program: 'ip', namespace: 'r-net-demo', text: 'link delete tweb1\n', isDeletion: true }]);
-  expect(engineLink(desired, '10.0.1.4', 'rd1', 77)).toBeUndefined();
+  expect(creation).toMatchObject([
+    { namespace: 'r-net-demo', requests: [{ kind: { peer: { namespace: HOST_NAMESPACE } } }] },
+  ]);
+  expect(creation?.flatMap(batchLines)).toEqual([
+    'link add tweb1 mtu 1450 master br0 up type veth peer name rd1 mtu 1450 address 02:42:0a:00:01:03',
+  ]);
+  expect(removal).toMatchObject([{ namespace: 'r-net-demo', isDeletion: true }]);
+  expect(removal?.flatMap(batchLines)).toEqual(['link delete tweb1']);
+  expect(engineLink(desired, '10.0.1.4', 'rd1')).toBeUndefined();
 });
 
 test('gives a task without a default route only a route to the DNS server', () => {
@@ -23,7 +28,7 @@ test('gives a task without a default route only a route to the DNS server', () =
     isInternal: true,
     tasks: task ? [{ ...task, hasDefaultRoute: false, hasDnsRoute: true }] : [],
   });
-  const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1', 77) ?? {};
+  const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1') ?? {};
   expect([gateway, routes]).toEqual([undefined, [{ to: '169.254.255.53/32', via: '10.0.1.2' }]]);
 });
 

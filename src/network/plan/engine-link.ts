@@ -1,6 +1,6 @@
-import { type Batch, batch, createPortCommand, deleteLinksBatch, linkAttributes } from './commands.ts';
+import { type Batch, createPortCommand, deleteLinksBatch, netlinkBatch } from './commands.ts';
 import type { DesiredNetwork, DesiredNetworks, LocalTask } from './desired-state.ts';
-import { sandboxName, stripPrefixLength } from './names.ts';
+import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
 import { portItem, taskItems } from './sandbox.ts';
 
 /** A task's link for an engine that creates container namespaces itself. The routes come from the task's plan. */
@@ -23,27 +23,22 @@ interface TaskEndpoint {
  * Returns the link for the task with this address, if there is one.
  *
  * @param device The name of the task's end.
- * @param hostPid A process in the host namespace, which has no name by which a command in a sandbox could refer to it.
  */
-export function engineLink(
-  desired: DesiredNetworks,
-  address: string,
-  device: string,
-  hostPid: number,
-): EngineLink | undefined {
+export function engineLink(desired: DesiredNetworks, address: string, device: string): EngineLink | undefined {
   const found = find(desired, address);
   if (found === undefined) return undefined;
   const { network, task } = found;
   const sandbox = sandboxName(desired.owner, network.id);
-  const port = { ...portItem(task, network.mtu), peer: { namespace: String(hostPid), name: device } };
+  const port = portItem(task, network.mtu);
   const items = taskItems(network, task);
   const taskEnd = items.find((item) => item.kind === 'link');
+  const peer = { name: device, namespace: HOST_NAMESPACE, mtu: taskEnd?.mtu, mac: taskEnd?.mac };
   const routes = items.flatMap((item) => (item.kind === 'route' ? [item] : []));
   // The engine has no fallback routes, so it must not see a gateway that competes with a LAN's router.
   const defaults = routes.filter(({ to, isFallback }) => to === 'default' && !isFallback);
   const [gateway, ipv6Gateway] = [4, 6].map((wanted) => defaults.find(({ family }) => family === wanted)?.via);
   return {
-    creation: batch('ip', sandbox, [createPortCommand(port, taskEnd && linkAttributes(taskEnd)).line]),
+    creation: netlinkBatch(sandbox, [createPortCommand(port, peer)]),
     removal: deleteLinksBatch(sandbox, [port.name], true),
     ...(gateway !== undefined && { gateway }),
     ...(ipv6Gateway !== undefined && { ipv6Gateway }),

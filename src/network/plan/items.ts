@@ -72,8 +72,8 @@ export interface Route {
 /** The metric of a fallback route. The kernel's defaults are 0 for IPv4 and 1,024 for IPv6, and lower ones win. */
 export const FALLBACK_METRIC = 2_048;
 
-/** Returns the arguments of `ip route` that distinguish a route from others with the same destination. */
-export function routeQualifiers({ table, isFallback }: Route): string {
+/** Describes the fields that distinguish a route from others with the same destination. */
+function routeQualifiers({ table, isFallback }: Route): string {
   return `${table === undefined ? '' : ` table ${table}`}${isFallback ? ` metric ${FALLBACK_METRIC}` : ''}`;
 }
 

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { batchLines } from '../../../test/support/network/batches.ts';
 import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import type { DesiredNetworks, LocalTunnel } from './desired-state.ts';
 import { diffPlan } from './diff.ts';
@@ -28,7 +29,7 @@ const textsOf = (networks: DesiredNetworks, namespace = tunnelNamespace('r')) =>
 /** Returns the commands that change one state into the other. */
 const linesBetween = (before: DesiredNetworks, after: DesiredNetworks) =>
   diffPlan(planNode(after), planNode(before), isSandbox).flatMap((stage) =>
-    stage.map(({ namespace = 'machine', text }) => `${namespace}: ${text.trimEnd()}`),
+    stage.map((batch) => `${batch.namespace ?? 'machine'}: ${batchLines(batch).join('\n')}`),
   );
 
 test('puts the VXLAN socket of an encrypted network in a namespace that has only tunnels', () => {
@@ -53,19 +54,11 @@ test('puts the VXLAN socket of an encrypted network in a namespace that has only
     textsOf(desired([localTunnel(0)]), 'r-net-demo')?.find((text) => text.includes('vxlan')),
   ).toMatchInlineSnapshot(`"link vx0 vxlan mtu 1350 master br0 id 4097 port 4789 local ::"`);
   const all = diffPlan(planNode(desired([localTunnel(0)])), new Map([['', []]]), isSandbox).flat();
-  expect(all.filter(({ text }) => /vxlan|wireguard/.test(text))).toMatchInlineSnapshot(`
+  const lines = all.flatMap((batch) => batchLines(batch).map((line) => `${batch.namespace ?? 'machine'}: ${line}`));
+  expect(lines.filter((line) => /vxlan|wireguard/.test(line))).toMatchInlineSnapshot(`
     [
-      {
-        "namespace": "r-net-tunnels",
-        "program": "ip",
-        "text": "link add vx0 netns r-net-demo mtu 1350 type vxlan id 4097 dstport 4789 srcport 49152 49407 local :: nolearning proxy
-    ",
-      },
-      {
-        "program": "sh",
-        "text": "i=0; while [ -n "$(ss -lnuH 'sport = :4790')" ]; do i=$((i+1)); [ $i -lt 50 ] || { echo 'UDP port 4790, for encrypted networks, is in use' >&2; exit 1; }; sleep 0.01; done; { ip link add ruche.69a69a69 type wireguard 2> /dev/null || setsid wireguard-go ruche.69a69a69; } && wg set ruche.69a69a69 private-key /run/key0 listen-port 4790 && ip link set ruche.69a69a69 netns r-net-tunnels || exit
-    ",
-      },
+      "machine: i=0; while [ -n "$(ss -lnuH 'sport = :4790')" ]; do i=$((i+1)); [ $i -lt 50 ] || { echo 'UDP port 4790, for encrypted networks, is in use' >&2; exit 1; }; sleep 0.01; done; { ip link add ruche.69a69a69 type wireguard 2> /dev/null || setsid wireguard-go ruche.69a69a69; } && wg set ruche.69a69a69 private-key /run/key0 listen-port 4790 && ip link set ruche.69a69a69 netns r-net-tunnels || exit",
+      "r-net-tunnels: link add vx0 netns r-net-demo mtu 1350 type vxlan id 4097 dstport 4789 srcport 49152 49407 local :: nolearning proxy",
     ]
   `);
 });

@@ -28,7 +28,7 @@ import {
   type RunWithInput,
   TunnelKeys,
 } from '../../network/index.ts';
-import { readIfExists, replaceFile } from '../../os/index.ts';
+import { kernelNetlink, readIfExists, replaceFile } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 
 /** A command that takes longer than this is considered hung. */
@@ -95,11 +95,12 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     loadAllocations,
     tunnelKeys,
   } = options;
-  const namespaces = new NetworkNamespaces((file, args) => run(file, args, COMMAND_TIMEOUT_MS));
+  const netlink = kernelNetlink();
+  const namespaces = new NetworkNamespaces(netlink);
   const list = options.list ?? (() => namespaces.list());
   const runWithInput = withInput(run);
   const isSandbox = (name: string) => name.startsWith(`${owner}-net-`);
-  const kernel = new NetworkKernel({ run: runWithInput, list, isSandbox });
+  const kernel = new NetworkKernel({ run: runWithInput, netlink, list, isSandbox });
   const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
   const sysctls = kernelSysctls();
@@ -108,7 +109,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     follow: followProcess,
     followRules,
     sysctls,
-    run: runWithInput,
+    netlink,
     clock,
     log,
     isMissingTask,

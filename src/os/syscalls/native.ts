@@ -35,6 +35,7 @@ const SIGNATURES = {
   syscall: int('i64', 'pointer', 'pointer', 'pointer', 'pointer', 'pointer'),
   tcgetattr: int('i32', 'pointer'),
   tcsetattr: int('i32', 'i32', 'pointer'),
+  umount2: int('string', 'i32'),
   unlockpt: int('i32'),
   unshare: int('i32'),
   uv_close: { return: 'void', arguments: ['pointer', 'pointer'] },

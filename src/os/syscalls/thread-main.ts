@@ -5,14 +5,17 @@ import { serveRequests } from '../helper-supervisor.ts';
 import { ifExists } from '../processes.ts';
 import { readGenerationsSync } from './btrfs.ts';
 import { readAttributeSync } from './files.ts';
-import { asSystemCallError, call, tryCall } from './native.ts';
-
-const CLONE_NEWNET = 0x40000000;
+import { asSystemCallError, call } from './native.ts';
+import { applyRequests, assignNamespaceIds, linksNotUp } from './netlink-operations.ts';
+import { inNetwork } from './network-namespaces.ts';
 
 const operations = {
   socket: (namespace: string, family: number, type: number, protocol: number) =>
     inNetwork(namespace, () => call('socket', family, type, protocol)),
   open: (namespace: string, paths: readonly string[]) => inNetwork(namespace, () => openAll(paths)),
+  applyRequests,
+  linksNotUp,
+  assignNamespaceIds,
   readAttribute: readAttributeSync,
   readGenerations: readGenerationsSync,
 };
@@ -25,20 +28,6 @@ export interface ThreadRequest {
 }
 
 export type ThreadResponse = { readonly result: unknown } | { readonly syscall: string; readonly errno: number };
-
-/** A socket or a file stays in the namespace in which it was opened. */
-function inNetwork<Result>(namespace: string, work: () => Result): Result {
-  using files = new DisposableStack();
-  const home = files.adopt(openSync('/proc/thread-self/ns/net', 'r'), closeSync);
-  const target = files.adopt(openSync(namespace, 'r'), closeSync);
-  call('setns', target, CLONE_NEWNET);
-  try {
-    return work();
-  } finally {
-    // A thread that stayed would keep the namespace and its links alive. The exit ends only this thread.
-    if (tryCall('setns', home, CLONE_NEWNET) < 0) process.exit(1);
-  }
-}
 
 function openAll(paths: readonly string[]): ReadonlyArray<number | undefined> {
   const opened: Array<number | undefined> = [];

@@ -4,13 +4,21 @@ import type { Generations } from './btrfs.ts';
 import { SystemCallError } from './native.ts';
 import type { Operations, ThreadRequest, ThreadResponse } from './thread-main.ts';
 
-/** A thread takes 7 MB, and 30 ms of CPU time to start. This is longer than the usual intervals of probes. */
-const IDLE_MS = 15_000;
+/**
+ * How long each thread stays without a call. A slow disk or a busy network stack must not delay probes, so each purpose
+ * has a thread of its own. A thread takes 7 MB, and 30 ms of CPU time to start.
+ */
+const IDLE_MS = {
+  // This is longer than the usual intervals of probes.
+  namespaces: 15_000,
+  disk: 15_000,
+  // A new task would have to wait for the start of this thread.
+  netlink: 600_000,
+} as const;
 
-type Thread = HelperSupervisor<ThreadRequest, ThreadResponse>;
+type Purpose = keyof typeof IDLE_MS;
 
-/** A slow disk must not delay probes, so each purpose has a thread of its own. */
-const threads: { namespaces?: Thread; disk?: Thread } = {};
+const threads: { [purpose in Purpose]?: HelperSupervisor<ThreadRequest, ThreadResponse> } = {};
 
 function startThread() {
   // A worker would otherwise close the files that it has opened when it ends.
@@ -20,14 +28,19 @@ function startThread() {
 
 /** Runs one of the operations of thread-main.ts. All threads share their descriptors. */
 export async function callOnThread<Name extends keyof Operations>(
-  purpose: keyof typeof threads,
+  purpose: Purpose,
   operation: Name,
   ...args: Parameters<Operations[Name]>
 ): Promise<ReturnType<Operations[Name]>> {
-  threads[purpose] ??= new HelperSupervisor('system-calls', startThread, IDLE_MS);
+  threads[purpose] ??= new HelperSupervisor('system-calls', startThread, IDLE_MS[purpose]);
   const response = await threads[purpose].call({ operation, args });
   if ('errno' in response) throw new SystemCallError(response.syscall, response.errno);
   return response.result as ReturnType<Operations[Name]>;
+}
+
+/** Makes later calls use a new thread. The present one exits when its system call returns, and its pending calls then fail. */
+export function abandonThread(purpose: Purpose): void {
+  void threads[purpose]?.close();
 }
 
 /**

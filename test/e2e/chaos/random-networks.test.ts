@@ -5,6 +5,7 @@ import { NetworkKernel, type NodePlan, planNode } from '../../../src/network/ind
 import { buildDesiredState, taskNamespace } from '../../../src/network/plan/build-desired-state.ts';
 import { type Item, keyOf, textOf } from '../../../src/network/plan/items.ts';
 import { ruleLines, tableName } from '../../../src/network/plan/rules.ts';
+import { kernelNetlink } from '../../../src/os/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { succeed } from '../../support/command.ts';
 import { nodeIdOf, RandomNetworks } from '../../support/random-networks.ts';
@@ -37,17 +38,30 @@ afterAll(async () => ip((await namespaces()).map((name) => `netns delete ${name}
 class Host {
   readonly #number: number;
   #commandsLeft = Number.POSITIVE_INFINITY;
-  #kernel = this.#start();
+  #kernel: NetworkKernel;
 
   constructor(number: number) {
     this.#number = number;
+    this.#kernel = this.#start();
   }
 
   #start(): NetworkKernel {
+    const hostPath = `/run/netns/${hostNamespace(this.#number)}`;
+    const netlink = kernelNetlink(hostPath);
+    const failIfKilled = () => {
+      if (this.#commandsLeft-- <= 0) throw new Error('killed');
+    };
     return new NetworkKernel({
-      run: ([program = '', ...args], input) => {
-        if (this.#commandsLeft-- <= 0) throw new Error('killed');
-        return succeed('nsenter', [`--net=/run/netns/${hostNamespace(this.#number)}`, program, ...args], { input });
+      run: (command, input) => {
+        failIfKilled();
+        return succeed('nsenter', [`--net=${hostPath}`, ...command], { input });
+      },
+      netlink: {
+        ...netlink,
+        apply: async (...batch) => {
+          failIfKilled();
+          await netlink.apply(...batch);
+        },
       },
       list: () => readdir('/run/netns'),
       isSandbox: (name) => name.startsWith(`${owner(this.#number)}-net-`),

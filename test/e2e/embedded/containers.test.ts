@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
 import { NetworkNamespaces } from '../../../src/network/index.ts';
-import { findByArgument } from '../../../src/os/index.ts';
+import { findByArgument, kernelNetlink } from '../../../src/os/index.ts';
 import {
   createEngineFixture,
   type EngineFixture,
@@ -440,14 +440,14 @@ describe('mounts', () => {
 describe('network namespaces', () => {
   test('refuses to start a container whose namespace was removed, and keeps its last exit status', async () => {
     const name = `ruche-gone-${process.pid}`;
-    const namespaces = new NetworkNamespaces((file, args) => engine.runProgram(file, args, 10_000));
-    const path = await namespaces.create(name, stepTimeout());
+    const namespaces = new NetworkNamespaces(kernelNetlink());
+    const path = await namespaces.create(name);
     try {
       const body = { Image: 'busybox', Cmd: ['sh', '-c', 'exit 5'] };
       const id = await engine.createContainer(uniqueName(), body, { networkNamespace: path, signal: stepTimeout() });
       await engine.startContainer(id, stepTimeout());
       expect(await engine.waitContainer(id, 'not-running', stepTimeout())).toBe(5);
-      await namespaces.remove(name, stepTimeout());
+      await namespaces.remove(name);
       await expect(engine.startContainer(id, stepTimeout())).rejects.toMatchObject({
         code: 'container-network-removed',
       });
@@ -457,25 +457,25 @@ describe('network namespaces', () => {
       });
       await engine.removeContainer(id, stepTimeout());
     } finally {
-      await namespaces.remove(name, stepTimeout());
+      await namespaces.remove(name);
     }
   });
 
   test('joins the specified namespace or creates a private one, with loopback up in both cases', async () => {
     const name = `ruche-embedded-${process.pid}`;
-    const namespaces = new NetworkNamespaces((file, args) => engine.runProgram(file, args, 10_000));
-    const path = await namespaces.create(name, stepTimeout());
+    const namespaces = new NetworkNamespaces(kernelNetlink());
+    const path = await namespaces.create(name);
     try {
       const { dev, ino } = statSync(path);
-      expect(await namespaces.create(name, stepTimeout())).toBe(path);
+      expect(await namespaces.create(name)).toBe(path);
       expect(statSync(path)).toMatchObject({ dev, ino });
       const inside = await runShell(engine, 'readlink /proc/self/ns/net; ip -o link', {}, { networkNamespace: path });
       const again = await runShell(engine, 'readlink /proc/self/ns/net', {}, { networkNamespace: path });
       expect(inside.stdout.split('\n')[0]).toBe(again.stdout.trim());
       expect(inside.stdout).toMatch(/lo: <LOOPBACK,UP,LOWER_UP>/);
     } finally {
-      await namespaces.remove(name, stepTimeout());
-      await namespaces.remove(name, stepTimeout());
+      await namespaces.remove(name);
+      await namespaces.remove(name);
     }
     const privateNamespace = await runShell(engine, 'ip -o link');
     expect(privateNamespace.stdout).toMatch(/lo: <LOOPBACK,UP,LOWER_UP>/);

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { flushStaleConnections, NetworkKernel, planNode } from '../../../src/network/index.ts';
+import { kernelNetlink } from '../../../src/os/index.ts';
 import { succeed } from '../../support/command.ts';
 import { BusyRecords } from '../../support/network/busy-records.ts';
 
@@ -24,6 +25,7 @@ async function programsPerChange(localTasks: number): Promise<Readonly<Record<st
       programs.push(program === 'sh' ? `sh, ${input.split('\n').length - 1} lines` : program);
       return succeed('nsenter', [`--net=/run/netns/${owner}`, ...command], { input });
     },
+    netlink: kernelNetlink(`/run/netns/${owner}`),
     list: () => readdir('/run/netns'),
     isSandbox: (name) => name.startsWith(`${owner}-net-`),
   });
@@ -49,8 +51,7 @@ async function programsPerChange(localTasks: number): Promise<Readonly<Record<st
   };
   await ip([`netns delete ${first}`, `netns add ${first}`]);
   kernel.markCreated(first);
-  // On an older kernel, the wait for a new link can need a polling script.
-  const starting = (await change(0, 'serving')).filter((program) => !program.startsWith('sh'));
+  const starting = await change(0, 'serving');
   await kernel.waitForLinksUp();
   return { ...changes, 'a local task starts': starting };
 }
@@ -59,6 +60,7 @@ test('the number of processes per endpoint change does not depend on the number 
   const few = await programsPerChange(2);
   // There is one update for the overlay network and one for the ingress network.
   expect(few['a local task drains']).toEqual(['nft', 'nft']);
-  expect(few['a remote task ends']).toEqual(['bridge', 'bridge', 'ip', 'ip', 'sh, 1 lines', 'sh, 1 lines']);
+  expect(few['a remote task ends']).toEqual(['sh, 1 lines', 'sh, 1 lines']);
+  expect(new Set(few['a local task starts'])).toEqual(new Set(['nft']));
   expect(await programsPerChange(40)).toEqual(few);
 });
