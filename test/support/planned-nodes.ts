@@ -142,8 +142,14 @@ export class PlannedNodes {
   /** Makes the host repair drift automatically until the returned function is called. */
   async watchForDrift(host: number): Promise<() => Promise<void>> {
     let pendingResync = Promise.resolve();
-    const follow: Follow = (command, listener) =>
-      followProcess([...nsenterPrefix(this.hostNamespace(host)), ...command], listener);
+    let hasLinkEvents = false;
+    const follow: Follow = (command, { data, end }) => {
+      const onData = (chunk: Buffer) => {
+        hasLinkEvents = true;
+        data(chunk);
+      };
+      return followProcess([...nsenterPrefix(this.hostNamespace(host)), ...command], { data: onData, end });
+    };
     const hostPath = `/run/netns/${this.hostNamespace(host)}`;
     const watch = new KernelWatch({
       follow,
@@ -164,6 +170,11 @@ export class PlannedNodes {
       await watch.resume();
     };
     await reapply();
+    await waitFor('both monitors receive events', async () => {
+      const harmlessChanges = 'ip link set lo alias "probe $$"; nft "add table probe; delete table probe"';
+      await this.#succeed(this.hostNamespace(host), ['sh', '-c', harmlessChanges], '');
+      return hasLinkEvents && watch.ruleTransactions > 0;
+    });
     return async () => {
       watch.close();
       await pendingResync;

@@ -205,3 +205,23 @@ test('learns the new ID of a namespace that has left the plan and returned', asy
   await clock.advance(250);
   expect(reports).toEqual([['r-web1']]);
 });
+
+test('reports a change that is made during a repair, and learns the ID of a recreated namespace', async () => {
+  const { clock, emit, namespaceIds, reports, watch } = await setUp();
+  const inSandbox = 'Deleted default via 169.254.255.1 dev eth0 onlink ';
+  emit(`[nsid 0]${inSandbox}`);
+  await clock.advance(250);
+  watch.expect(plan);
+  emit('[nsid 1]default via 10.0.1.77 dev eth0 onlink ');
+  namespaceIds.delete(0);
+  namespaceIds.set(5, 'r-net-demo');
+  await watch.resume();
+  await clock.advance(1_000);
+  expect(reports.splice(0)).toEqual([['r-net-demo'], ['r-web1']]);
+  emit(`[nsid 0]${inSandbox}`);
+  await clock.advance(2_000);
+  expect(reports).toEqual([]);
+  emit(`[nsid 5]${inSandbox}`);
+  await clock.advance(250);
+  expect(reports).toEqual([['r-net-demo']]);
+});

@@ -46,6 +46,11 @@ export class KernelWatch {
   readonly #expected = new Map<string, ReadonlyMap<string, string | undefined>>();
   /** Namespace names by ID (nsid). */
   #namespaces: ReadonlyMap<number, string> = new Map();
+  /**
+   * Set after drift, because a recreated namespace has a new ID. The known IDs stay in use until the repair is complete.
+   * Otherwise, a change to another namespace during the repair would go unnoticed until the next full resync.
+   */
+  #mayHaveStaleIds = false;
   /** The subjects that differ from the plan, by namespace. */
   readonly #drifted = new Map<string, Set<string>>();
   /** Set when nft rules changed in an unknown namespace. The shared namespaces are checked first, and then all. */
@@ -88,13 +93,17 @@ export class KernelWatch {
     this.#isChanging = false;
     this.#poller.resume();
     this.#scheduleReport();
-    const registered = new Set([HOST_NAMESPACE, ...this.#namespaces.values()]);
+    const registered = new Set([HOST_NAMESPACE, ...(this.#mayHaveStaleIds ? [] : this.#namespaces.values())]);
+    this.#mayHaveStaleIds = false;
     const unregistered = [...this.#plan.keys()].filter((name) => !registered.has(name) && !isMissingTask(name));
     if (unregistered.length === 0) return;
     try {
+      const queried = new Set(unregistered);
       const assigned = await netlink.assignNamespaceIds(unregistered);
-      this.#namespaces = new Map([...this.#namespaces, ...assigned]);
+      const unchanged = [...this.#namespaces].filter(([, name]) => !queried.has(name));
+      this.#namespaces = new Map([...unchanged, ...assigned]);
     } catch (error) {
+      this.#mayHaveStaleIds = true;
       log.warn({ error: messageOf(error) }, 'failed to assign namespace IDs; drift detection may be delayed');
     }
   }
@@ -199,8 +208,7 @@ export class KernelWatch {
     this.#drifted.clear();
     const lost = this.#lostRules;
     if (namespaces.length === 0 && lost === undefined) return;
-    // A recreated namespace has a new ID.
-    this.#namespaces = new Map();
+    this.#mayHaveStaleIds = true;
     const shared = lost === 'shared' ? this.#sharedNamespaces() : [];
     onDrift(lost === 'everywhere' ? undefined : [...new Set([...namespaces, ...shared])]);
     this.#lostRules = lost === 'shared' ? 'everywhere' : undefined;
