@@ -48,9 +48,10 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
   const Stack = service && stackOf(service);
   const Name = service === undefined ? 'the cluster state' : nameOf('service', service);
-  const { shrinkage, pipeline, coverage, loading, recovery } = doubtsAbout(Name, state);
+  const { shrinkage, omission, pipeline, coverage, loading, recovery } = doubtsAbout(Name, state);
   const Warnings = [
     shrinkage,
+    omission,
     pipeline,
     coverage,
     loading,
@@ -100,6 +101,7 @@ export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBack
 function doubtsAbout(name: string, state: BackupState | undefined) {
   const snapshots = state?.record?.Snapshots ?? [];
   const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);
+  const partial = snapshots.find(({ OmittedPath }) => OmittedPath !== undefined);
   const unchecked = snapshots.find(({ HasUncheckedPipeline }) => HasUncheckedPipeline);
   const dump = snapshots.find(({ Kind, Volumes }) => Kind === 'dump' && Volumes.length > 0);
   const hasRestoreCommand = labelValue(state?.service?.Spec ?? {}, 'ruche.backup.restore-command') !== undefined;
@@ -123,6 +125,9 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
     shrinkage:
       shrunk &&
       `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche backup now ${name}`,
+    omission:
+      partial &&
+      `the backup of ${name} lacks the paths that are too long to be restored, such as the one in ${describeVolumes(partial.Volumes)} that starts with ${partial.OmittedPath}; rename or remove them`,
     pipeline:
       unchecked &&
       `the backup of ${name} may be incomplete, because its image has no shell that detects a failure in a pipeline; remove the pipeline from ruche.backup.command`,
@@ -160,16 +165,18 @@ export function backupWarnings(
   const notes: Warnings = [...untrackedDataWarnings(view, permissions), ...recoveryNotes(view, permissions)];
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
-    const { shrinkage, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));
-    if (shrinkage) problems.push({ Key: `backup-size/${ServiceID}`, Message: shrinkage, ...(Stack && { Stack }) });
-    if (pipeline) notes.push({ Message: pipeline, ...(Stack && { Stack }) });
+    const { shrinkage, omission, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));
+    const stack = Stack && { Stack };
+    if (shrinkage) problems.push({ Key: `backup-size/${ServiceID}`, Message: shrinkage, ...stack });
+    if (omission) problems.push({ Key: `backup-omission/${ServiceID}`, Message: omission, ...stack });
+    if (pipeline) notes.push({ Message: pipeline, ...stack });
     // Without a schedule, the user has asked for the backup and has seen its error.
     if (Problem === undefined || Schedule === undefined) continue;
     const verb = problemVerbs[State] ?? 'cannot run';
     problems.push({
       Key: `backup/${ServiceID}`,
       Message: `the backup of ${Name} ${verb}: ${Problem}`,
-      ...(Stack && { Stack }),
+      ...stack,
     });
   }
   if (permissions?.viewsAllStacks ?? true) problems.push(...repositoryProblems(view));

@@ -104,6 +104,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'data-path': () => [command('ruche network doctor')],
   backup: backupRemedies,
   'backup-size': backupRemedies,
+  'backup-omission': backupRemedies,
   'backup-damage': () => [command('ruche backup verify --repair')],
   'backup-repository': () => [command('ruche backup verify')],
   volume: volumeRemedies,

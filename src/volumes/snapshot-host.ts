@@ -33,7 +33,7 @@ import type { VolumePool } from './pool/volume-pool.ts';
 import type { ProjectVolumes } from './project/project-volumes.ts';
 import { nextAncestry } from './standby/ancestry.ts';
 import { serveLease } from './streams.ts';
-import type { OperationStream, SnapshotRequest, Staging } from './transport/operations.ts';
+import type { OperationStream, SnapshotReadRequest, SnapshotRequest, Staging } from './transport/operations.ts';
 
 /** The longest pause for a snapshot. After this long, the writers resume and the snapshot fails. */
 const MAX_PAUSE_MS = 10_000;
@@ -106,7 +106,7 @@ export class SnapshotHost {
         return await measure(copy.directory, signal);
       }
       case 'snapshot-read':
-        return yield* this.#read(request.id, request.listsProjectFiles, signal);
+        return yield* this.#read(request, signal);
       case 'snapshot-clone':
         return await this.#clone(request.id, request, signal);
       default:
@@ -262,13 +262,13 @@ export class SnapshotHost {
     return await this.#store.take(snapshots, whilePaused, signal);
   }
 
-  async *#read(id: string, listsProjectFiles: boolean, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    using copy = await this.#open(id, signal);
+  async *#read(request: SnapshotReadRequest, signal: AbortSignal): AsyncGenerator<Uint8Array, string | undefined> {
+    using copy = await this.#open(request.id, signal);
     // Also release the hold on an abort, because a generator whose reader is gone never continues.
     using _listener = addAbortListener(signal, () => copy[Symbol.dispose]());
     const state = await readProjectState(copy.subvolume);
-    if (listsProjectFiles && state.length > 0) yield state;
-    yield* pack(copy.directory, signal);
+    if (request.listsProjectFiles && state.length > 0) yield state;
+    return yield* pack(copy.directory, signal, request);
   }
 
   async #clone(id: string, staging: Staging, signal: AbortSignal): Promise<string> {

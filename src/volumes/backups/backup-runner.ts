@@ -22,7 +22,9 @@ import {
 import {
   CLUSTER_BACKUP,
   clockOffsetMs,
+  hasFeatureLevel,
   isReadingSnapshots,
+  LEVEL_0_6,
   type NodeId,
   nameOf,
   type ReportedSnapshot,
@@ -79,9 +81,12 @@ interface Run {
 }
 
 type Origin = Omit<SnapshotOrigin, keyof Run['origin']>;
+type FilesOrigin = (volume: string) => Origin & { readonly Kind: 'files' };
 
 /** Opens the content of a snapshot. */
 type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
+/** Opens the archive of a volume. Its result is the start of a path that it lacks. */
+type ArchiveSource = (signal: AbortSignal) => AsyncGenerator<Uint8Array, string | undefined>;
 
 /** Runs backups on the leader, and checks and prunes the repository. Maintenance never overlaps with a backup. */
 export class BackupRunner implements BackupIo, MaintenanceIo {
@@ -342,12 +347,14 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   async #backUpFiles(
     { node, slot, volumes, untracked = [] }: BackupTarget,
     pooled: BackupTarget['volumes'],
-    originOf: (volume: string) => Origin & { readonly Kind: 'files' },
+    originOf: FilesOrigin,
     run: Run,
   ): Promise<void> {
     const { clock, transport, manager } = this.#options;
     const view = manager().view();
     const plain = volumes.filter((volume) => !pooled.includes(volume));
+    // A manager of version 0.5 would not report the omission.
+    const omitsLongPaths = hasFeatureLevel(view, LEVEL_0_6);
     using held = new DisposableStack();
     const takeAndHold = async (signal: AbortSignal) => {
       const request = { nodeId: node.ID, volumes: pooled, reason: 'automatic' } as const;
@@ -370,15 +377,16 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
           };
           for (const volume of plain) {
             async function* source(inner: AbortSignal) {
-              yield* transport.read(node.ID, volume, inner, { hasUntracked: untracked.includes(volume.Name) });
+              const snapshot = { hasUntracked: untracked.includes(volume.Name) };
+              const omittedPath = yield* transport.read(node.ID, volume, inner, { snapshot, omitsLongPaths });
               // The task need not wait while restic uploads the rest.
-              if (volume !== plain.at(-1)) return;
-              await resume();
-              stopWatching();
+              if (volume === plain.at(-1)) {
+                await resume();
+                stopWatching();
+              }
+              return omittedPath;
             }
-            run.snapshots.push(
-              await this.#save({ ...run, onBytes, signal }, originOf(volume.Name), [volume.Name], source),
-            );
+            run.snapshots.push(await this.#saveFiles({ ...run, onBytes, signal }, originOf, volume.Name, source));
           }
           return taken;
         },
@@ -391,9 +399,18 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       return;
     }
     for (const { id, volume } of local) {
-      const source: Source = (signal) => transport.readSnapshot(node.ID, { id, listsProjectFiles: true }, signal);
-      run.snapshots.push({ ...(await this.#save(run, originOf(volume), [volume], source)), LocalID: id });
+      const request = { id, listsProjectFiles: true, omitsLongPaths };
+      const source: ArchiveSource = (signal) => transport.readSnapshot(node.ID, request, signal);
+      run.snapshots.push({ ...(await this.#saveFiles(run, originOf, volume, source)), LocalID: id });
     }
+  }
+
+  async #saveFiles(run: Run, originOf: FilesOrigin, volume: string, source: ArchiveSource): Promise<SavedSnapshot> {
+    let OmittedPath: string | undefined;
+    const saved = await this.#save(run, originOf(volume), [volume], async function* (signal) {
+      OmittedPath = yield* source(signal);
+    });
+    return OmittedPath === undefined ? saved : { ...saved, OmittedPath };
   }
 
   /**

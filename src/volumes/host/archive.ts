@@ -8,6 +8,7 @@
 import { describeExit, exec, type Jail, jailCommand, streamProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed } from '../errors.ts';
 import { resultOf } from '../streams.ts';
+import type { PackOptions } from '../transport/operations.ts';
 
 const COMMON = ['--file=-', '--directory=/volume', '--numeric-owner', '--blocking-factor=128'];
 const ATTRIBUTES = ['--xattrs', '--xattrs-include=*', '--xattrs-exclude=security.selinux'];
@@ -19,7 +20,9 @@ const SETTABLE_ATTRIBUTES = [
  * The longest path that tar can unpack, although it can pack longer ones. This is `PATH_MAX` without the final zero.
  */
 const MAX_PATH_BYTES = 4_095;
-const QUOTED_PATH_CHARACTERS = 100;
+/** In the C locale, each `?` matches one byte. The paths start with `./`, as they do in the archive. */
+const LONG_PATH_PATTERN = `${'?'.repeat(MAX_PATH_BYTES + 1)}*`;
+export const QUOTED_PATH_CHARACTERS = 100;
 /**
  * The options that make tar's output reproducible. The same files must result in the same bytes, so that restic stores
  * them once.
@@ -31,28 +34,37 @@ const REPRODUCIBLE = ['--sort=name', '--pax-option=exthdr.name=%d/PaxHeaders/%f,
  */
 const READ_ALL = ['--ignore-zeros', '--read-full-records'];
 
-/** Yields an archive of a directory. It throws if a file could not be read, changed in the meantime, or could not be unpacked. */
-export async function* pack(directory: string, signal: AbortSignal): AsyncGenerator<Buffer> {
-  await rejectLongPaths(directory, signal);
+/**
+ * Yields an archive of a directory. It throws if a file could not be read, changed in the meantime, or could not be unpacked.
+ *
+ * @returns The start of a path that it has left out, if any.
+ */
+export async function* pack(
+  directory: string,
+  signal: AbortSignal,
+  { omitsLongPaths }: PackOptions = {},
+): AsyncGenerator<Buffer, string | undefined> {
+  // One such path would make the whole archive fail to restore, which nobody would notice until it is needed.
+  const longPath = await findLongPath(directory, signal);
+  if (longPath !== undefined && !omitsLongPaths)
+    throw failed(
+      `a path that starts with ${longPath} is too long to be restored (over ${MAX_PATH_BYTES} bytes); rename or remove it`,
+    );
+  const exclusions = longPath === undefined ? [] : ['--anchored', `--exclude=${LONG_PATH_PATTERN}`];
   const format = ['--format=posix', '--sparse', '--warning=no-file-ignored'];
-  const args = ['--create', ...format, ...ATTRIBUTES, ...REPRODUCIBLE, '.'];
+  const args = ['--create', ...format, ...ATTRIBUTES, ...REPRODUCIBLE, ...exclusions, '.'];
   yield* tar('reading the volume', { directory, readOnly: true, args, signal });
+  return longPath;
 }
 
-/**
- * Throws if a directory has a path that is too long for tar to unpack. One such path would make the whole backup fail
- * to restore, which nobody would notice until it is needed.
- */
-async function rejectLongPaths(directory: string, signal: AbortSignal): Promise<void> {
-  // In the C locale, each `?` matches one byte. The paths start with `./`, as they do in the archive.
-  const find = ['env', '--chdir=/volume', 'LC_ALL=C', 'find', '.', '-path', `${'?'.repeat(MAX_PATH_BYTES + 1)}*`];
+/** Returns the start of a path in a directory that is too long for tar to unpack, if there is any. */
+async function findLongPath(directory: string, signal: AbortSignal): Promise<string | undefined> {
+  const find = ['env', '--chdir=/volume', 'LC_ALL=C', 'find', '.', '-path', LONG_PATH_PATTERN];
   const command = jailCommand(jailOf(directory, true), [...find, '-print', '-quit']);
   const { code, stdout, stderr } = await exec(...command, { env: TOOL_ENVIRONMENT, signal });
-  if (stdout !== '')
-    throw failed(
-      `a path that starts with ${stdout.slice(0, QUOTED_PATH_CHARACTERS)} is too long to be restored (over ${MAX_PATH_BYTES} bytes); rename or remove it`,
-    );
+  if (stdout !== '') return stdout.slice(0, QUOTED_PATH_CHARACTERS);
   if (code !== 0) throw failed(`reading the volume failed: ${describeExit({ code, stderr })}`);
+  return undefined;
 }
 
 /** Unpacks an archive into an empty directory, which gets the owner and the mode of the archived one. */

@@ -214,7 +214,7 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     expect(await readFile(marker, 'utf8')).toBe('untouched');
   });
 
-  test('fails to copy a path that could not be restored, and restores the longest one that can', async () => {
+  test('rejects or reports a path that could not be restored, and restores the longest one that can', async () => {
     const { pathOf, host, stage } = await open();
     const read = () => host.run({ operation: 'read', volume }, Readable.from([]), never);
     // Node.js can neither create nor delete such a path.
@@ -225,6 +225,13 @@ describe('a volume host', skipUnless(process.getuid?.() === 0, 'the jail require
     await stage(read);
     await inVolume(`${descend}; touch ${'x'.repeat(74)}`);
     await expect(resultOf(read())).rejects.toThrow('is too long to be restored');
+
+    const readRest = () => host.run({ operation: 'read', volume, omitsLongPaths: true }, Readable.from([]), never);
+    expect(await resultOf(readRest())).toMatch(/^\.\/é+$/);
+    const archive = Buffer.concat(await Array.fromAsync(readRest()));
+    expect([73, 74].map((length) => archive.includes('x'.repeat(length)))).toEqual([true, false]);
+    await inVolume('rm -r ../../*-staged-*/_data/é*');
+    await stage(readRest);
   });
 
   test('restores files that have a security attribute which the jail cannot set', async () => {

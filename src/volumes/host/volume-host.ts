@@ -154,7 +154,7 @@ export class VolumeHost {
       case 'pause':
         return yield* this.#pause(request.volumes, input, signal);
       case 'read':
-        return yield* this.#readUnused(request.volume, signal, (directory) => pack(directory, signal));
+        return yield* this.#readUnused(request.volume, signal, (directory) => pack(directory, signal, request));
       case 'measure':
         return await measure(await requireDirectory(engines, request.volume, signal), signal);
       case 'digest':

@@ -95,6 +95,20 @@ export interface SnapshotOptions {
   readonly hasUntracked: boolean;
 }
 
+export interface PackOptions {
+  /** Leaves out the paths that could not be unpacked, instead of failing. The caller must report the result to a user. */
+  readonly omitsLongPaths?: boolean;
+}
+
+export interface ReadOptions extends PackOptions {
+  readonly snapshot?: SnapshotOptions;
+}
+
+export interface SnapshotReadRequest extends PackOptions {
+  readonly id: string;
+  readonly listsProjectFiles: boolean;
+}
+
 export interface ForgetRequest {
   readonly volume: VolumeReference;
   /** The node also removes the volume, and moves its data to the trash. */
@@ -118,7 +132,7 @@ export type VolumeRequest =
   | { readonly operation: 'copy-records' | 'copy-review' | 'copy-purge' }
   | { readonly operation: 'list'; readonly withSizes: boolean }
   | { readonly operation: 'pause'; readonly volumes: readonly VolumeReference[] }
-  | { readonly operation: 'read'; readonly volume: VolumeReference; readonly snapshot?: SnapshotOptions }
+  | ({ readonly operation: 'read'; readonly volume: VolumeReference } & ReadOptions)
   | { readonly operation: 'dump'; readonly containerId: string; readonly command: string }
   | ({ readonly operation: 'stage' | 'stage-empty' | 'import'; readonly sizeBytes: number } & Staging)
   | ({ readonly operation: 'verify' | 'digest-staged' | 'discard' } & Staging)
@@ -135,7 +149,7 @@ export type SnapshotRequest =
   | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-holders'; readonly holders: readonly SnapshotHolder[] }
   | { readonly operation: 'snapshot-measure'; readonly id: string }
-  | { readonly operation: 'snapshot-read'; readonly id: string; readonly listsProjectFiles: boolean }
+  | ({ readonly operation: 'snapshot-read' } & SnapshotReadRequest)
   | ({ readonly operation: 'snapshot-clone'; readonly id: string } & Staging);
 
 export function isSnapshotRequest(request: NodeRequest): request is SnapshotRequest {

@@ -43,6 +43,7 @@ import {
 } from '../../model/index.ts';
 import { connectToNode } from '../../rpc/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
+import { QUOTED_PATH_CHARACTERS } from '../host/archive.ts';
 import type { FileListing } from '../project/file-set.ts';
 import { counted, resultOf } from '../streams.ts';
 import {
@@ -55,10 +56,11 @@ import {
   type OperationStream,
   PAUSE_LEASE_MS,
   type ProofRequest,
+  type ReadOptions,
   type RevertRequest,
   type RunOperation,
   resultSchemas,
-  type SnapshotOptions,
+  type SnapshotReadRequest,
   type Staging,
   type StreamRequest,
   type SwapRequest,
@@ -74,6 +76,8 @@ import {
 import { callOperation } from './wire.ts';
 
 type Bytes = AsyncIterable<Uint8Array>;
+/** A tar archive. Its result is the start of a path that it lacks, which requires the option `omitsLongPaths`. */
+type Archive = AsyncGenerator<Uint8Array, string | undefined>;
 
 /** How often a connection to a node is tried. After an election, a node needs a few seconds to open a new session. */
 const CONNECT_ATTEMPTS = 10;
@@ -230,8 +234,8 @@ export class VolumeTransport {
   }
 
   /** Streams a tar archive of a volume. It throws unless every container that can write to it is paused or stopped throughout. */
-  read(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal, snapshot?: SnapshotOptions): Bytes {
-    return this.#call(nodeId, { operation: 'read', volume, ...(snapshot && { snapshot }) }, signal);
+  read(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal, options?: ReadOptions): Archive {
+    return this.#archive(nodeId, { operation: 'read', volume, ...options }, signal);
   }
 
   /**
@@ -280,12 +284,8 @@ export class VolumeTransport {
   }
 
   /** Streams a tar archive of a local snapshot. A restore needs `listsProjectFiles`; see `project/archived-state.ts`. */
-  readSnapshot(
-    nodeId: NodeId,
-    request: { readonly id: string; readonly listsProjectFiles: boolean },
-    signal: AbortSignal,
-  ): Bytes {
-    return this.#call(nodeId, { operation: 'snapshot-read', ...request }, signal);
+  readSnapshot(nodeId: NodeId, request: SnapshotReadRequest, signal: AbortSignal): Archive {
+    return this.#archive(nodeId, { operation: 'snapshot-read', ...request }, signal);
   }
 
   /** Stages a clone of a snapshot in the same pool, and returns the receipt for `swap`. */
@@ -465,6 +465,11 @@ export class VolumeTransport {
   /** Deletes staged data, if there is any. */
   async discard(nodeId: NodeId, staging: Staging, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'discard', ...staging }, signal));
+  }
+
+  async *#archive(nodeId: NodeId, request: NodeRequest, signal: AbortSignal): Archive {
+    const omittedPath = yield* this.#call(nodeId, request, signal);
+    return typeof omittedPath === 'string' ? sanitizeLine(omittedPath.slice(0, QUOTED_PATH_CHARACTERS)) : undefined;
   }
 
   async #result<Name extends keyof VolumeResults>(

@@ -21,7 +21,7 @@ describe('volumes with snapshots', skipUnless(existsSync('/usr/bin/btrfs'), 'btr
   let root: string;
   /** A time at which the volumes had their first data. */
   let earlier: string;
-  const { ruche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
+  const { ruche, tryRuche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
 
   async function inside(script: string): Promise<string[]> {
     const { node } = await runningTask('shop_app');
@@ -159,6 +159,24 @@ describe('volumes with snapshots', skipUnless(existsSync('/usr/bin/btrfs'), 'btr
     await ruche('volume restore shop_app --snapshot latest --yes');
     expect(await inside('cat /data/nested/file')).toEqual(['inner']);
     await ruche('volume snapshot create shop_app');
+  });
+
+  test('a backup saves everything but a path that is too long, and the status names that', requiresRestic, async () => {
+    // No path in these commands is too long, because the tree grows at its top.
+    const name = 'd'.repeat(250);
+    await inside(`cd /data; mkdir deep; for i in $(seq 17); do mkdir top; mv deep top/${name}; mv top deep; done`);
+    await inside('echo saved > /data/deep/file');
+    await ruche('backup now shop_app');
+    const status = async () => (await tryRuche('status')).stdout;
+    expect(await status()).toMatch(/the backup of shop_app lacks the paths .* starts with \.\/deep\/d+/);
+
+    const unwind = `cd /data; while mv deep/${name} top; do rm -r deep; mv top deep; done 2>/dev/null; rm -r deep`;
+    await inside(unwind);
+    await ruche('volume restore shop_app --snapshot latest --yes');
+    expect(await inside('cat /data/deep/file')).toEqual(['saved']);
+    await inside(unwind);
+    await ruche('backup now shop_app');
+    expect(await status()).not.toContain('lacks the paths');
   });
 
   test('an export is imported into the pool', async () => {
