@@ -152,6 +152,11 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
   },
   volumePool: optionalPath(),
+  volumePoolFreeBytes: {
+    default: 0,
+    expected: 'a whole number of bytes, where 0 chooses an amount that suits the disk',
+    accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
+  },
   sharedImages: optionalPath(),
   bootIdFile: optionalPath(),
   srvDirectory: optionalPath(),

@@ -38,6 +38,8 @@ export interface NodeConfig {
   readonly diskPressureBytes: number;
   /** The btrfs mount for volumes with snapshots. If empty, they are in a file in the state directory. */
   readonly volumePool: string;
+  /** The free space that the pool's file keeps while the disk has room. With 0, that depends on the disk. */
+  readonly volumePoolFreeBytes: number;
   /** An image directory shared by the daemons on this host. If empty, images are in the state directory. */
   readonly sharedImages: string;
   /**

@@ -19,8 +19,8 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   /** Undefined for a simulated engine, which has no volumes. */
   readonly checkVolume?: CheckVolume;
   readonly projectMounts?: ProjectMounts;
-  readonly pool?: Pick<VolumePool, 'problem' | 'exists' | 'isSupported' | 'monitor'>;
-  readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'earlyDeletion' | 'freeSpace'>;
+  readonly pool?: Pick<VolumePool, 'problem' | 'warning' | 'exists' | 'isSupported' | 'monitor' | 'releaseSpace'>;
+  readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'earlyDeletion' | 'freeDiskSpace'>;
   /** Undefined for a simulated engine, which stores nothing. */
   readonly space?: SpaceRequests;
   /** Terminates the process. */

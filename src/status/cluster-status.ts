@@ -56,7 +56,7 @@ import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
 import { summarizeNode, summarizeService } from './summaries.ts';
 import { upgradeWarnings } from './upgrade-warnings.ts';
-import { conversionFindings, earlyDeletionProblems, poolProblems } from './volume-pools.ts';
+import { conversionFindings, earlyDeletionProblems, poolProblems, poolWarnings } from './volume-pools.ts';
 
 /** What a manager knows about its cluster. */
 export interface StatusSource {
@@ -136,6 +136,7 @@ export function* assessCluster(
       ...withCode('data', changedFileWarnings(view, permissions)),
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
+      ...withCode('data', poolWarnings(view, permissions?.viewsAllStacks !== false)),
       ...withCode('volume-pool', earlyDeletionProblems(view)),
       ...withCode('data', conversionFindings(view, permissions)),
       ...withCode('data', failoverFindings(view, manager.storeNow(), permissions)),

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { web } from '../../test/support/control/specs.ts';
 import { World } from '../../test/support/control/world.ts';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import { conversionFindings, earlyDeletionProblems, poolProblems } from './volume-pools.ts';
+import { conversionFindings, earlyDeletionProblems, poolProblems, poolWarnings } from './volume-pools.ts';
 
 test('a broken pool is a problem, and only those who see all stacks learn its cause', () => {
   const store = cluster();
@@ -11,6 +11,14 @@ test('a broken pool is a problem, and only those who see all stacks learn its ca
   const Key = `volume-pool/${node.ID}`;
   expect(poolProblems(store, true)).toEqual([{ Key, Message: 'the volume pool of host1: volume a_data' }]);
   expect(poolProblems(store, false)).toEqual([{ Key, Message: expect.not.stringContaining('a_data') }]);
+});
+
+test('a file that a standby does not get as it is has a warning without a key, for those who see all stacks', () => {
+  const store = cluster();
+  const Description = { Hostname: 'host1', Internal: { PoolWarning: 'a file has a flag' } };
+  write(store, [put('node', { ...nodeObject({}, 1), Description })]);
+  expect(poolWarnings(store, true)).toEqual([{ Message: 'on host1, a file has a flag' }]);
+  expect(poolWarnings(store, false)).toEqual([]);
 });
 
 test('a deletion for space is a problem, so that it is notified', () => {

@@ -19,6 +19,19 @@ export function poolProblems(view: View, showsCause: boolean): ClusterProblem[] 
   });
 }
 
+/**
+ * Names the files that a standby does not get as they are. That does not make the cluster degraded.
+ *
+ * @param showsCause Whether the reader may see all stacks. The file can belong to any of them.
+ */
+export function poolWarnings(view: View, showsCause: boolean): Array<{ Message: string }> {
+  return [...view.list('node')].flatMap((node) => {
+    const warning = node.Description?.Internal?.PoolWarning;
+    if (warning === undefined || node.Status.State !== 'ready' || !showsCause) return [];
+    return { Message: `on ${nameOf('node', node) || node.ID}, ${warning}` };
+  });
+}
+
 /** Names the nodes that have deleted copies for lack of space within the last hour. */
 export function earlyDeletionProblems(view: View): ClusterProblem[] {
   return [...view.list('node')].flatMap((node) => {

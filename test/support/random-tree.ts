@@ -31,6 +31,8 @@ directory() { if [ -L "$1" ] || [ ! -d "$1" ]; then clear "$1"; mkdir "$1"; fi; 
 clear() { mkdir -p "\${1%/*}"; rm -rf "$1"; }
 write() { dd of="$1" oflag=seek_bytes seek="$2" conv=notrunc bs=64K status=none; }
 content() { yes "$1" | head -c "$2"; }
+# Recent kernels refuse to compress a regular file in a pool, because it has no checksums.
+compress() { error=$(chattr +c "$1" 2>&1) || [[ -f $1 && $error == *'Invalid argument'* ]]; }
 socket() { perl -MSocket -e 'socket(S, AF_UNIX, SOCK_STREAM, 0); bind(S, pack_sockaddr_un("new")) or die $!'; mv new "$1"; }
 `;
 
@@ -69,7 +71,8 @@ export function randomChanges(random: Random, count: number): string {
     () => `mkdir -p d/e f; setfattr -n system.posix_acl_default -v ${ACL} ${pick(['.', 'd', 'd/e', 'f'])}`,
     () => `file "$p"; setfattr -n security.capability -v ${CAPABILITY} "$p"`,
     () => `${anyKind()}; chattr +${pick(['A', 'd', 'S'])} "$p"`,
-    () => `clear "$p"; file "$p"; chattr -C "$p"; chattr +c "$p"; ${content()} > "$p"`,
+    () => `clear "$p"; file "$p"; chattr -C "$p"; compress "$p"; ${content()} > "$p"`,
+    () => `clear "$p"; directory "$p"; compress "$p"; ${content()} > "$p/inner"`,
   ];
   const lines = Array.from(
     { length: count },
@@ -90,4 +93,9 @@ each 'stat -c %n:%t:%T' -type b,c | cat -v
 each 'getfattr -h -d -e hex -m ^(user|system|security)' | cat -v
 find . ! -type d -links +1 -printf '%p/%i\\0' | sort -z |
   perl -0ne 'my ($name, $inode) = m{(.*)/(\\d+)}s; $first{$inode} //= $name; print "$name = $first{$inode}\\n"' | cat -v
+`;
+
+/** A bash script that deletes the sockets in its working directory, and leaves the times of their directories as they are. */
+export const DELETE_SOCKETS = `
+find . -type s -execdir sh -c 'time=$(stat -c %y .); rm "$0"; touch -m -d "$time" .' {} ';'
 `;

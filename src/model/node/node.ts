@@ -80,6 +80,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly EarlyDeletion?: 'snapshots' | 'trash';
     /** What is wrong with the volume pool. It is not a condition, because tasks without snapshots are not affected. */
     readonly PoolProblem?: string;
+    /** Names a file in the volume pool that a standby does not get as it is. The pool itself works. */
+    readonly PoolWarning?: string;
     /** Set while the disk of the volume pool has failed, or is about to. */
     readonly PoolHealth?: PoolHealth;
     /** The `LeaseGrant` of each task whose lease the node has stored and enforces. */

@@ -29,7 +29,7 @@ async function fullNode() {
     removeContainer: async (id: string) => void steps.push(`container ${id}`),
   };
   const reclaim = async (_: unknown, spared: ReadonlySet<string>) => void steps.push(`logs except [${[...spared]}]`);
-  async function freeSpace() {
+  async function freeDiskSpace() {
     if (steps.includes('trash')) configuration.diskPressureBytes = 0;
     return steps.push('trash') > 0;
   }
@@ -38,7 +38,8 @@ async function fullNode() {
     clock,
     log: { info: () => undefined, warn: () => undefined },
     node: { engine, storage: { directories: [], builder }, taskLogs: { archive: { reclaim } } },
-    copies: { hasTrashedVolumes: true, freeSpace },
+    pool: { releaseSpace: async () => void steps.push('pool') },
+    copies: { hasTrashedVolumes: true, freeDiskSpace },
   } as unknown as MemberContext;
 
   const task = (id: string, serviceId: string, State: string, ageMs: number) => {
@@ -52,7 +53,7 @@ async function fullNode() {
   return { context, clock, steps, builder, engine, task, tasks, options, reclaimer, relieve };
 }
 
-const GARBAGE = ['container old', 'build cache', 'revisions'];
+const GARBAGE = ['pool', 'container old', 'build cache', 'revisions'];
 
 test('a full disk gives up its trash last, and only until it has space again', async () => {
   const { context, clock, steps, options } = await fullNode();
@@ -80,7 +81,7 @@ test('the trash stays if a stopped container cannot be removed', async () => {
   const { steps, engine, relieve } = await fullNode();
   engine.removeContainer = () => Promise.reject(new Error('the engine is down'));
   await relieve();
-  expect(steps).toEqual(['build cache', 'revisions', 'logs except []']);
+  expect(steps).toEqual(['pool', 'build cache', 'revisions', 'logs except []']);
 });
 
 test('failed tasks lose their containers last, and the last failure of a service keeps its log for a day', async () => {
@@ -94,5 +95,5 @@ test('failed tasks lose their containers last, and the last failure of a service
   );
   await relieve();
   const removed = ['old', 'yesterday', 'first', 'second'].map((id) => `container ${id}`);
-  expect(steps).toEqual([...removed, 'build cache', 'revisions', 'logs except [second,fresh]', 'trash']);
+  expect(steps).toEqual(['pool', ...removed, 'build cache', 'revisions', 'logs except [second,fresh]', 'trash']);
 });

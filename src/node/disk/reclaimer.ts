@@ -51,6 +51,11 @@ export class Reclaimer {
     const images = context.node.storage?.directories ?? [];
     const engine = context.configuration.engine === 'docker' ? images : state;
     this.#garbage = [
+      {
+        name: 'unused space of the volume pool',
+        directories: state,
+        run: context.pool?.releaseSpace.bind(context.pool),
+      },
       { name: 'stopped containers', directories: engine, run: (...args) => this.#removeContainers(...args) },
       { name: 'the build cache', directories: [...state, ...images], run: () => this.#evictBuildCache() },
       { name: 'pulled images', directories: images, run: options.pulledImages },
@@ -150,7 +155,7 @@ export class Reclaimer {
 
   async #emptyTrash(needsSpace: () => Promise<boolean>): Promise<void> {
     const { copies } = this.#context;
-    while (copies?.hasTrashedVolumes && (await needsSpace())) if (!(await copies.freeSpace('disk'))) return;
+    while (copies?.hasTrashedVolumes && (await needsSpace())) if (!(await copies.freeDiskSpace())) return;
   }
 }
 

@@ -259,6 +259,7 @@ export class ActiveMember {
             earlyDeletion: context.copies?.earlyDeletion,
             isPoolUnsupported: context.pool?.isSupported !== true || context.configuration.engine === 'docker',
             poolProblem: active.#monitors.poolProblem,
+            poolWarning: active.#monitors.poolWarning,
             poolHealth: context.pool?.monitor.health,
             isShuttingDown: active.#isHostShuttingDown,
             recordingErrors: active.#monitors.recordingErrors,

@@ -101,6 +101,11 @@ export class MemberMonitors {
     return problem === undefined ? undefined : toOneLine(problem);
   }
 
+  get poolWarning(): string | undefined {
+    const warning = this.#options.context.pool?.warning;
+    return warning === undefined ? undefined : toOneLine(warning);
+  }
+
   readUsage(): Promise<UsageReading> {
     return this.#sampler.read();
   }

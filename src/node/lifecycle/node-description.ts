@@ -39,6 +39,7 @@ export interface InternalDetails {
   readonly isPoolUnsupported?: boolean;
   readonly isShuttingDown?: boolean;
   readonly poolProblem?: string | undefined;
+  readonly poolWarning?: string | undefined;
   readonly poolHealth?: PoolHealth | undefined;
   readonly unmetRequirements?: readonly string[];
   readonly devices?: DeviceReport;
@@ -77,17 +78,25 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
       ...(UnreachablePeers !== undefined && { UnreachablePeers }),
       ...(details.proxy !== undefined && { Proxy: details.proxy }),
       ...(details.recordingErrors !== undefined && { RecordingErrors: details.recordingErrors }),
-      ...(details.hasPool && { HasPool: true }),
-      ...(details.hasTrash && { HasTrash: true }),
-      ...(details.earlyDeletion !== undefined && { EarlyDeletion: details.earlyDeletion }),
-      ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
-      ...(details.poolHealth !== undefined && { PoolHealth: details.poolHealth }),
-      ...(details.isPoolUnsupported && { PoolUnsupported: true }),
+      ...describeStorage(details),
       ...(details.isShuttingDown && { IsShuttingDown: true }),
       ...(UnmetRequirements.length > 0 && { UnmetRequirements }),
       ...(Devices.length > 0 && { Devices }),
       ...(CdiAliases.length > 0 && { CdiAliases }),
     },
+  };
+}
+
+/** Returns the fields about the volume pool and the trash. */
+function describeStorage(details: InternalDetails): NodeDescription['Internal'] {
+  return {
+    ...(details.hasPool && { HasPool: true }),
+    ...(details.hasTrash && { HasTrash: true }),
+    ...(details.earlyDeletion !== undefined && { EarlyDeletion: details.earlyDeletion }),
+    ...(details.poolProblem !== undefined && { PoolProblem: details.poolProblem }),
+    ...(details.poolWarning !== undefined && { PoolWarning: details.poolWarning }),
+    ...(details.poolHealth !== undefined && { PoolHealth: details.poolHealth }),
+    ...(details.isPoolUnsupported && { PoolUnsupported: true }),
   };
 }
 

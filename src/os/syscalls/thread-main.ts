@@ -3,7 +3,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { serveRequests } from '../helper-supervisor.ts';
 import { ifExists } from '../processes.ts';
-import { readGenerationsSync } from './btrfs.ts';
+import { findInodeFlagsSync, readGenerationsSync, sampleExtentsSync } from './btrfs.ts';
 import { readAttributeSync } from './files.ts';
 import { asSystemCallError, call } from './native.ts';
 import { applyRequests, assignNamespaceIds, linksNotUp } from './netlink-operations.ts';
@@ -18,6 +18,8 @@ const operations = {
   assignNamespaceIds,
   readAttribute: readAttributeSync,
   readGenerations: readGenerationsSync,
+  sampleExtents: sampleExtentsSync,
+  findInodeFlags: findInodeFlagsSync,
 };
 
 export type Operations = typeof operations;

@@ -1,6 +1,6 @@
 import { startHelperThread } from '../helper-programs.ts';
 import { HelperSupervisor } from '../helper-supervisor.ts';
-import type { Generations } from './btrfs.ts';
+import type { Generations, InodeFlags, TreeKey, TreePage } from './btrfs.ts';
 import { SystemCallError } from './native.ts';
 import type { Operations, ThreadRequest, ThreadResponse } from './thread-main.ts';
 
@@ -61,4 +61,37 @@ export function readAttribute(fd: number, name: string): Promise<string | undefi
 /** Returns the generations of a btrfs subvolume, as of the last commit. */
 export function readGenerations(subvolume: string): Promise<Generations> {
   return callOnThread('disk', 'readGenerations', subvolume);
+}
+
+/** Yields the multiples of `intervalBytes` that are addresses of a btrfs subvolume's data. Some can appear repeatedly. */
+export function sampleExtents(subvolume: string, intervalBytes: number, signal: AbortSignal): AsyncGenerator<number> {
+  return readPages((from) => callOnThread('disk', 'sampleExtents', subvolume, from, intervalBytes), signal);
+}
+
+/**
+ * Yields the files of a btrfs subvolume that have any of the flags in `mask`.
+ *
+ * @param minGeneration Files that have not changed since before this transaction may be skipped, which is much faster.
+ */
+export function findInodeFlags(
+  subvolume: string,
+  mask: number,
+  minGeneration: bigint,
+  signal: AbortSignal,
+): AsyncGenerator<InodeFlags> {
+  return readPages((from) => callOnThread('disk', 'findInodeFlags', subvolume, from, mask, minGeneration), signal);
+}
+
+/** Each page is a call of its own, so that a large subvolume does not keep other calls from the thread. */
+async function* readPages<Result>(
+  read: (from: TreeKey) => Promise<TreePage<Result>>,
+  signal: AbortSignal,
+): AsyncGenerator<Result> {
+  let from: TreeKey | undefined = { inode: 0n, type: 0, offset: 0n };
+  while (from !== undefined) {
+    signal.throwIfAborted();
+    const page: TreePage<Result> = await read(from);
+    yield* page.results;
+    from = page.next;
+  }
 }

@@ -243,6 +243,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       HasTrash: oneOf(true),
       EarlyDeletion: oneOf('snapshots', 'trash'),
       PoolProblem: conditionMessage,
+      PoolWarning: conditionMessage,
       PoolHealth: oneOf('failing', 'dead'),
       LeaseGrants: list(identifier(), MAX_LEASE_GRANTS),
       PoolUnsupported: oneOf(true),

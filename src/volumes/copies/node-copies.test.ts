@@ -30,7 +30,8 @@ class FakeNode {
   readonly storage: VolumeStorage = {
     inspect: async (name) => {
       const volume = this.volumes.get(name);
-      return volume && { stack: 'shop', isPooled: this.isPooled, hasData: volume.content !== '' };
+      const subvolume = this.isPooled ? 'subvolume' : undefined;
+      return volume && { stack: 'shop', subvolume, hasData: volume.content !== '' };
     },
     requireUnused: async () => undefined,
     create: (name) => this.#write(() => this.volumes.set(name, { fingerprint: name, content: '' })),
@@ -260,10 +261,14 @@ test('a full pool gives up old snapshots and then the oldest trash, but no hold 
   node.addSnapshot('snapshot', { recordId: 'live' });
   node.addSnapshot('held', { recordId: 'live', holds: ['release'] });
   node.addSnapshot('lost writes', { recordId: 'live', reason: 'superseded', trashedAt: 1 });
-  expect(node.copies.canFreeSpace('disk')).toBe(false);
+  expect(await node.copies.freeDiskSpace()).toBe(false);
+  const users = ['subvolume', ...node.snapshots.keys()];
+  const usage = { sampleBytes: 1, samples: users.flatMap((id) => Array.from({ length: 10 }, () => [id])) };
+  expect(await node.copies.freePoolSpace({ ...usage, samples: [] }, 10)).toBe(false);
+  expect(node.copies.earlyDeletion).toBeUndefined();
 
   const deleted: string[] = [];
-  for (let before = await node.list(); await node.copies.freeSpace('pool'); before = await node.list())
+  for (let before = await node.list(); await node.copies.freePoolSpace(usage, 10); before = await node.list())
     deleted.push(...new Set(before).difference(new Set(await node.list())));
   expect(deleted).toEqual(['snapshot', 'its history in the trash', 'volume1 in the trash', 'later trash in the trash']);
 });
@@ -301,11 +306,11 @@ describe('replaced data', () => {
     await replace(node, 'restore');
     await node.review(0, { revertibleIds: ['restore'] });
     expect(await node.copies.purge(['volume1'])).toEqual(['volume1']);
-    expect(await node.copies.freeSpace('disk')).toBe(false);
+    expect(await node.copies.freeDiskSpace()).toBe(false);
     expect(node.copies.earlyDeletion).toBeUndefined();
 
     await node.review(1);
-    await node.copies.freeSpace('disk');
+    await node.copies.freeDiskSpace();
     expect([await node.list(), node.copies.earlyDeletion]).toEqual([[], 'trash']);
     node.wall += 3_600_000;
     expect(node.copies.earlyDeletion).toBeUndefined();

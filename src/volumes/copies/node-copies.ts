@@ -18,8 +18,10 @@ import {
   type VolumeMark,
   type VolumeMarks,
 } from '../host/marks.ts';
-import { chooseForSpace, findObsolete, intoTrash, type LocalSnapshot } from '../pool/retention.ts';
+import { findObsolete, intoTrash, type LocalSnapshot } from '../pool/retention.ts';
+import type { PoolUsage } from '../pool/usage.ts';
 import { type Copy, type DeletionRequest, decideDeletion, disposeOf, isNewerState } from './deletion.ts';
+import { chooseForSpace, orderHistories } from './space.ts';
 import type { Replacement, VolumeStorage, VolumeTrash } from './volume-trash.ts';
 
 /** The snapshots in a node's pool. Each callback runs under the lock that guards the holds. */
@@ -274,33 +276,48 @@ export class NodeCopies {
     return true;
   }
 
-  /** Reports whether a nearly full pool or disk has a copy that may be deleted for space. */
-  canFreeSpace(place: StoredCopy['place']): boolean {
-    return this.#chooseForSpace(place).length > 0;
+  /** Whether the pool has a copy that may be deleted for space. */
+  get hasDeletableCopiesInPool(): boolean {
+    return this.#deletableForSpace('pool').length > 0;
+  }
+
+  /** Deletes the oldest volume in the trash that is outside the pool. Returns false if there is none to delete. */
+  freeDiskSpace(): Promise<boolean> {
+    return this.#deleteForSpace(orderTrash(this.#deletableForSpace('disk')).slice(0, 1));
   }
 
   /**
-   * Deletes the next copies that may be deleted to free space in a nearly full pool or disk. Returns false if there are
-   * none.
+   * Deletes the copies that free `missingBytes` in a nearly full pool: first the snapshots of the volume that grows, then
+   * those of others, and then the oldest trash. Returns false if no deletion would free space.
    */
-  async freeSpace(place: StoredCopy['place']): Promise<boolean> {
-    const chosen = this.#chooseForSpace(place);
+  async freePoolSpace(usage: PoolUsage, missingBytes: number): Promise<boolean> {
+    const { snapshots, trash, wall } = this.#options;
+    const deletable = new Map(this.#deletableForSpace('pool').map((copy) => [copy.id, copy]));
+    const histories = orderHistories(snapshots.list(), usage, wall()).flatMap(({ id }) => deletable.get(id) ?? []);
+    const candidates = await Array.fromAsync([...histories, ...orderTrash([...deletable.values()])], async (copy) => {
+      const subvolume = copy.form === 'volume' ? await trash.subvolumeOf(copy.id) : undefined;
+      return { ...copy, userId: subvolume ?? copy.id };
+    });
+    return await this.#deleteForSpace(chooseForSpace(candidates, usage, missingBytes));
+  }
+
+  #deletableForSpace(place: StoredCopy['place']): StoredCopy[] {
+    const isDeletable = (copy: Copy) => decideDeletion({ cause: 'space', copy }) === 'delete';
+    return this.#stored().filter((copy) => copy.place === place && isDeletable(copy));
+  }
+
+  /**
+   * Returns whether any copies were chosen. It stops at one that has got a hold meanwhile, because the others may free
+   * nothing without it. The caller then chooses again.
+   */
+  async #deleteForSpace(chosen: readonly StoredCopy[]): Promise<boolean> {
     for (const stored of chosen) {
-      if (!(await this.#delete(stored, (copy) => ({ cause: 'space', copy })))) continue;
+      if (!(await this.#delete(stored, (copy) => ({ cause: 'space', copy })))) break;
       this.#deletedEarlyAt.set(stored.isInTrash ? 'trash' : 'snapshots', this.#options.wall());
-      const fields = { volume: stored.volume, id: stored.id, wasInTrash: stored.isInTrash, place };
+      const fields = { volume: stored.volume, id: stored.id, wasInTrash: stored.isInTrash, place: stored.place };
       this.#options.log.warn(fields, 'deleted a copy early to free space');
     }
     return chosen.length > 0;
-  }
-
-  /** Chooses the next copies to delete for space: first old snapshots, and then the oldest trash. */
-  #chooseForSpace(place: StoredCopy['place']): StoredCopy[] {
-    const isDeletable = (copy: StoredCopy) =>
-      copy.place === place && decideDeletion({ cause: 'space', copy }) === 'delete';
-    const history = this.#options.snapshots.list().filter((snapshot) => isDeletable(this.#ofSnapshot(snapshot)));
-    const old = chooseForSpace(history).map((snapshot) => this.#ofSnapshot(snapshot));
-    return old.length > 0 ? old : chooseFromTrash(this.#stored().filter(isDeletable));
   }
 
   /**
@@ -387,13 +404,13 @@ export class NodeCopies {
 }
 
 /**
- * Chooses the oldest copy in the trash. The older snapshots of removed volumes are chosen before the last state of any
- * volume.
+ * Returns the copies in the trash, in the order in which they are deleted for space. That is oldest first, but the older
+ * snapshots of removed volumes come before the last state of any volume.
  */
-function chooseFromTrash(copies: readonly StoredCopy[]): StoredCopy[] {
+function orderTrash(copies: readonly StoredCopy[]): StoredCopy[] {
   const oldestFirst = copies
     .filter(({ isInTrash }) => isInTrash)
     .sort((a, b) => (a.trashedAt ?? 0) - (b.trashedAt ?? 0) || a.time - b.time);
-  const earlierState = oldestFirst.find((copy) => oldestFirst.some((other) => isNewerState(other, copy)));
-  return earlierState === undefined ? oldestFirst.slice(0, 1) : [earlierState];
+  const isEarlierState = (copy: Copy) => oldestFirst.some((other) => isNewerState(other, copy));
+  return [...oldestFirst.filter(isEarlierState), ...oldestFirst.filter((copy) => !isEarlierState(copy))];
 }

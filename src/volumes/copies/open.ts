@@ -8,7 +8,7 @@ import { refused } from '../errors.ts';
 import type { HostEngines } from '../host/directories.ts';
 import { isTrashed, type VolumeMark, type VolumeMarks } from '../host/marks.ts';
 import { createVolume, hasData, identityOf } from '../host/staging.ts';
-import { isLost, isPooled, moveData } from '../pool/pooled-data.ts';
+import { isLost, moveData, subvolumeOf } from '../pool/pooled-data.ts';
 import { newSnapshotId } from '../pool/snapshot-store.ts';
 import { NodeCopies, type SnapshotStorage } from './node-copies.ts';
 import { type VolumeStorage, VolumeTrash } from './volume-trash.ts';
@@ -50,13 +50,14 @@ function volumeStorage(engines: HostEngines): VolumeStorage {
       if (found?.driver !== 'local' || Object.keys(found.options).length > 0) return undefined;
       const stack = found.labels?.[STACK_LABEL];
       const directory = await volumes.mountPoint(name, signal);
+      const subvolume = await subvolumeOf(directory);
       // The data in a pool that is not mounted cannot be read, but its link can be moved.
-      if (await isPooled(directory)) {
+      if (subvolume !== undefined) {
         const isUnmounted = (await identityOf(directory)) === undefined && !(await isLost(pool, directory));
-        return { stack, isPooled: true, hasData: isUnmounted || (await hasData(directory)) };
+        return { stack, subvolume, hasData: isUnmounted || (await hasData(directory)) };
       }
       await requireAccess(name, directory);
-      return { stack, isPooled: false, hasData: await hasData(directory) };
+      return { stack, subvolume, hasData: await hasData(directory) };
     },
     async requireUnused(name) {
       const containers = (await volumes.containersOf(name)).map(({ Id }) => Id);

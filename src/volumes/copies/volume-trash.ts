@@ -20,7 +20,8 @@ import { disposeOf } from './deletion.ts';
 /** A plain local volume of the engine. */
 export interface FoundVolume {
   readonly stack: string | undefined;
-  readonly isPooled: boolean;
+  /** The path of its subvolume, if it is in the btrfs pool. */
+  readonly subvolume: string | undefined;
   readonly hasData: boolean;
 }
 
@@ -86,6 +87,12 @@ export class VolumeTrash {
 
   find(id: string): TrashedVolume | undefined {
     return this.#volumes.get(id);
+  }
+
+  /** Returns the path of the subvolume with the data of a volume in the trash, if that is in the pool. */
+  async subvolumeOf(id: string): Promise<string | undefined> {
+    const mark = this.#volumes.get(id);
+    return mark && (await this.#storage.inspect(mark.Name, never))?.subvolume;
   }
 
   /**
@@ -193,6 +200,7 @@ export class VolumeTrash {
     details: Pick<TrashEntry, 'IsReplaced' | 'HeldBy'>,
   ): Promise<TrashedVolume> {
     const original = await this.#marks.markOf(name, never);
+    const isPooled = found.subvolume !== undefined;
     await this.#storage.create(Name);
     const mark: TrashedVolume = {
       ID: original?.ID ?? '',
@@ -208,8 +216,8 @@ export class VolumeTrash {
         IsPending: true,
         ...details,
         ...(found.stack !== undefined && { Stack: found.stack }),
-        ...(found.isPooled && { IsPooled: true }),
-        ...(found.isPooled && original?.IsSuperseded && { HasLostWrites: true }),
+        ...(isPooled && { IsPooled: true }),
+        ...(isPooled && original?.IsSuperseded && { HasLostWrites: true }),
       },
     };
     await this.#write(mark);

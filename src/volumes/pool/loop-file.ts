@@ -2,7 +2,8 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type Log, messageOf } from '../../base/index.ts';
-import { readIfExists, syncDirectory } from '../../os/index.ts';
+import { measureDisk, readIfExists, syncDirectory } from '../../os/index.ts';
+import { failed } from '../errors.ts';
 import { findMount, runTool } from './btrfs.ts';
 
 /** The mount options of the pool. docs/design/snapshots.md has the reason for each. */
@@ -87,6 +88,25 @@ export class LoopFile {
     await allocate(this.path, sizeBytes);
     await runTool('losetup', ['--set-capacity', device]);
     await runTool('btrfs', ['filesystem', 'resize', 'max', this.mountPoint]);
+  }
+
+  /**
+   * Shrinks the file system, and then the file. btrfs first moves the data beyond the new end, while the pool stays in use.
+   *
+   * The new size of the file system must be durable before the file is cut, because btrfs refuses to mount a device that
+   * has become shorter. A crash between the two steps leaves a file with an unused end, which is harmless.
+   */
+  async shrink(device: string, sizeBytes: number): Promise<void> {
+    await runTool('btrfs', ['filesystem', 'resize', String(sizeBytes), this.mountPoint]);
+    await runTool('btrfs', ['filesystem', 'sync', this.mountPoint]);
+    await using file = await open(this.path, 'r+');
+    // Someone may have put another file at this path.
+    const devices = await runTool('losetup', ['--associated', this.path, '--noheadings', '--output=NAME']);
+    if (!devices.split('\n').includes(device)) throw failed(`${this.path} is not the file of the mounted pool`);
+    if ((await measureDisk(this.mountPoint)).totalBytes > sizeBytes) throw failed('the file system has not shrunk');
+    await file.truncate(sizeBytes);
+    await file.sync();
+    await runTool('losetup', ['--set-capacity', device]);
   }
 }
 

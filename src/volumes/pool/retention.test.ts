@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { chooseForSpace, findObsolete, type LocalSnapshot } from './retention.ts';
+import { findObsolete, type LocalSnapshot } from './retention.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MINUTES = 24 * 60;
@@ -37,16 +37,6 @@ test('a held snapshot never expires, and does not stand in for another', () => {
   const [plain, held] = [snapshotAt(0), snapshotAt(1, { holds: ['standby'] })];
   expect(findObsolete([plain, held], 120 * MINUTE_MS)).toEqual([]);
   expect(findObsolete([plain, held], Number.MAX_SAFE_INTEGER)).toEqual([plain]);
-});
-
-test('makes space by thinning, then drops the oldest, and never a held snapshot', () => {
-  let history = [snapshotAt(0, { holds: ['restore'] }), ...[1, 2, 3, 4, 5].map((minute) => snapshotAt(minute))];
-  const rounds: string[][] = [];
-  for (let chosen = chooseForSpace(history); chosen.length > 0; chosen = chooseForSpace(history)) {
-    rounds.push(chosen.map(({ id }) => id));
-    history = history.filter((snapshot) => !chosen.includes(snapshot));
-  }
-  expect(rounds).toEqual([['2', '4'], ['3'], ['1'], ['5']]);
 });
 
 test('does not thin the last 100 requested snapshots, but lets them expire', () => {

@@ -75,13 +75,3 @@ export function findObsolete(snapshots: readonly LocalSnapshot[], now: number): 
     });
   });
 }
-
-/**
- * Returns the next snapshots to delete for space. It takes every second one, so that each history still reaches as far
- * back. When no history has more than two, it takes the oldest.
- */
-export function chooseForSpace(snapshots: readonly LocalSnapshot[]): LocalSnapshot[] {
-  const histories = unheldHistories(snapshots);
-  const between = histories.flatMap((history) => history.slice(0, -1).filter((_, at) => at % 2 === 1));
-  return between.length > 0 ? between.sort(byTime) : histories.flat().sort(byTime).slice(0, 1);
-}

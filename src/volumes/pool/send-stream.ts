@@ -55,6 +55,8 @@ interface Hole {
 export class SendStreamRewriter {
   /** Whether the stream has had a path of more than `MAX_PATH_BYTES`. The receiver may be unable to create that. */
   hasLongPath = false;
+  /** The size of the writes of zeros that have been replaced. */
+  holeBytes = 0;
   readonly #isIncremental: boolean;
   #hasHeader = false;
   /** The start of a command whose rest has not arrived yet. */
@@ -95,6 +97,7 @@ export class SendStreamRewriter {
 
     const previous = this.#hole;
     const hole = this.#isIncremental ? holeWrittenBy(command) : undefined;
+    if (hole !== undefined) this.holeBytes += Number(hole.end - hole.start);
     if (previous !== undefined && hole !== undefined && canJoin(previous, hole)) {
       this.#hole = { ...previous, end: hole.end };
       return [];

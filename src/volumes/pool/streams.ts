@@ -12,6 +12,7 @@ import {
 } from '../../os/index.ts';
 import { disposeOf } from '../copies/deletion.ts';
 import { failed } from '../errors.ts';
+import { measure } from '../host/rsync.ts';
 import { resultOf } from '../streams.ts';
 import { deleteSubvolume, isSubvolume, nestedDeletion, quoteFileName, runTool } from './btrfs.ts';
 import { MAX_PATH_BYTES, SendStreamRewriter } from './send-stream.ts';
@@ -28,9 +29,19 @@ const WRITABLE = 'new';
 const READ_ONLY_ROOT = ['/bin/sh', '-c', 'mount -n -o remount,bind,ro / && exec "$@"', 'sh'];
 
 /**
+ * The kernel describes a new hole in an incremental stream by producing all of its zeros, which takes about half an hour
+ * for a terabyte. A full stream skips holes. An incremental one is therefore aborted once its zeros have taken longer
+ * than a full one would, assuming that zeros are this many times as fast as data that crosses the network.
+ */
+const HOLE_SPEEDUP = 10;
+/** Smaller holes take only a few seconds, so the snapshot is not even measured for them. */
+const HARMLESS_HOLE_BYTES = 1024 ** 3;
+
+/**
  * Streams a snapshot, or its differences from a parent.
  *
- * @throws {RucheError} `volume-operation-failed`, which names the file if the cause is a path that is too long.
+ * @throws {RucheError} `volume-operation-failed`, which names the file if the cause is a path that is too long. An
+ *   incremental stream also fails if its holes make a full one faster.
  */
 export async function* sendSnapshot(
   path: string,
@@ -40,6 +51,7 @@ export async function* sendSnapshot(
   const command = ['btrfs', '-q', 'send', ...(parentPath === undefined ? [] : ['-p', parentPath]), path];
   const output = streamProgram(['nice', [...LOW_PRIORITY, ...command]], { env: TOOL_ENVIRONMENT, signal });
   const rewriter = new SendStreamRewriter({ isIncremental: parentPath !== undefined });
+  let sizeBytes: number | undefined;
   try {
     for (;;) {
       const next = await output.next();
@@ -50,6 +62,11 @@ export async function* sendSnapshot(
       }
       const bytes = rewriter.push(next.value);
       if (rewriter.hasLongPath) throw await explainLongPath(path, signal);
+      if (rewriter.holeBytes > HARMLESS_HOLE_BYTES) {
+        sizeBytes ??= await measure(path, signal);
+        if (rewriter.holeBytes > sizeBytes * HOLE_SPEEDUP)
+          throw failed('the changes have large holes, so a full copy is faster');
+      }
       if (bytes.length > 0) yield bytes;
     }
   } finally {

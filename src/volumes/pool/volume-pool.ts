@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
+import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { type Clock, formatBytes, type Log, messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
-import { type DiskThresholds, type DiskUsage, measureDisk, type ReclaimSpace, spareBytes } from '../../os/index.ts';
+import { messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
+import { measureDisk, undefinedIfNotFound } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
   countDeviceErrors,
@@ -11,60 +11,38 @@ import {
   findSysfsDirectory,
   isBtrfsAvailable,
   type MountEntry,
-  measurePendingBytes,
   runTool,
   waitForFreedSpace,
 } from './btrfs.ts';
+import { type CapacityOptions, HOST_RESERVE_SHARE, lackOfSpace, PoolCapacity } from './capacity.ts';
+import { FileFlagScanner } from './file-flags.ts';
 import { PoolHealthMonitor } from './health.ts';
 import { LoopFile } from './loop-file.ts';
 import type { LocalSnapshot } from './retention.ts';
 import { SnapshotStore } from './snapshot-store.ts';
 import { Inbox } from './streams.ts';
 import { hasTestWriteFailed } from './test-write.ts';
+import { type PoolUsage, UsageSampler } from './usage.ts';
 
-const MIB = 1024 ** 2;
-/** The free space that a pool keeps. It must last until the next check has grown the pool. */
-const HEADROOM_BYTES = 1024 * MIB;
-/** The share of its size that a large pool keeps free instead, because btrfs allocates larger chunks in it. */
-const HEADROOM_SHARE = 0.05;
-/**
- * On a disk with room, the pool keeps more than its headroom free: this share of the space that it could still take, up
- * to a multiple of the headroom. An application sees only the pool's free space in `df`, and a larger `fallocate` fails
- * before the pool can react. The limit exists because the rest of the node cannot use that space.
- */
-const AMPLE_SHARE = 0.25;
-const MAX_AMPLE_HEADROOMS = 8;
-/** The pool restores its ample free space when less than this share of it is left, so that it grows rarely. */
-const AMPLE_REFILL_SHARE = 0.75;
-/** The file grows in multiples of this, since btrfs cannot use small additions. */
-const GROWTH_UNIT_BYTES = 64 * MIB;
-/**
- * The share of the host's disk that the pool leaves free. Old snapshots are deleted before the pool's file grows into
- * it.
- */
-const HOST_RESERVE_SHARE = 0.1;
 /**
  * How often the pool's free space is checked. A task can write a few hundred MiB into the page cache in this time. The
  * check is cheap, because it starts no program.
  */
 const SPACE_CHECK_MS = 200;
 const MAINTENANCE_MS = 15_000;
+const FLAG_SCAN_MS = 60_000;
 /**
  * How long a missing pool is reported after a volume has needed it. This is longer than the interval at which the
  * leader checks the volumes.
  */
 const LOSS_REPORT_MS = 2 * 60_000;
 const ID_BYTES = 12;
+/** The usage of a nearly full pool is measured in steps of about this share of its headroom, which is 4 MiB by default. */
+const SAMPLE_SHARE = 1 / 256;
 
-export interface VolumePoolOptions {
-  readonly configuration: DiskThresholds & { readonly stateDirectory: string; readonly volumePool: string };
-  readonly clock: Clock;
+export interface VolumePoolOptions extends CapacityOptions {
+  readonly configuration: CapacityOptions['configuration'] & { readonly volumePool: string };
   readonly random: Random;
-  readonly log: Pick<Log, 'info' | 'warn'>;
-  /** Frees space on the disk that has the pool's file. */
-  readonly reclaimSpace?: ReclaimSpace;
-  /** Overrides `HEADROOM_BYTES`, for tests. */
-  readonly headroomBytes?: number;
 }
 
 /**
@@ -72,8 +50,8 @@ export interface VolumePoolOptions {
  */
 export interface PoolCleaner {
   applyRetention(): Promise<void>;
-  canFreeSpace(place: 'pool'): boolean;
-  freeSpace(place: 'pool'): Promise<unknown>;
+  readonly hasDeletableCopiesInPool: boolean;
+  freePoolSpace(usage: PoolUsage, missingBytes: number): Promise<boolean>;
 }
 
 /** The btrfs file system for this node's volumes with snapshots. It is created on first use. See docs/design/snapshots.md. */
@@ -86,6 +64,9 @@ export class VolumePool {
   readonly #file: LoopFile | undefined;
   readonly #mountPoint: string;
   readonly #root: string;
+  readonly #capacity: PoolCapacity;
+  readonly #flags: FileFlagScanner;
+  readonly #sampler = new UsageSampler();
   /** Guards the creation, the mount and the size. */
   readonly #lock = new Semaphore(1);
   /**
@@ -93,8 +74,15 @@ export class VolumePool {
    * `#lock`.
    */
   readonly #maintaining = new Semaphore(1);
+  /**
+   * Keeps `releaseSpace` from moving data while the usage is measured. Shared data would otherwise have one address in a
+   * snapshot and another in its volume, and would seem to be the snapshot's alone.
+   */
+  readonly #measuring = new Semaphore(1);
   readonly #closing = new AbortController();
   #watching: Promise<void> | undefined;
+  /** The monotonic time of the next maintenance, unless the pool runs short of space before that. */
+  #maintenanceDueAt = 0;
   #cleaner: PoolCleaner | undefined;
   /** The flush in progress, and the one that waits for it. */
   #flushing: Promise<unknown> = Promise.resolve();
@@ -119,6 +107,13 @@ export class VolumePool {
     this.#root = join(this.#mountPoint, 'ruche');
     this.snapshots = new SnapshotStore(this.#root);
     this.inbox = new Inbox(this.#mountPoint, join(this.#root, 'incoming'));
+    this.#flags = new FileFlagScanner(this.snapshots);
+    this.#capacity = new PoolCapacity(options, {
+      file: this.#file,
+      mountPoint: this.#mountPoint,
+      sysfsDirectory: () => this.#sysfsDirectory,
+      isEmpty: async () => (await this.#listSubvolumes()).size === 0,
+    });
     this.monitor = new PoolHealthMonitor({
       clock: options.clock,
       hasWriteFailed: () => this.#hasWriteFailed(),
@@ -152,6 +147,11 @@ export class VolumePool {
     if (this.monitor.health === 'dead' && this.#isLoaded)
       return `writes to ${this.#mountPoint} fail or hang, or it is read-only; check the kernel log and the disk, and then reboot the node`;
     return this.#problem;
+  }
+
+  /** Names a file that a standby does not get as it is, and the remedy. Unlike with a `problem`, the pool works. */
+  get warning(): string | undefined {
+    return this.#flags.warning;
   }
 
   /** Whether the node has a pool that is in use. */
@@ -202,16 +202,20 @@ export class VolumePool {
    */
   requireSpace(sizeBytes: number): Promise<void> {
     return this.#lock.run(async () => {
-      if (this.#file !== undefined && (await this.#isAbsent())) await this.#create(this.#file, sizeBytes);
+      if (this.#file !== undefined && (await this.#isAbsent())) {
+        await this.#capacity.create(this.#file, sizeBytes);
+        this.#isLoaded = false;
+      }
       this.#watching ??= this.#watch();
-      const mount = await this.#mount();
-      const missingBytes = await this.#missingBytes(sizeBytes);
-      if (missingBytes <= 0) return;
-      if (await this.#file?.isGone(mount.device))
-        throw refused('the file of the volume pool is gone; see "ruche status"');
-      // The file never shrinks, so it does not grow for data that would not fit anyway.
-      if (missingBytes > (await this.#hostSpareBytes(0))) throw lackOfSpace(missingBytes);
-      await this.#grow(mount, sizeBytes, 0);
+      const { device } = await this.#mount();
+      const missingBytes = await this.#capacity.missingBytes(sizeBytes);
+      if (missingBytes > 0) {
+        if (await this.#file?.isGone(device)) throw refused('the file of the volume pool is gone; see "ruche status"');
+        // The file does not grow for data that would not fit anyway.
+        if (missingBytes > (await this.#capacity.hostSpareBytes(0))) throw lackOfSpace(missingBytes);
+        await this.#capacity.grow(device, sizeBytes, 0);
+      }
+      if (sizeBytes > 0) await this.#capacity.reserve(sizeBytes);
     });
   }
 
@@ -235,10 +239,28 @@ export class VolumePool {
    */
   async measureSpareSpace(sizeBytes: number): Promise<number> {
     // Leave a margin, so that an incoming transfer is aborted before the pool deletes old snapshots to make room.
-    const marginBytes = this.#headroomBytes(0) / 4;
-    const spareBytes = (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) - (await this.#missingBytes(marginBytes));
+    const marginBytes = this.#capacity.headroomBytes(0) / 4;
+    const missingBytes = await this.#capacity.missingBytes(marginBytes);
+    const spareBytes = (await this.#capacity.hostSpareBytes(HOST_RESERVE_SHARE)) - missingBytes;
     if (spareBytes < sizeBytes) throw lackOfSpace(sizeBytes - spareBytes);
     return spareBytes;
+  }
+
+  /**
+   * Gives the pool's unused space back to the disk, for as long as `needsSpace` resolves to true. It deletes nothing, and
+   * it does not wait for the maintenance, which may be the one that has asked the node for space.
+   */
+  async releaseSpace(needsSpace: () => Promise<boolean>): Promise<void> {
+    const shrink = async () => {
+      const mount = await findMount(this.#mountPoint);
+      if (mount === undefined || (await this.#file?.isGone(mount.device))) return false;
+      // Data must not be moved into a hole of the file, for which the disk may have no space.
+      return (await this.#capacity.repair(mount.device)) && (await this.#capacity.release(mount.device));
+    };
+    while (this.#isLoaded && (await needsSpace())) {
+      const hasShrunk = await this.#measuring.run(() => this.#lock.run(shrink));
+      if (!hasShrunk) return;
+    }
   }
 
   /** Writes all data that is dirty at the time of the call. Concurrent callers share the work. */
@@ -262,6 +284,8 @@ export class VolumePool {
     await mkdir(dirname(subvolume), { recursive: true, mode: 0o700 });
     const action = snapshot === undefined ? ['create'] : ['snapshot', snapshot];
     await runTool('btrfs', ['subvolume', ...action, subvolume]);
+    // An empty pool has kept no ample space.
+    this.#maintenanceDueAt = 0;
     return subvolume;
   }
 
@@ -294,8 +318,8 @@ export class VolumePool {
       return `${this.#file?.path} was deleted or replaced while in use, so a reboot loses its volumes; back them up or move them away now`;
     if (mount.options.includes('ro'))
       return `${this.#mountPoint} is read-only; check the kernel log and the disk, and then reboot the node`;
-    const isAllocated = await this.#lock.run(() => this.#repairFile(mount));
-    if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, HOST_RESERVE_SHARE));
+    const isAllocated = await this.#lock.run(() => this.#capacity.repair(mount.device));
+    if (isAllocated) await this.#lock.run(() => this.#capacity.grow(mount.device, 0, HOST_RESERVE_SHARE));
     await this.snapshots.sweep();
     await this.inbox.sweep();
     try {
@@ -305,14 +329,15 @@ export class VolumePool {
       // pool.
       await this.#freeSpace();
     }
-    if (isAllocated) await this.#lock.run(() => this.#grow(mount, 0, 0));
-    if (isAllocated) await this.#lock.run(() => this.#growAhead(mount));
+    if (isAllocated) await this.#lock.run(() => this.#capacity.grow(mount.device, 0, 0));
+    const hasShrunk = isAllocated && (await this.#lock.run(() => this.#capacity.adjust(mount.device)));
+    if (hasShrunk) this.#maintenanceDueAt = 0;
 
     if (((await this.#countErrors()) ?? 0) > 0)
       return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
     if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
-    if ((await this.#missingBytes(0)) > (await this.#hostSpareBytes(0)))
-      return 'it is nearly full, and no more snapshots can be deleted; delete data, see "ruche volume ls --trash", or enlarge the disk';
+    if ((await this.#measureShortage(0)) > 0)
+      return 'it is nearly full, and deleting snapshots would not help; delete data, see "ruche volume ls --trash", or enlarge the disk';
     const failure = [...this.snapshots.failures.values()].find(({ until }) => clock.now() < until);
     if (failure !== undefined) return failure.message;
     if (this.#file !== undefined && configuration.volumePool !== '')
@@ -332,22 +357,35 @@ export class VolumePool {
 
   async #watch(): Promise<void> {
     const { signal } = this.#closing;
-    await Promise.all([this.monitor.run(signal), this.#maintainRegularly(signal)]);
+    await Promise.all([this.monitor.run(signal), this.#maintainRegularly(signal), this.#scanRegularly(signal)]);
+  }
+
+  /** This is not part of the maintenance, because the first scan of a large volume must not keep the pool from growing. */
+  async #scanRegularly(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#options;
+    for (;;) {
+      await sleep(clock, FLAG_SCAN_MS, signal);
+      if (signal.aborted) return;
+      await this.#flags.update(signal).catch((error: unknown) => {
+        if (!signal.aborted) log.warn({ error: messageOf(error) }, 'failed to examine the flags of files');
+      });
+    }
   }
 
   async #maintainRegularly(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    let dueAt = clock.now();
     let isStuck = false;
     // If the pool cannot be measured, run the maintenance, which reports the reason.
-    const needsSpace = async () => this.#isLoaded && (await this.#missingBytes(0).catch(() => 1)) > 0;
+    const needsSpace = async () => this.#isLoaded && (await this.#capacity.missingBytes(0).catch(() => 1)) > 0;
     for (;;) {
       await sleep(clock, SPACE_CHECK_MS, signal);
       if (signal.aborted) return;
-      if (clock.now() < dueAt && (isStuck || !(await needsSpace()))) continue;
+      if (clock.now() < this.#maintenanceDueAt && (isStuck || !(await needsSpace()))) continue;
+      this.#maintenanceDueAt = Number.POSITIVE_INFINITY;
       await this.maintain();
       isStuck = this.#problem !== undefined && (await needsSpace());
-      dueAt = clock.now() + MAINTENANCE_MS;
+      // The maintenance may have asked to run again at once.
+      this.#maintenanceDueAt = Math.min(this.#maintenanceDueAt, clock.now() + MAINTENANCE_MS);
     }
   }
 
@@ -356,13 +394,6 @@ export class VolumePool {
     this.#problem = problem;
     if (problem === undefined) this.#options.log.info({}, 'the volume pool has recovered');
     else this.#options.log.warn({ problem }, 'the volume pool has a problem');
-  }
-
-  async #create(file: LoopFile, dataBytes: number): Promise<void> {
-    const sizeBytes = roundUp(dataBytes + 2 * this.#headroomBytes(0));
-    if (sizeBytes > (await this.#hostSpareBytes(0))) throw lackOfSpace(sizeBytes);
-    await file.create(sizeBytes);
-    this.#isLoaded = false;
   }
 
   /**
@@ -395,93 +426,44 @@ export class VolumePool {
     return mount;
   }
 
-  /** Fills holes in the file, and completes a growth that was interrupted. Returns false if holes remain. */
-  async #repairFile({ device }: MountEntry): Promise<boolean> {
-    if (this.#file === undefined) return true;
-    const { sizeBytes, holeBytes } = await this.#file.measure();
-    if (holeBytes > (await this.#hostSpareBytes(0))) return false;
-    const unusedBytes = sizeBytes - (await measureDisk(this.#mountPoint)).totalBytes;
-    if (holeBytes > 0 || unusedBytes >= GROWTH_UNIT_BYTES) await this.#file.grow(device, sizeBytes);
-    return true;
-  }
-
-  /** Grows the file if the pool has no space for `sizeBytes`, as far as the host allows. It adds extra, so that this is rare. */
-  async #grow({ device }: MountEntry, sizeBytes: number, reserveShare: number): Promise<void> {
-    const missingBytes = await this.#missingBytes(sizeBytes);
-    if (missingBytes <= 0) return;
-    const desiredBytes = roundUp(missingBytes + this.#headroomBytes(0));
-    await this.#extend(device, Math.min(desiredBytes, await this.#hostSpareBytes(reserveShare)));
-  }
-
-  /** Grows the file before the pool needs it, if the host has much space. See `AMPLE_SHARE`. */
-  async #growAhead({ device }: MountEntry): Promise<void> {
-    const { freeBytes } = await measureDisk(this.#mountPoint);
-    const spareBytes = await this.#hostSpareBytes(HOST_RESERVE_SHARE);
-    const ampleBytes = Math.min((freeBytes + spareBytes) * AMPLE_SHARE, MAX_AMPLE_HEADROOMS * this.#headroomBytes(0));
-    if (freeBytes < ampleBytes * AMPLE_REFILL_SHARE) await this.#extend(device, roundUp(ampleBytes - freeBytes));
-  }
-
-  async #extend(device: string, addedBytes: number): Promise<void> {
-    if (this.#file === undefined || addedBytes === 0) return;
-    const totalBytes = (await this.#file.measure()).sizeBytes + addedBytes;
-    await this.#file.grow(device, totalBytes);
-    this.#options.log.info({ totalBytes }, 'the volume pool has grown');
-  }
-
   async #freeSpace(): Promise<void> {
-    const mustFree = async () =>
-      (await this.#missingBytes(0)) > (await this.#hostSpareBytes(HOST_RESERVE_SHARE)) &&
-      this.#cleaner?.canFreeSpace('pool') === true;
+    const { signal } = this.#closing;
+    const cleaner = this.#cleaner;
+    if (!cleaner?.hasDeletableCopiesInPool) return;
+    const isShort = async () => (await this.#measureShortage(HOST_RESERVE_SHARE)) > 0;
     // Caches and stopped containers are deleted before snapshots.
-    if (await mustFree()) await this.#reclaimSpaceOnHost();
+    if (await isShort()) await this.#capacity.reclaimSpaceOnHost();
     // Wait for the space of earlier deletions first, because that may be enough.
-    if (await mustFree()) await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
-    while (await mustFree()) {
-      await this.#cleaner?.freeSpace('pool');
-      await waitForFreedSpace(this.#mountPoint, this.#closing.signal);
+    if (await isShort()) await waitForFreedSpace(this.#mountPoint, signal);
+    while (await isShort()) {
+      const usage = await this.#measureUsage();
+      if (!(await cleaner.freePoolSpace(usage, await this.#measureShortage(HOST_RESERVE_SHARE)))) return;
+      await waitForFreedSpace(this.#mountPoint, signal);
     }
   }
 
-  /** Asks the node for the space that the file needs to grow, on top of the host's reserve. */
-  async #reclaimSpaceOnHost(): Promise<void> {
-    if (this.#file === undefined) return;
-    const { configuration, reclaimSpace } = this.#options;
-    const usage = await measureDisk(configuration.stateDirectory);
-    const reservedBytes = usage.freeBytes - spareAboveReserve(usage, configuration, HOST_RESERVE_SHARE);
-    await reclaimSpace?.(configuration.stateDirectory, reservedBytes + roundUp(await this.#missingBytes(0)));
+  /** Returns how much of its headroom the pool would still lack if it grew until a share of the host's disk was left. */
+  async #measureShortage(reserveShare: number): Promise<number> {
+    return (await this.#capacity.missingBytes(0)) - (await this.#capacity.hostSpareBytes(reserveShare));
   }
 
-  /**
-   * Returns how many bytes the pool lacks to take `sizeBytes` and keep its headroom. The result is negative if there is
-   * more than enough space. btrfs reports no free space at all when it has none for metadata.
-   */
-  async #missingBytes(sizeBytes: number): Promise<number> {
-    const pendingBytes = this.#sysfsDirectory === undefined ? 0 : await measurePendingBytes(this.#sysfsDirectory);
-    const { totalBytes, freeBytes } = await measureDisk(this.#mountPoint);
-    return sizeBytes + pendingBytes + this.#headroomBytes(totalBytes) - freeBytes;
+  async #measureUsage(): Promise<PoolUsage> {
+    const headroomBytes = this.#capacity.headroomBytes((await measureDisk(this.#mountPoint)).totalBytes);
+    // With a power of two, the interval rarely changes when the pool grows, so the sampler can reuse its readings.
+    const sampleBytes = 2 ** Math.floor(Math.log2(headroomBytes * SAMPLE_SHARE));
+    return await this.#measuring.run(async () => {
+      await this.flush();
+      return await this.#sampler.measure(await this.#listSubvolumes(), sampleBytes, this.#closing.signal);
+    });
   }
 
-  #headroomBytes(totalBytes: number): number {
-    return Math.max(this.#options.headroomBytes ?? HEADROOM_BYTES, totalBytes * HEADROOM_SHARE);
-  }
-
-  /** Returns how much the file can grow without causing disk pressure, and without leaving less than a share of the disk free. */
-  async #hostSpareBytes(reserveShare: number): Promise<number> {
-    if (this.#file === undefined) return 0;
-    const { configuration } = this.#options;
-    const usage = await measureDisk(configuration.stateDirectory);
-    const bytes = spareAboveReserve(usage, configuration, reserveShare);
-    return Math.max(0, Math.floor(bytes / GROWTH_UNIT_BYTES) * GROWTH_UNIT_BYTES);
+  /** Returns the paths of all snapshots by their IDs, and those of all volumes by themselves. */
+  async #listSubvolumes(): Promise<Map<string, string>> {
+    const directory = join(this.#root, 'volumes');
+    const volumes = ((await readdir(directory).catch(undefinedIfNotFound)) ?? []).map((id) => join(directory, id));
+    return new Map([
+      ...this.snapshots.list().map((snapshot) => [snapshot.id, this.snapshots.pathOf(snapshot)] as const),
+      ...volumes.map((path) => [path, path] as const),
+    ]);
   }
 }
-
-function spareAboveReserve(usage: DiskUsage, thresholds: DiskThresholds, reserveShare: number): number {
-  return Math.min(spareBytes(usage, thresholds), usage.freeBytes - usage.totalBytes * reserveShare);
-}
-
-const roundUp = (bytes: number) => Math.ceil(bytes / GROWTH_UNIT_BYTES) * GROWTH_UNIT_BYTES;
-
-const lackOfSpace = (bytes: number) =>
-  refused(
-    `the volume pool needs ${formatBytes(bytes)} more, which its disk cannot spare; free up space, or enlarge the disk`,
-  );

@@ -3,12 +3,14 @@ import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { execOutput, TOOL_ENVIRONMENT } from '../../../src/os/index.ts';
+import { pack, unpack } from '../../../src/volumes/host/archive.ts';
 import { requiresBtrfs } from '../../support/backups.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { createPoolNode } from '../../support/pool-node.ts';
-import { DESCRIBE_TREE, randomChanges } from '../../support/random-tree.ts';
+import { DELETE_SOCKETS, DESCRIBE_TREE, randomChanges } from '../../support/random-tree.ts';
 
 const MIB = 1024 ** 2;
+const never = new AbortController().signal;
 /** To search for more failures, set RUCHE_TREE_SEEDS to a larger number. */
 const SEEDS = Array.from({ length: Number(process.env.RUCHE_TREE_SEEDS ?? 3) }, (_, seed) => seed);
 const FAILOVERS = 2;
@@ -35,6 +37,13 @@ async function createVolume() {
   return {
     run: (script: string) => runIn(live, script),
     describeCopy: () => runIn(copy(), DESCRIBE_TREE),
+    /** Unpacks an archive of the copy, as the restore of a backup does, and runs a script in the result. */
+    async runInRestored(script: string): Promise<string> {
+      const restored = await standby.pool.createSubvolume();
+      await mkdir(join(restored, 'data'));
+      await unpack(join(restored, 'data'), pack(join(copy(), 'data'), never), never);
+      return await runIn(restored, script);
+    },
     usedBytesOfCopy: async (name: string) => (await stat(join(copy(), 'data', name))).blocks * 512,
     /** Returns the size of the stream. As in a real sync, a full one follows an error, but only an expected one. */
     async sync(expectedError?: RegExp): Promise<number> {
@@ -75,6 +84,9 @@ describe("a standby's copy", requiresBtrfs, () => {
       await volume.failOver();
       expect(await volume.run(DESCRIBE_TREE)).toBe(original);
     }
+    // A backup has everything but the sockets.
+    const withoutSockets = await volume.run(`${DELETE_SOCKETS}\n${DESCRIBE_TREE}`);
+    expect(await volume.runInRestored(DESCRIBE_TREE)).toBe(withoutSockets);
   });
 
   test('keeps the holes of a sparse file, and their zeros are not sent', async () => {
@@ -87,6 +99,18 @@ describe("a standby's copy", requiresBtrfs, () => {
     expect(await volume.describeCopy()).toBe(await volume.run(DESCRIBE_TREE));
     for (const name of ['store', 'punched', 'reserved'])
       expect(await volume.usedBytesOfCopy(name), name).toBeLessThanOrEqual(MIB);
+  });
+
+  test('gets a full stream instead of waiting for the zeros of a hole of a terabyte', async () => {
+    const volume = await createVolume();
+    await volume.run('echo header > image');
+    await volume.sync();
+    await volume.run('truncate -s 1T image; echo footer >> image');
+    expect(await volume.sync(/large holes/)).toBeLessThan(20_000);
+    await volume.failOver();
+    expect(await volume.run('head -n 1 image; tail -c 7 image; stat -c %s image')).toBe(
+      `header\nfooter\n${1024 ** 4 + 7}\n`,
+    );
   });
 
   test.each([

@@ -1,4 +1,5 @@
 /** The volume pool on a real loop file, without a daemon. Its host disk is a small ext4 file system, so that the tests can fill it. */
+import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -51,18 +52,18 @@ async function createHost(diskSize = '1G') {
   return { stateDirectory, file, clock, open };
 }
 
-async function createPool() {
-  const host = await createHost();
-  const pool = await host.open();
+async function createPool(diskSize?: string, settings = {}) {
+  const host = await createHost(diskSize);
+  const pool = await host.open(settings);
   const subvolume = await pool.createSubvolume();
   const note = join(subvolume, 'note');
   await writeFile(note, 'first');
-  const take = async (day: number, holds: string[] = []) => {
+  const take = async (day: number, holds: string[] = [], of = { name: 'day', subvolume }) => {
     const planned = {
-      id: `day${day}`,
-      volume: 'data',
-      recordId: 'record',
-      subvolume,
+      id: `${of.name}${day}`,
+      volume: of.name,
+      recordId: of.name,
+      subvolume: of.subvolume,
       reason: 'automatic',
       holds,
     } as const;
@@ -74,7 +75,14 @@ async function createPool() {
     );
     return pool.snapshots.pathOf(snapshot);
   };
-  return { ...host, pool, subvolume, note, take };
+  const ids = () => pool.snapshots.list().map(({ id }) => id);
+  /** Runs the maintenance until the size of the file is stable, and returns that in MiB. */
+  const settle = async (): Promise<number> => {
+    const before = await host.file.measure();
+    expect(await problemOf(pool)).toBeUndefined();
+    return (await host.file.measure()).sizeBytes === before.sizeBytes ? before.sizeBytes / MIB : await settle();
+  };
+  return { ...host, pool, subvolume, note, take, ids, settle };
 }
 
 async function problemOf(pool: VolumePool): Promise<string | undefined> {
@@ -142,18 +150,63 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     expect(pool.snapshots.list()).toHaveLength(1);
   });
 
-  test('has room for a large allocation on a large disk, and uses a file that the operator has enlarged', async () => {
-    const { file, open } = await createHost('8G');
-    const pool = await open();
-    const subvolume = await pool.createSubvolume();
-    expect(await problemOf(pool)).toBeUndefined();
-    await allocate(join(subvolume, 'video'), 700 * MIB);
-    expect((await file.measure()).sizeBytes).toBeLessThan(1300 * MIB);
+  test.each([
+    { volumePoolFreeBytes: 0, allocatedMib: 700, maxMib: 1300 },
+    { volumePoolFreeBytes: 5000 * MIB, allocatedMib: 4500, maxMib: 5300 },
+  ])('has room to allocate $allocatedMib MiB at once on a large disk', async ({
+    allocatedMib,
+    maxMib,
+    ...settings
+  }) => {
+    const { subvolume, settle } = await createPool('8G', settings);
+    expect(await settle()).toBeLessThan(maxMib);
+    await allocate(join(subvolume, 'video'), allocatedMib * MIB);
+  });
 
-    await runTool('truncate', ['--size', '+3G', file.path]);
-    expect(await problemOf(pool)).toBeUndefined();
-    await allocate(join(subvolume, 'image'), 2500 * MIB);
-    expect((await file.measure()).holeBytes).toBe(0);
+  test('gives the space of deleted files back after a while, and keeps the data that it has to move', async () => {
+    const { clock, file, open, pool, subvolume, take, settle } = await createPool('8G');
+    await pool.requireSpace(3000 * MIB);
+    await allocate(join(subvolume, 'filler'), 2900 * MIB);
+    // This file is at the end of the pool.
+    const content = randomBytes(100 * MIB);
+    await writeFile(join(subvolume, 'last'), content);
+    await pool.flush();
+    await rm(join(subvolume, 'filler'));
+    const snapshot = await take(1);
+    expect(await settle()).toBeGreaterThan(3000);
+
+    for (const minutes of [61, 11]) {
+      clock.advance(minutes * 60_000);
+      await settle();
+    }
+    expect(await settle()).toBeLessThan(1500);
+    await pool.close();
+    await runTool('umount', [file.mountPoint]);
+    await runTool('btrfs', ['check', '--force', file.path]);
+    expect(await problemOf(await open())).toBeUndefined();
+    for (const directory of [subvolume, snapshot])
+      expect(content.equals(await readFile(join(directory, 'last')))).toBe(true);
+  });
+
+  test('gives its ample space back at once if the disk runs low, or if the node asks for it', async () => {
+    const { stateDirectory, clock, pool, settle } = await createPool('8G');
+    expect(await settle()).toBeGreaterThan(900);
+    await leaveFree(stateDirectory, MIB);
+    expect(await settle()).toBeLessThan(450);
+    await rm(join(stateDirectory, 'filler'));
+    expect(await settle()).toBeGreaterThan(900);
+
+    await pool.releaseSpace(async () => true);
+    expect(await settle()).toBeLessThan(450);
+    clock.advance(16 * 60_000);
+    expect(await settle()).toBeGreaterThan(900);
+  });
+
+  test('keeps the space for announced data when the node asks for space', async () => {
+    const { pool, subvolume } = await createPool('8G');
+    await pool.requireSpace(2000 * MIB);
+    await pool.releaseSpace(async () => true);
+    await allocate(join(subvolume, 'restored'), 2000 * MIB);
   });
 
   test('grows for data that is still in the page cache', async () => {
@@ -167,9 +220,8 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     expect((await measureDisk(subvolume)).totalBytes).toBeGreaterThan(6 * chunk.length);
   });
 
-  test('drops only as much history as it must, and reports a problem instead of dropping a held snapshot', async () => {
-    const { stateDirectory, pool, subvolume, take } = await createPool();
-    const ids = () => pool.snapshots.list().map(({ id }) => id);
+  test('drops only the snapshots that free space, and then reports a problem', async () => {
+    const { stateDirectory, pool, subvolume, take, ids } = await createPool();
     await leaveFree(stateDirectory, MIB);
     await take(1, ['restore']);
     await leaveFree(subvolume, 32 * MIB);
@@ -182,9 +234,62 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
     await expect(writeFile(join(subvolume, 'filler'), Buffer.alloc(256 * MIB))).rejects.toThrow('ENOSPC');
     await runTool('sync', ['--file-system', subvolume]);
     expect(await problemOf(pool)).toContain('nearly full');
-    expect(ids()).toEqual(['day1']);
+    expect(ids()).toEqual(['day1', 'day3']);
     await rm(join(stateDirectory, 'filler'));
     expect(await problemOf(pool)).toBeUndefined();
+  });
+
+  test('takes the history of the volume that grows before that of another', async () => {
+    const { stateDirectory, pool, subvolume, take, ids } = await createPool();
+    await pool.requireSpace(300 * MIB);
+    await leaveFree(stateDirectory, MIB);
+    await allocate(join(subvolume, 'old'), 60 * MIB);
+    await take(1);
+    await rm(join(subvolume, 'old'));
+    const blog = { name: 'blog', subvolume: await pool.createSubvolume() };
+    await take(2, [], blog);
+    // The file is in two snapshots, so neither frees its space alone.
+    await allocate(join(blog.subvolume, 'upload'), 60 * MIB);
+    for (const day of [3, 4]) await take(day, [], blog);
+    await rm(join(blog.subvolume, 'upload'));
+    await leaveFree(blog.subvolume, 100 * MIB);
+    expect(await problemOf(pool)).toBeUndefined();
+    expect(ids()).toEqual(['day1', 'blog2']);
+  });
+
+  test('keeps a snapshot whose extents the volume has overwritten only in part, because that frees none', async () => {
+    const { stateDirectory, pool, subvolume, take, ids } = await createPool();
+    await leaveFree(stateDirectory, MIB);
+    const table = join(subvolume, 'table');
+    await writeFile(table, Buffer.alloc(30 * MIB, 1), { flush: true });
+    await take(1);
+    for (let at = 0; at < 30; at++) await runTool('fallocate', ['-p', `-o${at}M`, '-l900K', table]);
+    await leaveFree(subvolume, 32 * MIB);
+    expect(await problemOf(pool)).toContain('nearly full');
+    expect(ids()).toEqual(['day1']);
+  });
+
+  test('names a file with a flag that a standby does not get, until the flag is gone', async () => {
+    const { clock, pool, subvolume, take } = await createPool();
+    const [data, ledger] = [join(subvolume, 'data'), join(subvolume, 'data/ledger')];
+    await mkdir(data);
+    // The files fill more than one page of the search.
+    await runTool('sh', ['-c', 'cd "$0"; seq 8000 | xargs touch; touch ledger; chattr +d 1', data]);
+    let day = 0;
+    const warningAfterSync = async (expected: unknown) => {
+      await take(++day, ['standby/day']);
+      const scan = () => {
+        clock.advance(60_000);
+        return pool.warning;
+      };
+      await expect.poll(scan, { timeout: 20_000 }).toEqual(expected);
+    };
+    for (const flag of ['a', 'S']) {
+      await runTool('chattr', [`+${flag}`, ledger]);
+      await warningAfterSync(expect.stringContaining(`the flag "chattr +${flag}" of "ledger" in day`));
+      await runTool('chattr', [`-${flag}`, ledger]);
+      await warningAfterSync(undefined);
+    }
   });
 
   test('refuses a snapshot that would lack a nested subvolume, and can delete that', async () => {

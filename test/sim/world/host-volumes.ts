@@ -21,6 +21,9 @@ import {
 } from '../../../src/volumes/index.ts';
 import { HostPool, type SimulatedLocalSnapshot } from './host-pool.ts';
 
+/** Enough for a pool to consider the deletion of a copy worthwhile. */
+const SAMPLES_PER_COPY = 4;
+
 /** A simulated volume. Its tasks append numbers to it. */
 export interface SimulatedVolume {
   readonly fingerprint: string;
@@ -150,7 +153,8 @@ export class HostVolumes {
     const volumes: VolumeStorage = {
       inspect: async (name) => {
         const volume = this.volumes.get(name);
-        return volume && { stack: undefined, isPooled: this.isPooled(name), hasData: volume.entries.length > 0 };
+        const subvolume = this.isPooled(name) ? name : undefined;
+        return volume && { stack: undefined, subvolume, hasData: volume.entries.length > 0 };
       },
       // The callers know the containers.
       requireUnused: async () => undefined,
@@ -178,7 +182,11 @@ export class HostVolumes {
   async maintainPool(): Promise<void> {
     if (!this.pool.isWritable) return;
     await this.copies.applyRetention();
-    if (this.pool.isFull) await this.copies.freeSpace('pool');
+    if (!this.pool.isFull) return;
+    // No data is shared here, so every deletion frees space.
+    const users = [...this.pool.snapshots.keys(), ...this.#pooled];
+    const samples = users.flatMap((id) => Array.from({ length: SAMPLES_PER_COPY }, () => [id]));
+    await this.copies.freePoolSpace({ sampleBytes: 1, samples }, 2 * SAMPLES_PER_COPY);
   }
 
   /** Checks the mark of a volume. One that does not exist yet will be created in the pool if its task expects that. */

@@ -1,6 +1,6 @@
 /** Plans the snapshots, restores and conversions with which a deployment starts. */
 
-import type { Deployment, RevisionRecord } from '../../../../model/index.ts';
+import { type Deployment, hasSnapshots, type RevisionRecord } from '../../../../model/index.ts';
 import { matchesRevision, type ServiceChange } from '../revisions/compare.ts';
 import { planPreReleaseSnapshots } from '../rollout/pre-release-snapshots.ts';
 import { describeSnapshot, planSnapshots } from '../rollout/release-snapshots.ts';
@@ -34,6 +34,16 @@ export function planData(
     deployment: preReleaseSnapshots.length > 0 ? { Checkpoints: preReleaseSnapshots } : {},
     notes: [...Snapshots.map(describeSnapshot), ...notes],
   };
+}
+
+/** Tells a stack that gets its first snapshots about the one difference that its applications can notice. */
+export function freeSpaceNotes(changes: readonly ServiceChange[]): string[] {
+  const hadSnapshots = changes.some(({ live }) => hasSnapshots(live?.Spec ?? {}));
+  const getsSnapshots = changes.some(({ desired }) => hasSnapshots(desired?.Spec ?? {}));
+  if (hadSnapshots || !getsSnapshots) return [];
+  return [
+    'A volume with snapshots grows as it is written, but "df" shows at most about 8 GiB free, and a larger "fallocate" fails. If an application needs more at once, set volumePoolFreeBytes on its nodes.',
+  ];
 }
 
 export function dataStopsOf(

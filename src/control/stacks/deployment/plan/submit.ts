@@ -29,7 +29,7 @@ import { baselineWarnings, takeBaseline } from '../rollout/health-baseline.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from '../rollout/progress.ts';
 import { readRolloutState } from '../rollout/rollout-state.ts';
 import { checkDistinctRoutes } from '../rollout/route-order.ts';
-import { dataStopsOf, planData } from './data-steps.ts';
+import { dataStopsOf, freeSpaceNotes, planData } from './data-steps.ts';
 import { dryRunWrites } from './dry-run.ts';
 import { endEarlierDeployment } from './earlier-deployment.ts';
 import { checkNoDumpRestore, checkNoRecovery, findUnusableData } from './existing-volumes.ts';
@@ -138,7 +138,7 @@ export function decideSubmission(
   const dropped = expiredRecords(records, runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
   const data = planData(proposed, fallback, changes);
-  findings.push(...findingsAbout('note', name, { data: data.notes }));
+  findings.push(...findingsAbout('note', name, { data: [...data.notes, ...freeSpaceNotes(changes)] }));
   if (origin === 'deploy' && fallback !== undefined)
     findings.push(...noRollbackWarnings(changes, fallback.content, data.deployment.Checkpoints));
   const stack: StoredStack = {
