@@ -133,6 +133,7 @@ export {
   UPLOAD_LEASE_MS,
   uploadRenewal,
   type VolumeOperationIo,
+  whenFenced,
 } from './data/operations/index.ts';
 export {
   type FailoverGroup,

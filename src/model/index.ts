@@ -591,9 +591,16 @@ export type {
   ResourceRequirements,
   RestartPolicy,
 } from './service/container-spec.ts';
-export { canKeepTask, haveSameTaskEffects, type TemplateDifference, templateDifference } from './service/dirty.ts';
+export {
+  canKeepTask,
+  haveSameTaskEffects,
+  labelsKeepTasks,
+  type TemplateDifference,
+  templateDifference,
+} from './service/dirty.ts';
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
 export {
+  COMMIT_ALLOWANCE_MS,
   checkExclusiveSpec,
   declinesLease,
   FENCING_DELAY_MS,

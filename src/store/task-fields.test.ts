@@ -53,6 +53,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   Volumes: [{ ID: 'volume-record1', Name: 'data', Generation: 1, State: 'marked', IsRequired: true }],
   Hostname: '0123456789ab',
   LeaseGrant: 'grant1',
+  HasStandby: true,
   VolumeNotice: {
     Kind: 'moved',
     ServiceName: 'web',

@@ -62,8 +62,9 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const deadline = StartAt ?? StartAfter ?? StartBy ?? LeaveBy ?? internal.StoppingSince;
   const origin = ByUpdate ?? internal.IsRestart ?? internal.CreatedAt ?? internal.MoveTo;
   const readiness = internal.FirstUnreadyAt ?? internal.LastUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
-  const data = internal.VolumeNotice ?? internal.Volumes ?? internal.Hostname ?? internal.LeaseGrant;
-  if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? data) !== undefined)
+  const data = internal.VolumeNotice ?? internal.Volumes ?? internal.Hostname;
+  const failover = internal.LeaseGrant ?? internal.HasStandby;
+  if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? data ?? failover) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };
 }

@@ -15,6 +15,7 @@ import {
 import {
   deadDiskOfSlowDatabase,
   deploymentBeforeThirdManager,
+  lateKillDuringPartition,
   OUTAGE_MS,
   QUIET_MS,
   restartsDuringPartition,
@@ -139,6 +140,10 @@ describe('a failure that is not a dead machine', () => {
   test('the successor of a standby with a dead pool takes over', async () => {
     const events = [poolFault('poolDead', 'standby'), poolFault('poolReadOnly', 'primary', OUTAGE_MS)];
     await expectBranch(scriptedOutage(events), 'promised failover after poolReadOnly');
+  });
+
+  test('the fencing delay covers a kill that is 7 seconds late', async () => {
+    await expectBranch(lateKillDuringPartition(), 'automatic failover');
   });
 
   test.each([

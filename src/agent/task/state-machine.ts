@@ -310,7 +310,7 @@ function mergeContainer(machine: TaskMachine, observed: ContainerInfo | undefine
 
 /** Derives the state machine's policy. A task without a template can only be stopped and removed. */
 export function taskPolicy(
-  { NetworksAttachments = [], ReleaseCheck }: AssignedTask,
+  { NetworksAttachments = [], ReleaseCheck, HasStandby }: AssignedTask,
   template: TaskTemplate | undefined,
   hasLoadBalancers: boolean,
 ): TaskPolicy {
@@ -334,6 +334,7 @@ export function taskPolicy(
     restartsOffline:
       template !== undefined &&
       restartPolicy(template.Spec).condition !== 'none' &&
+      !HasStandby &&
       !hasStandby({ Labels: template.ServiceLabels }),
     isLoadBalanced: hasLoadBalancers && NetworksAttachments.length > 0,
   };

@@ -10,8 +10,10 @@ import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
   level: LEVEL_0_5,
-  features: ({ Internal: { PoolDeadSince, RevokedLeases } }) =>
-    (PoolDeadSince ?? RevokedLeases) === undefined ? [] : [{ name: 'the failover of a dead pool', level: LEVEL_0_6 }],
+  *features({ Internal: { PoolDeadSince, RevokedLeases, MarkedDown } }) {
+    if ((PoolDeadSince ?? RevokedLeases) !== undefined) yield { name: 'the failover of a dead pool', level: LEVEL_0_6 };
+    if (MarkedDown?.ObservedAt !== undefined) yield { name: 'the shorter fencing delay', level: LEVEL_0_6 };
+  },
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
     tunnelKeyPrefix: ({ Description }) => {

@@ -214,6 +214,11 @@ export interface NodeInternal extends InternalMeta {
     readonly LostCount: number;
     /** The daemon was seen to stop or to crash, so the host and its containers may well be running. */
     readonly HasLostDaemon?: true;
+    /**
+     * A store time at which the leader had already applied this state. No lease of the node counts from a later time.
+     * It is set only for a node with leases or standbys.
+     */
+    readonly ObservedAt?: Instant;
   };
   /** The certificates that the node may present: the one in use, then a newer one that it has not presented yet. */
   readonly Certificates?: readonly NodeCertificate[];

@@ -16,16 +16,32 @@ export type TemplateDifference = 'none' | 'placement' | 'other';
 /** Whether two sets of service labels call for the same tasks. Most labels are policies, which affect no task. */
 export function haveSameTaskEffects(a: Labels | undefined, b: Labels | undefined): boolean {
   return (
-    hasViewerSocket(a) === hasViewerSocket(b) &&
-    hasHttpRoutes(a) === hasHttpRoutes(b) &&
+    haveSameContainerEffects(a, b) &&
     isExclusive(a) === isExclusive(b) &&
     hasStandby({ Labels: a }) === hasStandby({ Labels: b })
   );
 }
 
+/**
+ * Whether the tasks that were created with the labels `old` can keep running with the labels `current`.
+ *
+ * Turning on a standby replaces no task, because the conversion of its volumes restarts it anyway. The leader gives a
+ * running task `HasStandby` and a `LeaseGrant` instead, which have the effects of the two labels.
+ */
+export function labelsKeepTasks(old: Labels | undefined, current: Labels | undefined): boolean {
+  const gainsStandby = !hasStandby({ Labels: old }) && hasStandby({ Labels: current });
+  if (!gainsStandby) return haveSameTaskEffects(old, current);
+  const losesLease = isExclusive(old) && !isExclusive(current);
+  return haveSameContainerEffects(old, current) && !losesLease;
+}
+
+function haveSameContainerEffects(a: Labels | undefined, b: Labels | undefined): boolean {
+  return hasViewerSocket(a) === hasViewerSocket(b) && hasHttpRoutes(a) === hasHttpRoutes(b);
+}
+
 /** Compares the normal forms of two templates. The service's name does not count, and neither do most of its labels. */
 export function templateDifference(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
-  if (!haveSameTaskEffects(old.ServiceLabels, current.ServiceLabels)) return 'other';
+  if (!labelsKeepTasks(old.ServiceLabels, current.ServiceLabels)) return 'other';
   if (!isSameImage(old.Image, current.Image)) return 'other';
   if (!equalCanonical(normalTask(old.Spec, old.EndpointSpec), normalTask(current.Spec, current.EndpointSpec)))
     return 'other';

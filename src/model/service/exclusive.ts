@@ -8,10 +8,16 @@ import type { ServiceSpec } from './service-spec.ts';
 export const TASK_LEASE_MS = 20_000;
 
 /**
- * A replacement starts this long after the node was marked down. Beyond the lease, it allows 7 seconds for a manager
- * that is cut off with the node to notice that, and 8 seconds for the kill.
+ * A task counts as stopped this long after the last moment from which its lease can have been renewed. Beyond the lease,
+ * it allows 8 seconds for the kill and for the error of the clocks. See "The fencing delay" in docs/design/standby.md.
  */
-export const FENCING_DELAY_MS = TASK_LEASE_MS + 15_000;
+export const FENCING_DELAY_MS = TASK_LEASE_MS + 8_000;
+
+/**
+ * The time that a write which ends the renewals of a lease may take to commit. Its timestamp is from before the commit,
+ * and the managers renew the lease in between.
+ */
+export const COMMIT_ALLOWANCE_MS = 7_000;
 
 /**
  * The fewest managers with which tasks get leases for an automatic failover. With fewer, the failure of one manager

@@ -63,6 +63,7 @@ const internalLevels: FieldLevels<TaskInternal> = {
   Volumes: LEVEL_0_5,
   Hostname: LEVEL_0_6,
   LeaseGrant: LEVEL_0_6,
+  HasStandby: LEVEL_0_6,
 };
 
 /** Yields the fields of a task that are newer than the task kind itself. */

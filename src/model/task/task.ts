@@ -156,6 +156,8 @@ export interface TaskInternal extends InternalMeta {
    * label for that. The lease is in effect once the task's node lists this ID in its `LeaseGrants`.
    */
   readonly LeaseGrant?: string;
+  /** The task's service has a standby, although its template is older than that label. */
+  readonly HasStandby?: true;
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

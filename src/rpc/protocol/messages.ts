@@ -59,6 +59,8 @@ const assignedTask = object(
     Hostname: text,
     /** Set if the leader has given the task a lease, although its service has no label for that. */
     LeaseGrant: text,
+    /** Set if the task's service has a standby, although its template has no label for that. */
+    HasStandby: bool,
     /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
     /** What the task must do before it is first ready. */
@@ -76,6 +78,7 @@ export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
     a.ServiceID === b.ServiceID &&
     a.Slot === b.Slot &&
     a.LeaseGrant === b.LeaseGrant &&
+    a.HasStandby === b.HasStandby &&
     equalCanonical(a.NetworksAttachments, b.NetworksAttachments) &&
     equalCanonical(a.GenericResources, b.GenericResources) &&
     equalCanonical(a.ReleaseCheck, b.ReleaseCheck)

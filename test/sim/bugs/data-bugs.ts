@@ -22,6 +22,7 @@ import {
 import {
   deadDiskOfSlowDatabase,
   deploymentBeforeThirdManager,
+  lateKillDuringPartition,
   OUTAGE_MS,
   QUIET_MS,
   restartsDuringPartition,
@@ -77,6 +78,18 @@ function confirmingOwnGrants(loop: Loop): Loop {
       return [...loop.reconcile(view, context), ...confirmations];
     },
   };
+}
+
+/** Makes the loops start the fencing delay of a node earlier, which is the same as shortening it. */
+function fencingEarlier(byMs: number): Seams['loops'] {
+  return mapWrites((change, view) => {
+    if (change.kind !== 'put' || change.table !== 'node') return change;
+    const { Internal } = change.object;
+    const wasObserved = view.get('node', change.object.ID)?.Internal.MarkedDown?.ObservedAt !== undefined;
+    if (wasObserved || Internal.MarkedDown?.ObservedAt === undefined) return change;
+    const MarkedDown = { ...Internal.MarkedDown, ObservedAt: Internal.MarkedDown.ObservedAt - byMs };
+    return { ...change, object: { ...change.object, Internal: { ...Internal, MarkedDown } } };
+  });
 }
 
 /** Returns a plan that continues until the holds of some events have ended. */
@@ -267,18 +280,17 @@ export const dataBugs: readonly Bug[] = [
   },
   {
     ...dataBug('failover-before-lease-ends', 'a standby is promoted as soon as its primary is down', {
-      loops: (loops) =>
-        loops.map((loop) =>
-          loop.name === 'failover'
-            ? {
-                ...loop,
-                reconcile: (view, context) => loop.reconcile(view, { ...context, now: context.now + FENCING_DELAY_MS }),
-              }
-            : loop,
-        ),
+      loops: fencingEarlier(FENCING_DELAY_MS),
     }),
     plan: afterSetUp([lossOfPrimary('partition')]),
     seed: 3,
+    symptom: 'while its task still runs',
+  },
+  {
+    ...dataBug('fencing-delay-too-short', 'the fencing delay is 5 seconds too short for a slow kill', {
+      loops: fencingEarlier(5_000),
+    }),
+    plan: lateKillDuringPartition(),
     symptom: 'while its task still runs',
   },
   {

@@ -1,5 +1,5 @@
 import type { Instant } from '../../../src/base/index.ts';
-import { FENCING_DELAY_MS, isExclusive, isTerminal, type Task } from '../../../src/model/index.ts';
+import { COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, isExclusive, isTerminal, type Task } from '../../../src/model/index.ts';
 import type { Commit, View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
@@ -44,7 +44,7 @@ export const startDelaysHonored: Invariant = {
       const node = view.get('node', predecessor.NodeID ?? '');
       // `one-writer-per-slot` checks that a predecessor with a revoked lease has really exited by now.
       const revocation = node?.Internal.RevokedLeases?.find(({ TaskID }) => TaskID === predecessor.ID);
-      if (revocation !== undefined && storeTime >= revocation.At + FENCING_DELAY_MS) return;
+      if (revocation !== undefined && storeTime >= revocation.At + COMMIT_ALLOWANCE_MS + FENCING_DELAY_MS) return;
       // A node that came back in the same entry was still down when the start was decided.
       const isBack = changes.some((change) => change.id === node?.ID && isDown(change.before));
       if (node !== undefined && !isDown(node) && !isBack)

@@ -1,5 +1,6 @@
 /** Outages of a database with a standby, which the cluster must handle without a user. */
 import type { Random } from '../../../src/base/index.ts';
+import { FENCING_DELAY_MS } from '../../../src/model/index.ts';
 import { outagesPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent, SizedPlan } from '../plan/plan.ts';
 import { pick, randomBetween, randomStream, withProbability } from '../virtual/index.ts';
@@ -52,11 +53,22 @@ export function restartsDuringPartition(atMs: number, node: string, random?: Ran
   const events: ScenarioEvent[] = [{ atMs, fault: { kind: 'partition', node, forMs: OUTAGE_MS } }];
   const nextDelayMs = () => (random === undefined ? 9_000 : randomBetween(random, [7_000, 15_000]));
   // The restarts end before a failover can change which node is the primary.
-  for (let delayMs = nextDelayMs(); delayMs < 35_000; delayMs += nextDelayMs()) {
+  for (let delayMs = nextDelayMs(); delayMs < FENCING_DELAY_MS; delayMs += nextDelayMs()) {
     const kind = random !== undefined && withProbability(random, 0.5) ? 'restart' : 'crash';
     events.push({ atMs: atMs + delayMs, fault: { kind, node, forMs: 2_000 } });
   }
   return events;
+}
+
+/**
+ * Cuts the primary off, and keeps its daemon away from before the end of its lease until 7 seconds after it. The kill then
+ * uses almost all the time that the fencing delay allows for it.
+ */
+export function lateKillDuringPartition(): Plan {
+  return scriptedOutage([
+    { atMs: QUIET_MS, fault: { kind: 'partition', node: 'primary', forMs: OUTAGE_MS } },
+    { atMs: QUIET_MS + 15_000, fault: { kind: 'crash', node: 'primary', forMs: 12_000 } },
+  ]);
 }
 
 /** Generates the deployment of the database, and one outage after another. */

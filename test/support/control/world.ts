@@ -154,9 +154,9 @@ export class World {
   }
 
   /** Powers off a node and marks it as down. */
-  loseNode(id: NodeId): void {
+  loseNode(id: NodeId, MarkedDown?: Node['Internal']['MarkedDown']): void {
     this.agents.powerOff(id);
-    this.setState(id, 'down');
+    this.setState(id, 'down', MarkedDown);
   }
 
   setFeatureLevel(FeatureLevel: number): void {

@@ -135,7 +135,7 @@ function failoverRisks({ service, replicas }: ServiceOutcome, relocations: reado
     Kind: 'failover',
     Critical: false,
     ServiceID: service.ID,
-    Message: `${nameOf('service', service)} continues on its standby ${Hostname} after about a minute, without the writes of the last ${formatCopyAge(AgeMs)}`,
+    Message: `${nameOf('service', service)} continues on its standby ${Hostname} after about 35 s, without the writes of the last ${formatCopyAge(AgeMs)}`,
     Fix: 'To lose nothing in planned maintenance, drain the node first.',
   }));
 }

@@ -10,17 +10,18 @@
 import { assert, type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
-  FENCING_DELAY_MS,
   isJob,
   isShuttingDown,
   locksOf,
   type Node,
   newId,
+  TASK_LEASE_MS,
   type Task,
   type VolumeRecord,
   volumeLock,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { nodeFencedAt } from '../../replicas/tasks/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
@@ -86,10 +87,8 @@ function decide(view: View, id: string, context: LoopContext): Decision {
     outage !== undefined && Standby?.Failover?.DownSince === outage.since;
   const groups = standbyGroupsOn(view, node.ID).filter(({ records }) => !records.some(isDecided));
   if (groups.length === 0) return settled;
-  // Wait until the primary's leases have expired. Before that, it may still run its tasks, and no write is lost if it
-  // comes back online. A node with a dead pool is still connected, so the failover itself stops its tasks.
-  const leasesEndAt = outage?.cause === 'node' ? outage.since + FENCING_DELAY_MS : 0;
-  if (context.now < leasesEndAt) return { transactions: [], recheckAt: leasesEndAt };
+  const dueAt = failoverDueAt(node);
+  if (context.now < dueAt) return { transactions: [], recheckAt: dueAt };
 
   for (const group of groups) {
     const write = unlessRejected(() =>
@@ -100,6 +99,19 @@ function decide(view: View, id: string, context: LoopContext): Decision {
     return { transactions: [allOf([guard, write])], recheckAt: context.now + NEXT_GROUP_MS };
   }
   return { transactions: [], recheckAt: context.now + STEP_INTERVAL_MS };
+}
+
+/**
+ * Returns the store time from which the groups of a node may begin to fail over or to move.
+ *
+ * A node that is down can come back without any interruption until its leases expire. The failover begins then, and
+ * prepares the standby while the node kills its tasks. `whenFenced` delays the promotion until that is over. Version 0.5
+ * lacks that check, and one of its managers could become the leader, so without `ObservedAt` the whole wait comes first.
+ * A node with a dead pool is still connected, so the failover itself stops its tasks.
+ */
+function failoverDueAt(node: Node): Instant {
+  const observedAt = node.Internal.MarkedDown?.ObservedAt;
+  return observedAt === undefined ? (nodeFencedAt(node) ?? 0) : observedAt + TASK_LEASE_MS;
 }
 
 function unlessRejected<T>(plan: () => T | undefined): T | undefined {

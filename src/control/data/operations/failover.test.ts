@@ -1,103 +1,94 @@
 import { describe, expect, test } from 'vitest';
-import { stackOf } from '../../../../test/support/compose-model.ts';
+import { FailoverWorld, requestOf, STANDBY } from '../../../../test/support/control/failover-world.ts';
 import { noOperationIo } from '../../../../test/support/control/operation-job.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
-import { stackRequestOf } from '../../../compose/index.ts';
-import {
-  FENCING_DELAY_MS,
-  isExclusive,
-  type NodeDescription,
-  type NodeId,
-  type StandbyAssignment,
-  type StandbyInventory,
-} from '../../../model/index.ts';
+import { COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, isExclusive, LEVEL_0_5, TASK_LEASE_MS } from '../../../model/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { listOperations } from '../../volumes/records/index.ts';
-import { findStandbyGroup, planSync } from '../standby/index.ts';
-import { chooseCopy, findFailoverObstacle, volumeOperationJob } from './index.ts';
+import { planSync } from '../standby/index.ts';
+import { chooseCopy, volumeOperationJob } from './index.ts';
 
-const STANDBY = { 'ruche.volume.standby': '10s' };
 const KEEP = { 'ruche.unreachable.action': 'keep' };
 const shipper = { image: 'app:1', restart: 'always', volumes: ['data:/data:ro'], deploy: { mode: 'global' } };
 
-function requestOf(labels: object, others: object) {
-  const deploy = { labels: { ...STANDBY, ...labels } };
-  const db = { image: 'app:1', restart: 'always', volumes: ['data:/data'], deploy };
-  const file = JSON.stringify({ services: { db, ...others }, volumes: { data: {} } });
-  const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
-  return [request.Services ?? [], request] as const;
-}
+describe('a primary that is down', () => {
+  test('has its copy staged when its lease ends, and promoted only after the time for the kill', () => {
+    const world = new FailoverWorld();
+    world.losePrimary();
+    world.work(TASK_LEASE_MS / 1000 - 1);
+    expect(listOperations(world.view)).toEqual([]);
+    world.work((FENCING_DELAY_MS - TASK_LEASE_MS) / 1000);
+    expect([world.newestOperation.Status.Phase, world.volume.NodeID]).toEqual(['stopping', world.primary]);
+    world.work(3);
+    expect(world.volume.NodeID).toBe(world.standby);
+  });
 
-/** The service `shop_db` with a standby that has a copy. The managers run no tasks, and one worker is spare. */
-class FailoverWorld extends OperationWorld {
-  readonly primary: NodeId;
-  readonly standby: NodeId;
+  test('keeps its data if it returns while the copy is staged', () => {
+    const world = new FailoverWorld();
+    world.losePrimary();
+    world.work(TASK_LEASE_MS / 1000 + 3);
+    world.setState(world.primary, 'ready');
+    world.work(20);
+    expect([world.newestOperation.Status.Phase, world.volume.NodeID]).toEqual(['failed', world.primary]);
+  });
 
-  constructor({ managers = 3, labels = {}, others = {} } = {}) {
-    super();
-    for (const { ID } of [...this.view.list('node')]) this.removeNode(ID);
-    for (let count = 0; count < managers; count++) this.addManager();
-    this.addNodes(3);
-    expect(this.deploy(...requestOf(labels, others)).State).toBe('succeeded');
-    this.apply([putIfUnchanged('volumeRecord', { ...this.volume, State: 'marked', IsPooled: true })]);
-    this.run(20);
-    this.changeAssignment({ HasCopy: true });
-    this.primary = this.volume.NodeID;
-    this.standby = this.volume.Standby?.NodeID ?? expect.unreachable('no standby');
+  test('gets no operation before it is fenced while a manager with version 0.5 could continue that', () => {
+    const world = new FailoverWorld();
+    world.setFeatureLevel(LEVEL_0_5);
+    world.losePrimary();
+    world.work((COMMIT_ALLOWANCE_MS + FENCING_DELAY_MS) / 1000 - 1);
+    expect(listOperations(world.view)).toEqual([]);
+    world.work(5);
+    expect(world.volume.NodeID).toBe(world.standby);
+  });
+});
+
+describe('turning on the standby of a running stack', () => {
+  const reader = { image: 'app:1', restart: 'always', volumes: ['data:/data:ro'] };
+
+  function runningStack({ managers = 3, isPooled = false, level = undefined as number | undefined }) {
+    const world = new OperationWorld();
+    for (let count = 0; count < managers; count++) {
+      const { ID } = world.addNode({ role: 'manager' });
+      world.changeNode(ID, (node) => ({ ...node, ManagerStatus: { Reachability: 'reachable', Addr: `${ID}:2377` } }));
+    }
+    if (level !== undefined) world.setFeatureLevel(level);
+    const labels = { 'ruche.volume.standby': undefined, ...(isPooled && { 'ruche.volume.snapshots': '24h' }) };
+    world.deploy(...requestOf(labels, { reader }));
+    const [volume = expect.unreachable()] = world.view.list('volumeRecord');
+    world.apply([putIfUnchanged('volumeRecord', { ...volume, State: 'marked', ...(isPooled && { IsPooled: true }) })]);
+    const countTasks = () => ['db', 'reader'].map((key) => [...world.view.tasksOfService(world.named(key).ID)].length);
+    return { world, countTasks, taskOf: (key: string) => world.assignedTask(world.named(key).ID) };
   }
 
-  get volume() {
-    return [...this.view.find('volumeRecord', 'volume', 'shop_data')][0] ?? expect.unreachable('no volume');
+  function addLabels(world: OperationWorld, labels: Record<string, string>): void {
+    world.updateService(world.named('db').ID, (spec) => ({ ...spec, Labels: { ...spec.Labels, ...labels } }));
+    world.run(30);
   }
 
-  get group() {
-    return findStandbyGroup(this.view, this.volume) ?? expect.unreachable('no group');
-  }
+  test.each([3, 1])('restarts each service once, for the conversion, with %i managers', (managers) => {
+    const { world, countTasks } = runningStack({ managers });
+    world.start(...requestOf({}, { reader }));
+    world.work(60);
+    expect(listOperations(world.view)).toMatchObject([{ Status: { Phase: 'complete' } }]);
+    expect(world.finish().State).toBe('succeeded');
+    expect(countTasks()).toEqual([2, 2]);
+  });
 
-  get task() {
-    return this.assignedTask(this.named('db').ID);
-  }
+  test('restarts nothing if the data is in the pool, and gives the tasks what their templates lack', () => {
+    const { world, countTasks, taskOf } = runningStack({ isPooled: true });
+    addLabels(world, { ...STANDBY, 'ruche.unreachable.action': 'stop' });
+    expect(countTasks()).toEqual([1, 1]);
+    expect(taskOf('db').Internal).toMatchObject({ HasStandby: true, LeaseGrant: expect.any(String) });
+    expect(taskOf('reader').Internal.LeaseGrant).toBeDefined();
+  });
 
-  get newestOperation() {
-    return listOperations(this.view).at(-1) ?? expect.unreachable('no operation');
-  }
-
-  addManager(): NodeId {
-    const { ID } = this.addNode({ role: 'manager' });
-    this.setAvailability(ID, 'drain');
-    this.changeNode(ID, (node) => ({ ...node, ManagerStatus: { Reachability: 'reachable', Addr: `${ID}:2377` } }));
-    return ID;
-  }
-
-  removeManager(): void {
-    const [manager = expect.unreachable('no manager')] = this.view.find('node', 'has', 'managerStatus');
-    this.removeNode(manager.ID);
-  }
-
-  changeAssignment(change: Partial<StandbyAssignment>): void {
-    this.apply([putIfUnchanged('volumeRecord', { ...this.volume, Standby: { ...this.volume.Standby, ...change } })]);
-  }
-
-  /** Replaces what a node reports about itself, and lets the loops react. */
-  report(id: NodeId, Internal: NonNullable<NodeDescription['Internal']>): void {
-    this.changeNode(id, (node) => ({ ...node, Description: { ...node.Description, Internal } }));
-    this.run(1);
-  }
-
-  inventory(ageMs: number): StandbyInventory {
-    const { ID: recordId, Generation: generation } = this.volume;
-    const entry = { recordId, generation, snapshotId: 's1', sequence: 1, confirmedAt: this.now - ageMs };
-    return { sequence: 1, entries: [entry], snapshotIds: [] };
-  }
-
-  obstacle(inventory = this.inventory(1_000)) {
-    return findFailoverObstacle(this.view, this.group, { inventory, now: this.now });
-  }
-
-  runningOn(key: string) {
-    return this.running(this.named(key).ID).map(({ NodeID }) => NodeID);
-  }
-}
+  test('replaces the tasks while a node may have version 0.5', () => {
+    const { world, countTasks } = runningStack({ isPooled: true, level: LEVEL_0_5 });
+    addLabels(world, STANDBY);
+    expect(countTasks()).toEqual([2, 1]);
+  });
+});
 
 describe('a dead pool', () => {
   test('stops the group, and hands it to the standby when its node confirms that', () => {
@@ -113,7 +104,7 @@ describe('a dead pool', () => {
     const { ID } = world.task;
     world.agents.powerOff(world.primary);
     world.report(world.primary, { PoolHealth: 'dead' });
-    world.work(FENCING_DELAY_MS / 1000);
+    world.work((COMMIT_ALLOWANCE_MS + FENCING_DELAY_MS) / 1000);
     expect(world.node(world.primary).Internal.RevokedLeases).toMatchObject([{ TaskID: ID }]);
     expect(world.volume.NodeID).toBe(world.primary);
     world.work(10);

@@ -20,7 +20,7 @@ import {
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { fencedAt } from '../../replicas/tasks/index.ts';
+import { fencedAt, nodeFencedAt } from '../../replicas/tasks/index.ts';
 import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { holdStatus } from '../../volumes/holds/index.ts';
@@ -63,11 +63,16 @@ export function findLoss(view: View, operation: VolumeOperation): string | undef
 
 /**
  * Returns the store time from which the held tasks are known to have stopped, or `undefined` to wait for a report. A
- * primary with a dead pool may never send one, so the expiry of a revoked lease counts too.
+ * primary with a dead pool may never send one, so the expiry of a revoked lease counts too. A primary that is down sends
+ * none, so an automatic failover waits until that node is fenced.
  */
 export function whenFenced(view: View, operation: VolumeOperation): Instant | undefined {
   const times = (holdStatus(view, operation.ID)?.stopping ?? []).map((task) => fencedAt(view, task));
-  return times.every((time) => time !== undefined) ? Math.max(0, ...times) : undefined;
+  if (!times.every((time) => time !== undefined)) return undefined;
+  const { NodeID, DownSince } = sourceAs('standby', operation);
+  const primary = DownSince === undefined ? undefined : view.get('node', NodeID);
+  const primaryFencedAt = primary && nodeFencedAt(primary);
+  return Math.max(primaryFencedAt ?? 0, ...times);
 }
 
 /**

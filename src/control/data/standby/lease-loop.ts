@@ -10,6 +10,7 @@ import {
   declinesLease,
   equalCanonical,
   hasFeatureLevel,
+  hasStandby,
   isExclusive,
   isJob,
   isTerminal,
@@ -18,6 +19,7 @@ import {
   type Node,
   newId,
   POOL_TIMEOUT_MS,
+  type ServiceId,
   type Task,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -36,19 +38,23 @@ const RECHECK_MS = 5_000;
 /** Creates the loop that keeps the leases of each node's tasks as its standbys need them, and records the death of its pool. */
 export function leaseLoop(): Loop {
   const keys = new Worklist<string>('leases');
-  /** The nodes that had a standby group, a grant or a dead pool when they were last examined. */
+  /** The nodes that had a standby group, a lease or a dead pool when they were last examined. */
   const tracked = new Set<string>();
+  /** The services with a standby that have changed since the last pass. Their tasks can be older than their labels. */
+  const changedServices = new Set<ServiceId>();
   const loop = keyedLoop({
     name: 'leases',
     keys,
     *start(view) {
       tracked.clear();
-      yield* eachInSteps(view.list('node'), (node) => isInvolved(node) && keys.mark(node.ID));
+      yield* eachInSteps(view.list('node'), (node) => needsDecision(node) && keys.mark(node.ID));
       yield* eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID));
+      yield* eachInSteps(view.list('service'), ({ ID, Spec }) => hasStandby(Spec) && changedServices.add(ID));
     },
     mark({ table, id, after }) {
-      if (table === 'node' && after !== undefined && isInvolved(after)) keys.mark(id);
+      if (table === 'node' && after !== undefined && needsDecision(after)) keys.mark(id);
       if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(after.NodeID);
+      if (table === 'service' && after !== undefined && hasStandby(after.Spec)) changedServices.add(after.ID);
       if (table === 'task' && after?.NodeID !== undefined && tracked.has(after.NodeID)) keys.mark(after.NodeID);
     },
     decide(view, id, context) {
@@ -60,9 +66,22 @@ export function leaseLoop(): Loop {
   });
   return {
     ...loop,
-    dependsOn: ({ table, after }) =>
-      table === 'node' || table === 'volumeRecord' || (table === 'task' && tracked.has(after?.NodeID ?? '')),
+    reconcile(view, context) {
+      const tasks = [...changedServices].flatMap((id) => [...view.tasksOfService(id)]);
+      for (const { NodeID } of tasks) if (NodeID !== undefined) keys.mark(NodeID);
+      changedServices.clear();
+      return loop.reconcile(view, context);
+    },
+    dependsOn({ table, after }) {
+      if (table === 'task') return tracked.has(after?.NodeID ?? '');
+      if (table === 'service') return after !== undefined && hasStandby(after.Spec);
+      return table === 'node' || table === 'volumeRecord';
+    },
   };
+}
+
+function needsDecision(node: Node): boolean {
+  return node.Status.State === 'down' || isInvolved(node);
 }
 
 function isInvolved(node: Node): boolean {
@@ -75,17 +94,31 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   const node = view.get('node', id);
   if (node === undefined) return settled;
   const groups = standbyGroupsOn(view, node.ID);
-  if (groups.length === 0 && !isInvolved(node)) return settled;
-  const recheckAt = context.now + RECHECK_MS;
-  // The description of a node without a session is stale, and such a node could not confirm a grant.
-  if (node.Status.State !== 'ready' || !hasFeatureLevel(view, LEVEL_0_6)) return { transactions: [], recheckAt };
-
   const tasks = [...view.tasksOfNode(node.ID)].filter(({ Status }) => !isTerminal(Status.State));
+  const needsUpdates = (task: Task) => hasLease(view, task) || task.Internal.HasStandby || predatesStandby(view, task);
+  if (groups.length === 0 && !isInvolved(node) && !tasks.some(needsUpdates)) return settled;
+  const recheckAt = context.now + RECHECK_MS;
+  if (!hasFeatureLevel(view, LEVEL_0_6)) return { transactions: [], recheckAt };
+  if (node.Status.State === 'down') return { transactions: observeDownNode(node, context.now), recheckAt };
+  // The description of a node without a session is stale, and such a node could not confirm a grant.
+  if (node.Status.State !== 'ready') return { transactions: [], recheckAt };
+
   const transactions = [
     ...updatePoolState(view, node, tasks, context.now),
     ...updateGrants(view, groups, tasks, context),
   ];
   return { transactions, recheckAt };
+}
+
+/**
+ * Stores when the leader has first seen that a node is down, which starts the fencing delay. Only dispatchers mark a
+ * node as down, so that state is never one of the uncommitted changes that a loop can see.
+ */
+function observeDownNode(node: Node, now: Instant): Transaction[] {
+  const { MarkedDown } = node.Internal;
+  if (MarkedDown === undefined || MarkedDown.ObservedAt !== undefined) return [];
+  const Internal = { ...node.Internal, MarkedDown: { ...MarkedDown, ObservedAt: now } };
+  return [putIfUnchanged('node', { ...node, Internal })];
 }
 
 /**
@@ -110,7 +143,8 @@ function updatePoolState(view: View, node: Node, tasks: readonly Task[], now: In
 
 /**
  * Gives a lease to each task that needs one for a failover and does not have it through its service's label, as after
- * the cluster has grown to three managers. It withdraws the grants that are no longer needed.
+ * the cluster has grown to three managers. It withdraws the grants that are no longer needed. It also tells the tasks that
+ * were running when their standby was turned on what their templates lack.
  */
 function updateGrants(
   view: View,
@@ -121,15 +155,28 @@ function updateGrants(
   const leasedGroups = hasManagersForLeases(view) ? groups.filter((group) => !declinesFailover(group)) : [];
   const services = leasedGroups.flatMap((group) => group.services).filter(({ Spec }) => !isJob(Spec));
   return tasks.flatMap((task) => {
+    const isOlderThanStandby = predatesStandby(view, task);
+    if (isOlderThanStandby !== (task.Internal.HasStandby === true)) {
+      const { HasStandby: _hasStandby, ...others } = task.Internal;
+      return replaceTask(task, { ...task, Internal: isOlderThanStandby ? { ...others, HasStandby: true } : others });
+    }
+
     const { LeaseGrant, ...Internal } = task.Internal;
     const hasLabel = isExclusive(view.template(task.ServiceID, Internal.SpecVersion)?.ServiceLabels);
-    const needsGrant = !hasLabel && services.some(({ ID }) => ID === task.ServiceID);
+    const hasGainedLabel = isOlderThanStandby && isExclusive(view.get('service', task.ServiceID)?.Spec.Labels);
+    const needsGrant = !hasLabel && (hasGainedLabel || services.some(({ ID }) => ID === task.ServiceID));
     if (needsGrant && LeaseGrant === undefined)
       return replaceTask(task, { ...task, Internal: { ...Internal, LeaseGrant: newId(random) } });
     // A stopping task keeps its lease, because its group may have moved on already, and be waiting for it.
     const isObsolete = !needsGrant && LeaseGrant !== undefined && isLive(task);
     return isObsolete ? replaceTask(task, { ...task, Internal }) : [];
   });
+}
+
+/** Reports whether a task's service has got its standby after the task was created. See `labelsKeepTasks`. */
+function predatesStandby(view: View, { ServiceID, Internal }: Task): boolean {
+  if (!hasStandby(view.get('service', ServiceID)?.Spec ?? {})) return false;
+  return !hasStandby({ Labels: view.template(ServiceID, Internal.SpecVersion)?.ServiceLabels });
 }
 
 /** Reports whether a user has turned the automatic failover of a group off, with `ruche.unreachable.action=keep`. */

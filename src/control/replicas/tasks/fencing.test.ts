@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { StackWorld } from '../../../../test/support/control/stack-world.ts';
-import { acceptServiceSpec, FENCING_DELAY_MS, type ServiceSpec } from '../../../model/index.ts';
+import { acceptServiceSpec, COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, type ServiceSpec } from '../../../model/index.ts';
 import { nodeRemoval } from '../../cluster/members/index.ts';
 import { replaceUnstarted } from '../restart/index.ts';
 
@@ -39,13 +39,27 @@ test.each<[string, (cluster: Cluster) => void]>([
   ],
 ])('the task of a lost node is replaced only after its lease if %s', (_, act) => {
   const cluster = running();
-  cluster.world.loseNode(cluster.node);
+  cluster.world.loseNode(cluster.node, { By: cluster.node, LostCount: 1 });
   cluster.world.settle();
   act(cluster);
   cluster.world.run(FENCING_DELAY_MS / 1_000 - 0.1);
   expect(cluster.hasReplacement()).toBe(false);
   cluster.world.run(5);
   expect(cluster.hasReplacement()).toBe(true);
+});
+
+test('the fencing delay starts when the leader sees that the node is down, however old its timestamp is', () => {
+  const { world, node, hasReplacement } = running();
+  world.agents.powerOff(node);
+  world.changeNode(node, (stored) => ({
+    ...stored,
+    Status: { ...stored.Status, State: 'down' },
+    Internal: { ...stored.Internal, DownSince: world.clock.now() - 20_000, MarkedDown: { By: node, LostCount: 1 } },
+  }));
+  world.run(FENCING_DELAY_MS / 1_000 - 0.1);
+  expect(hasReplacement()).toBe(false);
+  world.run(5);
+  expect(hasReplacement()).toBe(true);
 });
 
 test('a replacement waits for a slow stop without a deadline', () => {
@@ -99,7 +113,7 @@ test.each([
   world.setState(node, 'down', { By: node, LostCount: 1, ...cause });
   const stored = world.view.get('node', node) ?? expect.unreachable();
   const remove = (isForced: boolean, afterMs: number) => () =>
-    nodeRemoval(world.view, stored, isForced, (stored.Internal.DownSince ?? 0) + afterMs);
+    nodeRemoval(world.view, stored, isForced, (stored.Internal.DownSince ?? 0) + COMMIT_ALLOWANCE_MS + afterMs);
   expect(remove(false, FENCING_DELAY_MS - 1)).toThrow(advice);
   expect(remove(true, 0)).not.toThrow();
   if (isStillRefused) expect(remove(false, FENCING_DELAY_MS)).toThrow(advice);

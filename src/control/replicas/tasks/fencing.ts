@@ -3,7 +3,15 @@
  * either its node has reported that, or the node has been down for so long that the task's lease has expired.
  */
 import type { Instant } from '../../../base/index.ts';
-import { FENCING_DELAY_MS, isExclusive, isTerminal, type Node, type Service, type Task } from '../../../model/index.ts';
+import {
+  COMMIT_ALLOWANCE_MS,
+  FENCING_DELAY_MS,
+  isExclusive,
+  isTerminal,
+  type Node,
+  type Service,
+  type Task,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isAssigned } from './slot.ts';
 
@@ -79,9 +87,22 @@ export function hasLease(view: View, { ServiceID, NodeID, Internal }: Task): boo
 export function fencedAt(view: View, task: Task): Instant | undefined {
   const node = view.get('node', task.NodeID ?? '');
   if (node === undefined || !hasLease(view, task)) return undefined;
-  const { DownSince, MarkedDown, RevokedLeases } = node.Internal;
-  let lastRenewedAt: Instant | undefined;
-  if (node.Status.State === 'down' && !MarkedDown?.HasLostDaemon) lastRenewedAt = DownSince;
-  if (node.Status.State === 'ready') lastRenewedAt = RevokedLeases?.find(({ TaskID }) => TaskID === task.ID)?.At;
-  return lastRenewedAt === undefined ? undefined : lastRenewedAt + FENCING_DELAY_MS;
+  if (node.Status.State === 'down') return node.Internal.MarkedDown?.HasLostDaemon ? undefined : nodeFencedAt(node);
+  const revocation = node.Internal.RevokedLeases?.find(({ TaskID }) => TaskID === task.ID);
+  if (node.Status.State !== 'ready' || revocation === undefined) return undefined;
+  return revocation.At + COMMIT_ALLOWANCE_MS + FENCING_DELAY_MS;
+}
+
+/**
+ * Returns the store time by which a node that is down must have killed all its tasks with a lease, provided that its
+ * daemon runs. Returns `undefined` if the node is not down.
+ *
+ * A lease counts from the start of a read barrier after which a manager has found the node not to be down. A barrier that
+ * starts after the leader has applied the state `down` sees that state, so no lease counts from later than `ObservedAt`.
+ * `DownSince` gives no such guarantee, because it is chosen before the commit, and often on a follower's clock.
+ */
+export function nodeFencedAt({ Internal: { DownSince, MarkedDown } }: Node): Instant | undefined {
+  if (DownSince === undefined) return undefined;
+  const lastRenewedAt = MarkedDown?.ObservedAt ?? DownSince + COMMIT_ALLOWANCE_MS;
+  return lastRenewedAt + FENCING_DELAY_MS;
 }

@@ -12,7 +12,14 @@ export {
   toleratedConditions,
 } from './conditions.ts';
 export { isDirty, isOutdated } from './dirty.ts';
-export { fencedAt, findUnfencedTasks, findUnstoppedWriter, hasLease, needsStopReport } from './fencing.ts';
+export {
+  fencedAt,
+  findUnfencedTasks,
+  findUnstoppedWriter,
+  hasLease,
+  needsStopReport,
+  nodeFencedAt,
+} from './fencing.ts';
 export { describeLostTask } from './lost.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';

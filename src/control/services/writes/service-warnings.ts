@@ -7,11 +7,11 @@ import {
   hasRequiredData,
   hasSnapshots,
   hasStandby,
-  haveSameTaskEffects,
   isEquivalentSpec,
   isIgnoredMount,
   isJob,
   isPredefinedNetwork,
+  labelsKeepTasks,
   limits,
   localVolumeMounts,
   potentialDataMounts,
@@ -69,8 +69,7 @@ export function updateWarnings(
   const existing = new Set(serviceWarnings(before));
   const added = serviceWarnings(after).filter((warning) => !existing.has(warning));
   const tasksOf = (spec: ServiceSpec) => ({ TaskTemplate: taskSpecOf(spec), EndpointSpec: spec.EndpointSpec ?? {} });
-  if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && haveSameTaskEffects(before.Labels, after.Labels))
-    return added;
+  if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && labelsKeepTasks(before.Labels, after.Labels)) return added;
   return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
 }
 

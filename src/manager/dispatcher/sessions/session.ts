@@ -413,5 +413,6 @@ function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
     ...(Volumes?.length ? { Volumes } : {}),
     ...(task.Internal.Hostname !== undefined && { Hostname: task.Internal.Hostname }),
     ...(task.Internal.LeaseGrant !== undefined && { LeaseGrant: task.Internal.LeaseGrant }),
+    ...(task.Internal.HasStandby && { HasStandby: true }),
   };
 }

@@ -90,9 +90,11 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     if (members.some(({ Labels }) => declinesLease(Labels))) continue;
     const liveSpecOf = (spec: ServiceSpec) => liveServices.get(nameOfSpec(spec))?.Spec;
     const hadStandby = hasStandby(liveSpecOf(origin) ?? {}) && hasFeatureLevel(view, LEVEL_0_6);
+    // The lease label replaces a task, unless its service gets the standby label with it. That takes data.
+    const keepsTasks = (spec: ServiceSpec) => hadStandby || (hasFeatureLevel(view, LEVEL_0_6) && !hasVolumeData(spec));
     const unleased = members
       .filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec))
-      .filter((spec) => getsLeaseLabel(hadStandby ? liveSpecOf(spec) : undefined, managers));
+      .filter((spec) => getsLeaseLabel(keepsTasks(spec) ? liveSpecOf(spec) : undefined, managers));
     for (const spec of unleased) leased.add(spec);
     const isNew = unleased.some((spec) => !isExclusive(liveServices.get(nameOfSpec(spec))?.Spec.Labels));
     if (isNew) notes.push(describeLeases(unleased));
@@ -120,7 +122,7 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
  * A change of that label replaces the tasks, so a running member keeps what it has. One with the label keeps it while
  * one of three managers is being replaced. One without it gets its lease from the leader once there are three.
  *
- * @param live The member's current spec, if its group already has a standby.
+ * @param live The member's current spec, if a change of the label would cause a restart of its own.
  */
 function getsLeaseLabel(live: ServiceSpec | undefined, managers: number): boolean {
   if (live === undefined || declinesLease(live.Labels)) return managers >= MIN_MANAGERS_FOR_LEASES;

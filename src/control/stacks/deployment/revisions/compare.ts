@@ -10,10 +10,10 @@ import {
   desiredReplicas,
   equalCanonical,
   haveSameContainers,
-  haveSameTaskEffects,
   isEquivalentSpec,
   isJob,
   isScheduled,
+  labelsKeepTasks,
   pinDigest,
   pinOf,
   projectFileVersions,
@@ -170,7 +170,7 @@ function compareService(
     const keepsTasks =
       !isJob(spec) &&
       haveSameContainers(live.Spec, spec) &&
-      haveSameTaskEffects(live.Spec.Labels, spec.Labels) &&
+      labelsKeepTasks(live.Spec.Labels, spec.Labels) &&
       hasPin(live, desired);
     return { ...subject, action: 'update', startsTasks: mayStart && !keepsTasks };
   }
