@@ -515,6 +515,21 @@ export const statusSchema = named('ClusterStatus', {
   }),
   Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
   Standbys: optional(list(standbySummarySchema)),
+  Failovers: optional(
+    list(
+      named('FailoverProgress', {
+        Services: list(text(), 'The names of the services that fail over together.'),
+        Stack: stack,
+        NodeID: text('The node that has failed.'),
+        Hostname: text(),
+        StandbyHostname: text(),
+        RemainingSeconds: integer(
+          'An estimate of the time until their tasks have started, which excludes the recovery of the application. It is 0 while they start.',
+        ),
+      }),
+      'The automatic failovers that nothing is blocking, from the failure until their tasks are ready.',
+    ),
+  ),
   Warnings: list(
     named('Warning', {
       Code: optional(text('The kind of warning, such as `backup`.')),
@@ -529,6 +544,7 @@ export const statusSchema = named('ClusterStatus', {
   ),
 });
 export type ClusterStatus = Type.Static<typeof statusSchema>;
+export type FailoverProgress = NonNullable<ClusterStatus['Failovers']>[number];
 
 const usedCpu = integer('The mean CPU usage since the previous sample. One busy core is 1,000,000,000.');
 const taskSample = named('TaskSample', {

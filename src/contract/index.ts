@@ -25,6 +25,7 @@ export {
   type Explanation,
   errorSchema,
   explanationSchema,
+  type FailoverProgress,
   type FeedKind,
   type FeedMessage,
   type FeedObject,

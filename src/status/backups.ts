@@ -25,9 +25,10 @@ import {
   type SavedSnapshot,
   subjectOfOperation,
   timestamp,
+  type VolumeOperation,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { recoveryNotes, recoveryProblems } from './recovery.ts';
+import { recoveryProblems } from './recovery.ts';
 
 const DAMAGE =
   'the backup repository is damaged, so old and new snapshots may be unreadable; run: ruche backup verify --repair';
@@ -162,7 +163,7 @@ export function backupWarnings(
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
   const problems = [...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions)];
-  const notes: Warnings = [...untrackedDataWarnings(view, permissions), ...recoveryNotes(view, permissions)];
+  const notes: Warnings = [...untrackedDataWarnings(view, permissions)];
   const statuses = backupStatuses(view, now, permissions);
   for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
     const { shrinkage, omission, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));
@@ -180,7 +181,7 @@ export function backupWarnings(
     });
   }
   if (permissions?.viewsAllStacks ?? true) problems.push(...repositoryProblems(view));
-  for (const operation of listOperations(view)) {
+  for (const operation of listOperations(view).filter((each) => !isReportedAsFailover(each))) {
     const { ID, Spec, Status } = operation;
     if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;
     const what = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
@@ -190,6 +191,12 @@ export function backupWarnings(
     else problems.push({ Key, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
   }
   return { problems, notes };
+}
+
+/** `failoverFindings` reports an automatic failover until its promotion, unless a step has failed. */
+function isReportedAsFailover({ Spec: { Source }, Status }: VolumeOperation): boolean {
+  const isAutomatic = Source.Kind === 'standby' && Source.DownSince !== undefined;
+  return isAutomatic && Status.Error === undefined && Status.Phase !== 'starting';
 }
 
 function repositoryProblems(view: View): ClusterProblem[] {

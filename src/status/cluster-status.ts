@@ -35,14 +35,16 @@ import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
 import { evictionPauseWarnings } from './eviction-pause.ts';
+import { expectedFailovers } from './failover-progress.ts';
 import { failoverFindings } from './failovers.ts';
 import { imageWarnings } from './images.ts';
 import { type IngressEnvironment, ingressProblems } from './ingress.ts';
 import { describeNoLeader } from './no-leader.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
+import { recoveryNotes } from './recovery.ts';
 import { registryProblems } from './registries.ts';
-import { inspectNode, remediesOfProblem, remediesOfService } from './remedies.ts';
+import { inspectNode, remediesOfProblem, remediesOfService, withoutReplacement } from './remedies.ts';
 import { requirementWarnings } from './requirement-warnings.ts';
 import { runtimeWarnings } from './runtime-warnings.ts';
 import { budgetProblems } from './services/budget.ts';
@@ -95,6 +97,9 @@ export function* assessCluster(
   const Quorum = quorumStatus(manager, probes);
   const { Services, Rollouts } = yield* serviceStatuses(manager, permissions);
   const view = manager.view();
+  const protection = { view, now: manager.storeNow(), responses: standbyResponses, permissions };
+  const Failovers = Quorum.Available ? expectedFailovers(protection).map(({ progress }) => progress) : [];
+  const failingOver = new Set(Failovers.map(({ NodeID }) => NodeID));
   const nodes = Array.from(view.list('node'), (node) => summarizeNode(withOwnHealth(node, own)));
   const Attention = nodes.filter(
     (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
@@ -105,7 +110,7 @@ export function* assessCluster(
   const images = imageWarnings(view, permissions);
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
   const backups = backupWarnings(view, manager.storeNow(), permissions);
-  const standbys = assessStandbys({ view, now: manager.storeNow(), responses: standbyResponses, permissions });
+  const standbys = assessStandbys(protection);
   const cron = cronProblems(view, permissions, manager.storeNow());
   const deliveries = permissions?.viewsAllStacks === false ? [] : deliveryProblems(view, manager.storeNow());
   const report: Omit<ClusterStatus, 'ClusterID' | 'Health'> = {
@@ -114,10 +119,11 @@ export function* assessCluster(
     Nodes: {
       Total: nodes.length,
       Ready: nodes.filter(({ State }) => State === 'ready').length,
-      Attention: Attention.sort(byName),
+      Attention: Attention.sort(byName).map((node) => withoutReplacement(node, failingOver)),
     },
-    Services,
+    Services: { ...Services, Unconverged: Services.Unconverged.map((entry) => withoutReplacement(entry, failingOver)) },
     Rollouts,
+    ...(Failovers.length > 0 && { Failovers }),
     ...(standbys.length > 0 && { Standbys: standbys.map(({ summary }) => summary) }),
     Warnings: demotePreviews(view, [
       ...withCode(
@@ -139,10 +145,11 @@ export function* assessCluster(
       ...withCode('data', poolWarnings(view, permissions?.viewsAllStacks !== false)),
       ...withCode('volume-pool', earlyDeletionProblems(view)),
       ...withCode('data', conversionFindings(view, permissions)),
-      ...withCode('data', failoverFindings(view, manager.storeNow(), permissions)),
+      ...withCode('data', failoverFindings(protection)),
       ...withCode('standby', standbyWarnings(view, standbys)),
       ...withCode('backup', backups.problems),
       ...withCode('data', backups.notes),
+      ...withCode('data', recoveryNotes(view, permissions, failingOver)),
       ...withCode('cron-run', cron.problems),
       ...withCode('cron-gap', cron.warnings),
       ...withCode('autoscale', autoscaleWarnings(view, permissions)),
@@ -157,7 +164,7 @@ export function* assessCluster(
   // The diagnosis quotes a problem, so it must not use the warnings that the API withholds from this user.
   const readable = report.Warnings.filter(({ Stack }) => permissions?.views(Stack) ?? true);
   const readableProblems = statusProblems(view, { ...report, Warnings: readable });
-  const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, readableProblems) : undefined;
+  const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, readableProblems, Failovers) : undefined;
   return {
     ClusterID: view.cluster()?.ID ?? '',
     Health: Quorum.Available ? healthOf(problems) : 'unavailable',

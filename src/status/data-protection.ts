@@ -3,7 +3,8 @@ import type { DataProtection, RecoveryPoint, StandbyStatus, VolumeProtection } f
 import { canRebuild, hostnameOfData, replicatingService, timeOfDay } from '../control/index.ts';
 import type { VolumeRecord } from '../model/index.ts';
 import { lastBackupOf } from './backups.ts';
-import { type ProtectionSource, standbysByRecord } from './standbys.ts';
+import type { ProtectionSource } from './protection-source.ts';
+import { standbysByRecord } from './standbys.ts';
 
 /** Says what each volume in use, and each stack, would lose now with one node or with all nodes. It scans the volume records. */
 export function assessDataProtection(source: ProtectionSource): DataProtection {

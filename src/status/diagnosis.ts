@@ -1,6 +1,6 @@
 import { trueFirst } from '../base/index.ts';
-import { type ClusterStatus, commandOf } from '../contract/index.ts';
-import { isPreview } from '../control/index.ts';
+import { type ClusterStatus, commandOf, type FailoverProgress } from '../contract/index.ts';
+import { isPreview, outageOf } from '../control/index.ts';
 import {
   type ClusterProblem,
   conditionsOf,
@@ -13,6 +13,7 @@ import {
   type ServiceId,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { describeProgress } from './failover-progress.ts';
 import { describeAuthOutage, hasLostOnlyDaemon } from './outages.ts';
 import { remediesOfProblem } from './remedies.ts';
 import { serviceProblem } from './status-problems.ts';
@@ -30,8 +31,12 @@ export function diagnose(
   view: View,
   unconverged: readonly Unconverged[],
   problems: readonly ClusterProblem[],
+  failovers: readonly FailoverProgress[],
 ): Diagnosis | undefined {
   const outage = problems.find(isOutage);
+  const failover = failovers.find(({ Stack }) => outage?.Stack === undefined || outage.Stack === Stack);
+  if (failover !== undefined) return diagnoseFailover(view, failover);
+
   const isOwn = ({ Service }: Unconverged) => outage?.Key === `outage/${Service.ID}`;
   const isRelated = (entry: Unconverged) =>
     outage === undefined || isOwn(entry) || (outage.Stack !== undefined && outage.Stack === entry.Service.Stack);
@@ -62,6 +67,13 @@ function lostNodesOf(view: View, id: ServiceId): Node[] {
     .filter(({ Status }) => !isTerminal(Status.State))
     .flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? [])
     .filter(({ Status }) => Status.State === 'down');
+}
+
+function diagnoseFailover(view: View, failover: FailoverProgress): Diagnosis {
+  const { NodeID, Hostname } = failover;
+  const hasDeadPool = outageOf(view.get('node', NodeID))?.cause === 'pool';
+  const Cause = hasDeadPool ? `the disk of node ${Hostname} has failed` : `node ${Hostname} does not respond`;
+  return { Cause, Remedy: `wait for the automatic failover: ${describeProgress(failover)}` };
 }
 
 function diagnoseLostNode(view: View, node: Node): Diagnosis {

@@ -25,16 +25,14 @@ import {
   standbyNodeOf,
   timeOfDay,
 } from '../control/index.ts';
-import { slotKeyOf } from '../control/replicas/tasks/index.ts';
+import { nodeFencedAt, slotKeyOf } from '../control/replicas/tasks/index.ts';
 import {
   type ClusterProblem,
   clockOffsetMs,
   copyHolderOf,
   describeVolumes,
-  FENCING_DELAY_MS,
   hasOperationEnded,
   nameOf,
-  type Permissions,
   type Task,
   type Timestamp,
   type VolumeRecord,
@@ -42,6 +40,8 @@ import {
   volumesOfOperation,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { describeProgress, type ExpectedFailover, expectedFailovers } from './failover-progress.ts';
+import type { ProtectionSource } from './protection-source.ts';
 
 type Finding = ClusterStatus['Warnings'][number];
 
@@ -49,7 +49,9 @@ type Finding = ClusterStatus['Warnings'][number];
  * Describes the groups that are down because their standby has not taken over, the jobs that a failover may have undone, and the failovers
  * of the last day. Only the latter have no key.
  */
-export function failoverFindings(view: View, now: Instant, permissions: Permissions | undefined): Finding[] {
+export function failoverFindings(source: ProtectionSource): Finding[] {
+  const { view, permissions } = source;
+  const expected = expectedFailovers(source);
   const primaries = new Set([...view.list('volumeRecord')].flatMap(({ NodeID, Standby }) => (Standby ? NodeID : [])));
   const groups = [...primaries].flatMap((nodeId) => failoverGroupsOn(view, nodeId));
   const visibleGroups = groups.filter(({ services, records }) => {
@@ -59,7 +61,7 @@ export function failoverFindings(view: View, now: Instant, permissions: Permissi
   const isVisible = ({ Stack }: Finding) => permissions?.views(Stack) ?? true;
   const past = pastFailovers(view).filter(isVisible);
   return [
-    ...visibleGroups.flatMap((group) => describeGroup(view, group, now) ?? []),
+    ...visibleGroups.flatMap((group) => describeGroup(source, group, expected) ?? []),
     ...undoneJobs(view).filter(isVisible),
     ...past.map(({ Message, Stack }) => ({ Message, ...(Stack && { Stack }) })),
   ];
@@ -109,7 +111,11 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
   return [...problems.values()];
 }
 
-function describeGroup(view: View, failoverGroup: FailoverGroup, now: Instant): Finding | undefined {
+function describeGroup(
+  { view, now }: ProtectionSource,
+  failoverGroup: FailoverGroup,
+  expected: readonly ExpectedFailover[],
+): Finding | undefined {
   const [record] = failoverGroup.records;
   if (record === undefined) return undefined;
   // The warning about the volume says how to choose between its copies.
@@ -135,6 +141,15 @@ function describeGroup(view: View, failoverGroup: FailoverGroup, now: Instant): 
     return { ...subject, Message: `${names} cannot move from ${source} to the standby: ${rejection}` };
   }
 
+  const failover = expected.find(
+    ({ services, progress }) => progress.NodeID === group.nodeId && services.includes(writer.service),
+  );
+  if (failover !== undefined)
+    return {
+      ...subject,
+      Message: `a failover from ${host} is in progress: ${describeProgress(failover.progress)}`,
+      Remedies: [],
+    };
   const state = describeOutage(view, group, now);
   if (state === undefined) return undefined;
   if (state.kind === 'waiting')
@@ -188,8 +203,9 @@ export function describeOutage(
   const obstacle = findFailoverObstacle(view, group);
   if (decision?.DownSince !== outage.since) {
     if (obstacle !== undefined && isRefusal(obstacle)) return { kind: 'refused', reason: obstacle.reason };
-    const remainingMs = outage.cause === 'node' ? outage.since + FENCING_DELAY_MS - now : 0;
-    if (remainingMs > 0) return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
+    const remainingMs = (nodeFencedAt(primary) ?? 0) - now;
+    if (obstacle === undefined && remainingMs > 0)
+      return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
     return {
       kind: 'waiting',
       reason: obstacle?.reason ?? 'another volume operation is in progress; see: ruche volume history',

@@ -24,6 +24,7 @@ export {
 } from './ingress.ts';
 export { certificateStatus } from './ingress-certificates.ts';
 export { describeNoLeader } from './no-leader.ts';
+export type { ProtectionSource } from './protection-source.ts';
 export { rebalancedServices } from './rebalance.ts';
 export { describeRecoveries } from './recovery.ts';
 export { describeLogin, registryLogins } from './registries.ts';
@@ -33,5 +34,5 @@ export { describeImage, imageProblems } from './services/image-problems.ts';
 export { primaryProblems } from './services/primary.ts';
 export { serviceProblems, taskProblems } from './services/problems.ts';
 export { serviceStatus } from './services/task-counts.ts';
-export { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyStatus, standbysByRecord } from './standbys.ts';
+export { assessStandbys, HIDDEN_REASON, standbyStatus, standbysByRecord } from './standbys.ts';
 export { summarize, summarizeRebalance, summarizeService, summarizeTask } from './summaries.ts';

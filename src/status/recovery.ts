@@ -53,7 +53,12 @@ export function recoveryProblems(view: View, permissions: Permissions | undefine
     .map(({ ID, Stack, Message }) => ({ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }));
 }
 
-export function recoveryNotes(view: View, permissions: Permissions | undefined): ClusterStatus['Warnings'] {
+/** @param failingOver The IDs of the nodes with an automatic failover in progress. Replacing them is not advised. */
+export function recoveryNotes(
+  view: View,
+  permissions: Permissions | undefined,
+  failingOver: ReadonlySet<string>,
+): ClusterStatus['Warnings'] {
   const notes: ClusterStatus['Warnings'] = [];
   const restore = view.get('clusterRestore', CLUSTER_RESTORE_ID)?.Spec;
   if (restore?.IsRehearsal)
@@ -62,7 +67,7 @@ export function recoveryNotes(view: View, permissions: Permissions | undefined):
     });
   if (permissions?.viewsAllStacks === false) return notes;
   for (const node of view.list('node')) {
-    if (node.Status.State !== 'down') continue;
+    if (node.Status.State !== 'down' || failingOver.has(node.ID)) continue;
     const records = [...view.find('volumeRecord', 'node', node.ID)];
     const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
     // A standby has newer data than a backup, and `failoverFindings` has the advice for it.

@@ -144,6 +144,16 @@ function remediesOfDownNode(node: Node): Remedy[] {
     : [replacement];
 }
 
+/** Removes the advice to replace certain nodes. That would interfere with their failovers, which need no help. */
+export function withoutReplacement<Entry extends { readonly Remedies?: Remedy[] }>(
+  entry: Entry,
+  nodeIds: ReadonlySet<string>,
+): Entry {
+  const isReplacement = (remedy: Remedy) => remedy.Kind === 'replace-node' && nodeIds.has(remedy.NodeID);
+  if (!entry.Remedies?.some(isReplacement)) return entry;
+  return { ...entry, Remedies: entry.Remedies.filter((remedy) => !isReplacement(remedy)) };
+}
+
 /** Returns the remedies for a service that is missing tasks, including those for its data on a node that is down. */
 export function remediesOfService(view: View, id: ServiceId): Remedy[] {
   const general = remediesOfProblem(view, `service/${id}`);

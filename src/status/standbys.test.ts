@@ -4,9 +4,10 @@ import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/sta
 import { listOperations } from '../control/index.ts';
 import { nameOf, Permissions, STACK_LABEL } from '../model/index.ts';
 import { failoverFindings, undoneJobs } from './failovers.ts';
+import type { ProtectionSource } from './protection-source.ts';
 import { recoveryNotes } from './recovery.ts';
 import { serviceProblems } from './services/problems.ts';
-import { assessStandbys, HIDDEN_REASON, type ProtectionSource, standbyWarnings } from './standbys.ts';
+import { assessStandbys, HIDDEN_REASON, standbyWarnings } from './standbys.ts';
 
 function assess(source: ProtectionSource) {
   const standbys = assessStandbys(source);
@@ -125,15 +126,16 @@ test('the status does not suggest the backups of a lost node whose standby has a
   const world = new StandbyWorld();
   world.addBackup(0);
   world.setState(world.primary, 'down');
-  expect(recoveryNotes(world.view, undefined)).toHaveLength(1);
+  expect(recoveryNotes(world.view, undefined, new Set())).toHaveLength(1);
+  expect(recoveryNotes(world.view, undefined, new Set([world.primary]))).toEqual([]);
   world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
-  expect(recoveryNotes(world.view, undefined)).toEqual([]);
+  expect(recoveryNotes(world.view, undefined, new Set())).toEqual([]);
 });
 
-const outageOf = (world: StandbyWorld) => failoverFindings(world.view, world.clock.now(), undefined)[0]?.Message;
+const outageOf = (world: StandbyWorld) => failoverFindings(world.withCopy(1_000))[0]?.Message;
 
 test.each([
-  ['left to return', AUTOMATIC_FAILOVER],
+  ['should be back in about', AUTOMATIC_FAILOVER],
   ['--accept-data-loss', { 'ruche.volume.standby': '10s' }],
 ])('the status counts down only to a failover that can happen: %s', (phrase, labels) => {
   const world = new StandbyWorld(labels);
@@ -146,7 +148,7 @@ test('after a second failure without a copy, the status names the volume of the 
   world.setState(world.primary, 'down');
   world.changeRecord({ FormerPrimaries: [world.standby], Standby: { NodeID: world.standby } });
   expect(outageOf(world)).toContain('ruche volume reset shop_db --to ');
-  expect(failoverFindings(world.view, world.clock.now(), undefined)[0]?.Remedies).toEqual([
+  expect(failoverFindings(world.withCopy(1_000))[0]?.Remedies).toEqual([
     { Kind: 'command', Command: expect.stringMatching(/^ruche volume reset shop_db --to \S+$/) },
   ]);
   world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
@@ -175,7 +177,7 @@ test('a job that completed after the promoted copy is a problem until it is repe
   promoteCopyFrom(afterJob);
   expect(undoneJobs(world.view)).toEqual([]);
   promoteCopyFrom(beforeJob);
-  expect(failoverFindings(world.view, world.clock.now(), undefined)).toContainEqual(
+  expect(failoverFindings(world.withCopy(1_000))).toContainEqual(
     expect.objectContaining({
       Key: 'failover/job/shop_migrate',
       Stack: 'shop',
@@ -192,7 +194,7 @@ test('names the copy of a lost volume whose service was removed, and the command
   world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
   for (const { ID } of [...world.view.list('service')]) world.removeService(ID);
   world.run(30);
-  const findings = () => failoverFindings(world.view, world.clock.now(), undefined);
+  const findings = () => failoverFindings(world.withCopy(1_000));
   expect(findings()).toEqual([]);
   world.loseNode(world.primary);
   const command = `ruche volume move shop_db ${nameOf('node', world.node(world.standby))} --accept-data-loss`;

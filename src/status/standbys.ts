@@ -16,28 +16,13 @@ import {
   standbyReport,
   timeOfDay,
 } from '../control/index.ts';
-import {
-  hasStandby,
-  type Node,
-  nameOf,
-  type Permissions,
-  type StandbyResponses,
-  type VolumeRecord,
-} from '../model/index.ts';
+import { hasStandby, type Node, nameOf, type VolumeRecord } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { describeOutage } from './failovers.ts';
+import type { ProtectionSource } from './protection-source.ts';
 
 /** Replaces a message that may name a service or a volume that the caller may not see. */
 export const HIDDEN_REASON = 'the reason may concern another stack; ask an administrator';
-
-export interface ProtectionSource {
-  readonly view: View;
-  /** The current store time. */
-  readonly now: Instant;
-  readonly responses: StandbyResponses;
-  /** The results have only the volumes and the services that these cover. */
-  readonly permissions?: Permissions | undefined;
-}
 
 export interface AssessedStandby {
   readonly group: StandbyGroup;

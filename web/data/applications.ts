@@ -53,7 +53,10 @@ export function applicationsOf({ status, ingress, stacks, services, findings }: 
       findings: findingsByStack.get(name) ?? [],
       previews: name === undefined ? [] : (namesByParent.get(name) ?? []).map(describe),
     };
-    return { ...parts, state: status.Quorum.Available ? applicationState(parts) : UNKNOWN };
+    return {
+      ...parts,
+      state: status.Quorum.Available ? (failoverState(status, name) ?? applicationState(parts)) : UNKNOWN,
+    };
   };
   const applications = (namesByParent.get(undefined) ?? []).map(describe);
   return applications.sort((a, b) => worstFirst(a.state, b.state) || compare(a.name ?? '', b.name ?? ''));
@@ -71,20 +74,39 @@ export function otherFindings(findings: readonly Finding[], applications: readon
 }
 
 /** The cluster knows what its proxies and tasks report. It does not request the URL from outside. */
-function routeState(route: Route, ingress: IngressStatus, { Quorum, Warnings }: ClusterStatus): State {
+function routeState(route: Route, ingress: IngressStatus, status: ClusterStatus): State {
+  const { Quorum, Warnings, Failovers = [] } = status;
   const hasProblem = (key: string) => Warnings.some(({ Key }) => Key === key);
   const needsTasks = !route.Maintenance && route.RedirectTo === undefined;
   if (!Quorum.Available) return UNKNOWN;
   if (!ingress.Enabled) return { tone: 'warn', label: 'Ingress disabled' };
   if (route.Omitted || hasProblem('outage/ingress')) return DOWN;
+  // A route fails with the database behind it, although its own tasks are ready, and its proxies may have seen no request yet.
+  const failovers = Failovers.filter(({ Stack, Services }) =>
+    Stack === undefined ? Services.includes(route.Service) : Stack === route.Stack,
+  );
+  if (needsTasks && failovers.length > 0) return expectedReturn(failovers);
   if (needsTasks && route.Tasks === 0)
     return hasProblem(`route/${route.ServiceID}`) ? { tone: 'warn', label: 'No ready task' } : DOWN;
   if (needsTasks && hasProblem(`outage/${route.ServiceID}`)) return { tone: 'bad', label: 'Failing' };
+  const lacksData = Warnings.some(
+    ({ Key = '', Stack }) => /^failover\/[^/]+$/.test(Key) && Stack !== undefined && Stack === route.Stack,
+  );
+  if (needsTasks && lacksData) return { tone: 'warn', label: 'May be failing' };
   const hasProxy = ingress.Nodes.some((node) => node.State === 'running');
   if (!hasProxy || ingress.FloatingAddress?.Holders.length === 0) return { tone: 'warn', label: 'May be unreachable' };
   if (route.Certificate?.Problem) return { tone: 'warn', label: `Certificate ${route.Certificate.State}` };
   if (route.Maintenance) return { tone: 'idle', label: 'Maintenance' };
   return { tone: 'good', label: needsTasks ? 'Responds' : 'Redirects' };
+}
+
+function expectedReturn(failovers: NonNullable<ClusterStatus['Failovers']>): State {
+  const seconds = Math.max(...failovers.map(({ RemainingSeconds }) => RemainingSeconds));
+  return { tone: 'bad', label: seconds === 0 ? 'Back shortly' : `Back in about ${seconds} s` };
+}
+
+function failoverState({ Failovers = [] }: ClusterStatus, stack: string | undefined): State | undefined {
+  return Failovers.some(({ Stack }) => Stack === stack) ? { tone: 'bad', label: 'Failing over' } : undefined;
 }
 
 function applicationState({ summary, services, routes, findings }: Omit<Application, 'state'>): State {

@@ -48,12 +48,13 @@ export function findingOfNode(node: NodeSummary): Finding {
   const { tone, label } = nodeState(node);
   const conditions = Conditions.map((each) => `${each.Label}: ${each.Message}`).join('; ');
   const otherwise = State === 'ready' ? 'it accepts no tasks until it is activated' : Message || label;
+  const canReplace = Remedies.some(({ Kind }) => Kind === 'replace-node');
   return {
     id: ID,
     tone,
     subject: { name: Name || ID, href: `/nodes/${ID}` },
     message: conditions || otherwise,
-    hint: State === 'down' ? 'Replace it only if it will not return.' : Conditions.map(({ Fix }) => Fix).join(' '),
+    hint: canReplace ? 'Replace it only if it will not return.' : Conditions.map(({ Fix }) => Fix).join(' '),
     remedies: Remedies,
   };
 }

@@ -108,7 +108,7 @@ export function NodePage({ id }: { id: string }) {
         </>
       }
     >
-      {(node.State !== 'ready' || node.Conditions.length > 0) && <Findings findings={[findingOfNode(node)]} />}
+      {(node.State !== 'ready' || node.Conditions.length > 0) && <NodeFinding node={node} />}
       {node.RuntimeWarning && (
         <Notice tone="warn">{`${node.RuntimeWarning.Message}. ${sentence(node.RuntimeWarning.Fix)}.`}</Notice>
       )}
@@ -123,4 +123,10 @@ export function NodePage({ id }: { id: string }) {
       <Timeline filter={{ node: node.ID }} args={['--node', node.Name]} />
     </Page>
   );
+}
+
+/** The remedies of the status take precedence, because they depend on the node's failovers too. */
+function NodeFinding({ node }: { node: NodeSummary }) {
+  const assessed = useStatus().data?.Nodes.Attention.find(({ ID }) => ID === node.ID);
+  return <Findings findings={[findingOfNode({ ...node, Remedies: assessed?.Remedies ?? node.Remedies ?? [] })]} />;
 }

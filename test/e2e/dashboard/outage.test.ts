@@ -84,12 +84,15 @@ async function logInAs(name: string, origin = endpoint): Promise<Page> {
   return page;
 }
 
-/** Waits until the standby of the shop has everything that was written so far, and returns the volume. */
-function waitForStandby() {
+/** Waits until the standby of a stack has everything that was written so far, and returns the volume. */
+function waitForStandby(stack = 'shop') {
   const since = Date.now();
   const findCopied = async () => {
     const { Volumes } = await fetchApi(socket(), v1('GET /data-protection'));
-    return Volumes.find(({ Standby }) => Standby?.State === 'current' && Date.parse(Standby.CopiedAt ?? '') > since);
+    return Volumes.find(
+      ({ Stack, Standby }) =>
+        Stack === stack && Standby?.State === 'current' && Date.parse(Standby.CopiedAt ?? '') > since,
+    );
   };
   return waitFor('the standby is current', findCopied, OPERATION_TIMEOUT_MS);
 }
@@ -298,6 +301,25 @@ describe('an outage', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEO
     await button(page, 'Switch').click();
     await see(page, `Moved shop_web.1 to ${Standby?.Hostname}. The stop lasted`);
     await expectFile('shop', 'last', 'order');
+  });
+
+  test('during an automatic failover, the page says when the site will be back, and offers no replacement', async () => {
+    await deploy('forum', { 'ruche.volume.standby': '5s' });
+    await inside('forum', 'echo post > /data/post');
+    const { Hostname: primary } = await waitForStandby('forum');
+    await using page = await logInAs('ada');
+    await powerOff(primary);
+    const forum = card(page, 'forum');
+    await see(forum, /^Back in about \d+ s$/);
+    await see(page, /Wait for the automatic failover: forum_web should be back in about \d+ s/);
+    expect(await forum.getByText('Responds', { exact: true }).count()).toBe(0);
+    expect(await page.getByText(/^Replace /).count()).toBe(0);
+    await checkView(page, 'failover');
+    await see(forum, /^Responds$/);
+    await expectFile('forum', 'post', 'post');
+    await swarm.start(primary);
+    await swarm.waitUntilRejoined(primary);
+    await ruche('stack rm --yes forum');
   });
 
   test('an administrator replaces the manager that served the link, and a site continues from its backup', async () => {
