@@ -84,7 +84,7 @@ jobs:
           BUILDX_BUILDER: ${{ steps.buildx.outputs.name }}
         run: |
           ruche deploy -p "$STAGING_STACK" -f compose.yaml -f staging.yaml -f cache.yaml \
-            --preview "pr-$NUMBER" --yes --json > "$RUNNER_TEMP/plan.json"
+            --preview "pr-$NUMBER" --pass-env BUILD_CACHE --yes --json > "$RUNNER_TEMP/plan.json"
 
       - name: Link to the preview
         if: steps.pull.outputs.state == 'open'

@@ -64,7 +64,7 @@ preview:
   extends: [.build, .preview]
   script:
     - *restore-cache
-    - plan=$(ruche deploy -p "$STAGING_STACK" -f compose.yaml -f staging.yaml -f cache.yaml --preview "mr-$CI_MERGE_REQUEST_IID" --yes --json)
+    - plan=$(ruche deploy -p "$STAGING_STACK" -f compose.yaml -f staging.yaml -f cache.yaml --preview "mr-$CI_MERGE_REQUEST_IID" --pass-env BUILD_CACHE --yes --json)
     - printf '%s' "$plan" | jq -r '"PREVIEW_URL=" + .Deployment.URLs[0]' > preview.env
     - *save-cache
   artifacts:

@@ -29,8 +29,9 @@ import {
 } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
-import { alignColumns, paint, printableJson, writeOutput } from './output.ts';
+import { alignColumns, paint, printable, printableJson, printNote, writeOutput } from './output.ts';
 import { checkCacheDestinations, findOutsideFiles, type OutsideFile } from './outside-files.ts';
+import { PreviewSandbox } from './preview-sandbox.ts';
 import { stackOfPreview } from './project.ts';
 import { localFiles, projectPath, withFile } from './project-files.ts';
 
@@ -41,6 +42,7 @@ export interface ProjectFlags extends CheckoutFlags {
   readonly projectName?: string;
   readonly name?: string;
   readonly preview?: string;
+  readonly passEnv?: readonly string[];
   readonly envFile?: readonly string[] | undefined;
   readonly profile?: readonly string[];
   readonly build?: boolean;
@@ -77,7 +79,10 @@ export async function readStack(
   keys: readonly string[] = [],
   cluster = emptyCluster,
 ): Promise<LoadedStack> {
-  const { request, checkout, filesRead } = await openCheckout(flags, cluster.readDeployed);
+  const { request, checkout, filesRead, sandbox } = await openCheckout(flags, cluster.readDeployed);
+  // This warning cannot wait for the plan, because it may explain why the project does not load.
+  const hiddenVariables = sandbox?.describeHiddenVariables(request);
+  if (hiddenVariables !== undefined) printNote(printable(hiddenVariables));
   const loaded = loadProject(request);
   const project =
     flags.preview === undefined ? loaded : asPreview(loaded, flags.preview, checkout.deployed.PreviewDomain);
@@ -96,11 +101,11 @@ export async function readStack(
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
   const selected = keys.length === 0 ? stack : selectServices(stack, keys);
+  sandbox?.checkStack(selected, { isBuilt: flags.build !== false });
   checkInheritedDirectories(checkout, selected, fresh);
   checkCacheDestinations(selected, project.directory);
   // The user has chosen these files, and not the project.
-  for (const path of [...(flags.file ?? []), ...(flags.envFile ?? [])])
-    filesRead.delete(posix.resolve(request.workingDirectory, projectPath(path)));
+  for (const path of namedFiles(flags)) filesRead.delete(path);
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
   return { ...packed, existingVolumes, outsideFiles, checkout };
@@ -109,7 +114,7 @@ export async function readStack(
 /**
  * Finds the project, and adds the variables from the cluster to the request that loads it.
  *
- * @returns `filesRead` collects the paths that are read through the request.
+ * @returns `filesRead` collects the paths that are read through the request. Only a preview has a `sandbox`.
  */
 export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterReader['readDeployed']) {
   const workingDirectory = projectPath(process.cwd());
@@ -117,13 +122,15 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
     : localFiles;
   const filesRead = new Set<string>();
+  const { sandbox, variables } = callerInputs(flags, workingDirectory);
   const read = (path: string) => {
+    sandbox?.checkPath(path);
     filesRead.add(path);
     return source.read(path);
   };
   const local = {
     files: { ...source, read },
-    variables: shellVariables(flags),
+    variables,
     workingDirectory,
     composeFiles: flags.file?.map(projectPath),
     envFiles: flags.envFile?.map(projectPath),
@@ -144,13 +151,28 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     skipsBuilds: flags.build === false,
     sendsRegistryLogins: flags.withRegistryAuth === true,
   };
-  return { request, checkout, filesRead };
+  return { request, checkout, filesRead, sandbox };
 }
 
-/** `RUCHE_PREVIEW` lets a project tell an application the URL of its preview. */
-function shellVariables({ preview }: ProjectFlags): Map<string, string> {
-  const variables = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
-  return preview === undefined ? variables : variables.set('RUCHE_PREVIEW', preview);
+/** Returns the absolute paths of the files that the user has named in options. The Compose files come first. */
+function namedFiles({ file = [], envFile = [] }: ProjectFlags): string[] {
+  return [...file, ...envFile].map((path) => posix.resolve(projectPath(process.cwd()), projectPath(path)));
+}
+
+/** Returns the variables that a project gets from its caller, and for a preview the sandbox that limits them. */
+function callerInputs(flags: ProjectFlags, workingDirectory: string) {
+  const environment = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
+  if (flags.preview === undefined) return { sandbox: undefined, variables: environment };
+  const [firstFile] = namedFiles({ file: flags.file });
+  const sandbox = new PreviewSandbox({
+    workingDirectory,
+    directory: firstFile === undefined ? workingDirectory : posix.dirname(firstFile),
+    namedFiles: namedFiles(flags),
+    environment,
+    passedVariables: flags.passEnv ?? [],
+  });
+  // `RUCHE_PREVIEW` lets a project tell an application the URL of its preview.
+  return { sandbox, variables: new Map(sandbox.variables).set('RUCHE_PREVIEW', flags.preview) };
 }
 
 /** A shell keeps the symbolic links in `$PWD`, whereas the process's working directory has none. */

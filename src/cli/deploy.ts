@@ -53,6 +53,7 @@ export function registerDeploy(program: Command): void {
         "Fill the volumes of a new preview from the stack's newest snapshots or dumps",
       ).conflicts(['offline', 'localData']),
     )
+    .option('--pass-env <name>', 'Variable of your environment that a preview may read (repeatable)', collect)
     .option('--env-file <file>', 'File with variables (repeatable; default: .env)', collect)
     .option('--profile <name>', 'Profile to enable (repeatable)', collect)
     .addOption(

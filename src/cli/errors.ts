@@ -430,6 +430,10 @@ export const cliError = defineErrors({
       `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ruche stack history ${name}`,
   },
   'change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
+  'preview-project-unsafe': {
+    kind: 'invalid',
+    message: ({ action }: { action: string }) => `a preview cannot ${action}`,
+  },
   'build-cache-unsafe': {
     kind: 'invalid',
     message: ({ service, entry, reason }: { service: string; entry: string; reason: string }) =>

@@ -23,12 +23,8 @@ export interface OutsideFile {
 export function findOutsideFiles(stack: Stack, directory: string, filesRead: Iterable<string>): OutsideFile[] {
   const root = realpathSync(directory);
   const repository = repositoryOf(root) ?? root;
-  const sources = stack.services.flatMap(({ build, directories = [] }) => [
-    ...directories.map(({ source }) => source),
-    ...(build === undefined ? [] : buildInputs(build)),
-  ]);
   const outside: OutsideFile[] = [];
-  for (const path of new Set([...filesRead, ...sources])) {
+  for (const path of new Set([...filesRead, ...pathsSentBy(stack.services)])) {
     if (!existsSync(path)) continue;
     const real = realpathSync(path);
     if (isInside(real, root)) continue;
@@ -37,6 +33,14 @@ export function findOutsideFiles(stack: Stack, directory: string, filesRead: Ite
     outside.push({ message, isInRepository: isInside(real, repository) });
   }
   return outside;
+}
+
+/** Returns the paths that uploads and builds read after the translation. */
+export function pathsSentBy(services: Stack['services']): string[] {
+  return services.flatMap(({ build, directories = [] }) => [
+    ...directories.map(({ source }) => source),
+    ...(build === undefined ? [] : buildInputs(build)),
+  ]);
 }
 
 /** Prompts on a terminal before anything is sent. The plan would be too late, because it follows the builds and uploads. */
@@ -106,13 +110,13 @@ function buildInputs({ context, dockerfile = 'Dockerfile', additional_contexts, 
 }
 
 /** A home directory that is under version control does not count. */
-function repositoryOf(directory: string): string | undefined {
+export function repositoryOf(directory: string): string | undefined {
   for (let path = directory; path !== homedir() && path !== dirname(path); path = dirname(path))
     if (existsSync(join(path, '.git'))) return path;
   return undefined;
 }
 
-function isInside(path: string, directory: string): boolean {
+export function isInside(path: string, directory: string): boolean {
   const rest = relative(directory, path);
   return rest.split(sep)[0] !== '..' && !isAbsolute(rest);
 }
