@@ -28,6 +28,7 @@ import { reapLoop } from './services/reaper/index.ts';
 import { replicateLoop } from './services/replicated/index.ts';
 import { updateLoop } from './services/update/index.ts';
 import { routeTransferLoop, stackLoop, trashExpiryLoop } from './stacks/deployment/index.ts';
+import { previewHostLoop } from './stacks/previews/host-loop.ts';
 import { runExpiryLoop } from './stacks/run/index.ts';
 import { holdLoop } from './volumes/holds/index.ts';
 import { volumeRecordLoop } from './volumes/records/index.ts';
@@ -37,7 +38,7 @@ import { volumeRecordLoop } from './volumes/records/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Primaries, root CA rotation, the feature level, the
- * deployments of stacks, the transfers of routes, recoveries, conversions, standbys, their leases and failovers, and the expiry of one-off tasks and of the trash have separate loops.
+ * deployments of stacks, the transfers of routes, the host names of previews, recoveries, conversions, standbys, their leases and failovers, and the expiry of one-off tasks and of the trash have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [
@@ -49,6 +50,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
       operationCreation(view, id, planDataRollback(view, stack, snapshot), now),
     ),
     routeTransferLoop(),
+    previewHostLoop(),
     runExpiryLoop(),
     trashExpiryLoop(),
     recoveryLoop(),

@@ -112,8 +112,13 @@ export type Precondition =
       readonly mode: 'ingress' | 'host';
       readonly exceptId?: string;
     }
-  /** No service but `exceptId` has an HTTP route that conflicts with this claim. */
-  | ({ readonly kind: 'hostFree'; readonly table: 'service'; readonly exceptId?: string } & HostClaim)
+  /** No service but `exceptId` has an HTTP route that conflicts with this claim. `ignoresPreviews` needs `LEVEL_0_6`. */
+  | ({
+      readonly kind: 'hostFree';
+      readonly table: 'service';
+      readonly exceptId?: string;
+      readonly ignoresPreviews?: true;
+    } & HostClaim)
   /** No volume operation has one of these keys in the index `lock`. */
   | { readonly kind: 'locksFree'; readonly table: 'volumeOperation'; readonly locks: readonly string[] }
   /** No network conflicts with this claim. The check scans all networks. */

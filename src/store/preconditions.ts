@@ -1,5 +1,12 @@
 import { unreachable } from '../base/index.ts';
-import { claimsConflict, claimsOfHost, findNetworkConflict, type Node, type Task } from '../model/index.ts';
+import {
+  belongsToPreview,
+  claimsConflict,
+  claimsOfHost,
+  findNetworkConflict,
+  type Node,
+  type Task,
+} from '../model/index.ts';
 import type { Assign, Precondition, Transaction } from './change.ts';
 import type { Contents } from './contents.ts';
 
@@ -88,7 +95,9 @@ function isSatisfied(contents: Contents, precondition: Precondition): boolean {
 function isHostFree(contents: Contents, precondition: Extract<Precondition, { kind: 'hostFree' }>): boolean {
   for (const id of contents.indexes.service.find('host', precondition.host)) {
     if (id === precondition.exceptId) continue;
-    const claims = claimsOfHost(contents.rows.service.get(id)?.Spec ?? {}, precondition.host);
+    const spec = contents.rows.service.get(id)?.Spec ?? {};
+    if (precondition.ignoresPreviews && belongsToPreview(spec)) continue;
+    const claims = claimsOfHost(spec, precondition.host);
     if (claims.some((claim) => claimsConflict(claim, precondition))) return false;
   }
   return true;

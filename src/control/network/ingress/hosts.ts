@@ -1,12 +1,18 @@
 import type { RucheError } from '../../../base/index.ts';
 import {
+  belongsToPreview,
   claimsConflict,
   claimsOfHost,
   type HostClaim,
+  hasFeatureLevel,
   hostClaims,
+  LEVEL_0_6,
+  parentStackOf,
   type Service,
   type ServiceId,
   type ServiceSpec,
+  STACK_LABEL,
+  stackId,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
@@ -31,6 +37,7 @@ export function findHostConflict(
   for (const [host, claims] of Map.groupBy(hostClaims(spec), (claim) => claim.host)) {
     let routeCount = claims.length;
     for (const { other, taken } of claimsOfOtherServices(view, host, serviceId)) {
+      if (outranksPreviews(view, spec) && isInPreview(view, other)) continue;
       const claim = claims.find((own) => claimsConflict(own, taken));
       if (claim === undefined) {
         routeCount++;
@@ -55,13 +62,14 @@ function* claimsOfOtherServices(view: View, host: string, serviceId: ServiceId |
 /** Returns the preconditions that keep the result of `findHostConflict` valid until the commit. */
 export function hostPreconditions(view: View, spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
   const except = serviceId !== undefined && { exceptId: serviceId };
+  const rank = outranksPreviews(view, spec) && ({ ignoresPreviews: true } as const);
   return hostClaims(spec).map((claim) => {
     // While two services share a claim, the other one keeps the host name in the stack.
     const other = [...view.find('service', 'host', claim.host)].find(
       (each) => each.ID !== serviceId && hasClaim(each, claim),
     );
     return other === undefined
-      ? { kind: 'hostFree', table: 'service', ...claim, ...except }
+      ? { kind: 'hostFree', table: 'service', ...claim, ...except, ...rank }
       : unchanged('service', other);
   });
 }
@@ -71,4 +79,41 @@ function hasClaim(service: Service | undefined, claim: HostClaim): boolean {
   return claimsOfHost(service?.Spec ?? {}, claim.host).some(
     (own) => own.stack === claim.stack && claimsConflict(own, claim),
   );
+}
+
+/** Reports whether a spec may claim the host names of previews. `previewHostLoop` then removes the services that had them. */
+function outranksPreviews(view: View, spec: ServiceSpec): boolean {
+  return !belongsToPreview(spec) && hasFeatureLevel(view, LEVEL_0_6);
+}
+
+/** The name alone does not tell, because a stack from before version 0.5 could have the name of a preview. */
+function isInPreview(view: View, { Spec }: Service): boolean {
+  return belongsToPreview(Spec) && view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''))?.Preview !== undefined;
+}
+
+const wildcardOf = (host: string) => host.replace(/^[^.]+/, '*');
+
+/**
+ * Returns the services of previews that have a host name of an ordinary spec, or a name below one of its wildcards. The
+ * previews of the spec's own stack may stay below its wildcards.
+ */
+export function displacedPreviewServices(view: View, spec: ServiceSpec): Service[] {
+  const hosts = new Set(hostClaims(spec).map(({ host }) => host));
+  if (hosts.size === 0 || !outranksPreviews(view, spec)) return [];
+  const displaced = new Set([...hosts].flatMap((host) => [...view.find('service', 'host', host)]));
+  if ([...hosts].some((host) => host.startsWith('*.')))
+    for (const service of servicesOfOtherPreviews(view, spec.Labels?.[STACK_LABEL]))
+      if (hostClaims(service.Spec).some(({ host }) => hosts.has(wildcardOf(host)))) displaced.add(service);
+  return [...displaced].filter((service) => isInPreview(view, service));
+}
+
+function* servicesOfOtherPreviews(view: View, parent: string | undefined): Generator<Service> {
+  for (const { Spec, Preview } of view.list('stack'))
+    if (Preview !== undefined && parentStackOf(Spec.Name) !== parent) yield* view.find('service', 'stack', Spec.Name);
+}
+
+/** Warns if a spec takes host names from previews. It names none of them, because the user may not be allowed to see them. */
+export function displacementWarnings(view: View, spec: ServiceSpec): string[] {
+  if (displacedPreviewServices(view, spec).length === 0) return [];
+  return ['a preview serves one of these host names; previews yield to other stacks, so its service is removed'];
 }

@@ -12,7 +12,7 @@ export {
 } from './certificate-sources.ts';
 export { certificateRenewal } from './certificate-writes.ts';
 export { checkAuthServices, findAuthService } from './forward-auth.ts';
-export { findHostConflict, hostPreconditions } from './hosts.ts';
+export { displacedPreviewServices, displacementWarnings, findHostConflict, hostPreconditions } from './hosts.ts';
 export {
   checkProxyPortsFree,
   disabledIngressWarnings,

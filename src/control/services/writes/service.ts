@@ -31,6 +31,7 @@ import {
   certificateWarnings,
   checkAcmeWildcards,
   disabledIngressWarnings,
+  displacementWarnings,
   findHostConflict,
   findProxyPortConflict,
   hostPreconditions,
@@ -296,7 +297,7 @@ function clusterWarnings(view: View, id: ServiceId, spec: ServiceSpec, before?: 
     'addresses-scarce': serviceAddressWarnings(view, spec, before),
     'ingress-disabled': disabledIngressWarnings(view, spec),
     'preview-access': previewPortWarnings(view, spec, before),
-    route: routeWarnings(view, spec),
+    route: [...routeWarnings(view, spec), ...displacementWarnings(view, spec)],
     'affinity-unmatched': affinityWarnings(view, spec),
     certificate: certificateWarnings(view, spec, id),
   };
