@@ -49,6 +49,7 @@ const previewSettingsSchema = named('PreviewSettings', {
   ),
   MemoryBytes: optional(integer('The budget for the memory limits of all previews together. The default is 8 GiB.')),
   MaxNetworks: optional(integer('The most networks of all previews together. The default is 50.')),
+  DiskBytes: optional(integer('The disk space of all previews together on each node. The default is 20 GiB.')),
 });
 
 const previewUpdateSchema = Type.Object(
@@ -66,6 +67,9 @@ const previewUpdateSchema = Type.Object(
     ),
     MaxNetworks: optional(
       Type.Integer({ minimum: 0, maximum: 10_000, description: 'a number from 1 to 10000, or 0 for the default' }),
+    ),
+    DiskBytes: optional(
+      Type.Integer({ minimum: 0, maximum: 2 ** 50, description: 'a number of bytes, or 0 for the default' }),
     ),
   },
   { title: 'PreviewUpdate', additionalProperties: false },

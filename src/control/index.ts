@@ -360,6 +360,7 @@ export {
   withoutVariables,
 } from './stacks/deployment/index.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
+export { type PreviewBudget, previewDiskBudgets, previewEviction } from './stacks/previews/eviction.ts';
 export { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './stacks/run/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './stacks/visibility/visible-view.ts';

@@ -767,6 +767,7 @@ export {
 } from './stack/checkout.ts';
 export {
   belongsToPreview,
+  DEFAULT_PREVIEW_DISK_BYTES,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
   DEFAULT_PREVIEW_MEMORY_BYTES,
@@ -778,7 +779,12 @@ export {
   type PreviewSettings,
   previewMemoryLimit,
 } from './stack/preview.ts';
-export { findExcludedOptions, isLabelAllowedInPreviews, MAX_PREVIEW_STOP_GRACE_MS } from './stack/preview-allowlist.ts';
+export {
+  findExcludedObjectLabels,
+  findExcludedOptions,
+  isLabelAllowedInPreviews,
+  MAX_PREVIEW_STOP_GRACE_MS,
+} from './stack/preview-allowlist.ts';
 export {
   commonDomain,
   hostInPreview,
@@ -796,6 +802,7 @@ export {
   previewOfObjectName,
   previewStackName,
 } from './stack/preview-name.ts';
+export { effectiveTaskSpec } from './stack/preview-task.ts';
 export {
   COMPARE_LABEL,
   MAX_REMEMBERED_OUTCOMES,

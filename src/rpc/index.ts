@@ -46,6 +46,8 @@ export {
   nodeDuplicate,
   nodeHandover,
   nodeRole,
+  previewBudgets,
+  previewEvict,
   raftMessages,
   raftSnapshot,
   registryCredentials,

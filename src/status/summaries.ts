@@ -18,6 +18,7 @@ import {
   conditionTraits,
   describeProbes,
   desiredReplicas,
+  effectiveTaskSpec,
   exitCodeOf,
   failsReadiness,
   hasTasks,
@@ -187,7 +188,7 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
   const { ID, ServiceID, Slot, NodeID, Status, Internal } = task;
   const template = view.template(ServiceID, Internal.SpecVersion);
   const Stack = stackOfTask(view, task, template);
-  const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(template?.Spec ?? {});
+  const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(effectiveTaskSpec(template));
   const ExitCode = exitCodeOf(task);
   const Role = roleOf(view, task);
   const error = Status.Err || probeProblem(Status);

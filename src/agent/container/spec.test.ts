@@ -36,6 +36,12 @@ describe('planContainer', () => {
     expect(configIn('shop--preview-a')).toEqual({ OomScoreAdj: 1_000, CpuShares: 2, Memory: 512 * 1024 ** 2 });
   });
 
+  test('limits the stop time of a preview whose spec is from version 0.5', () => {
+    const graceIn = (stack: string) =>
+      stopGraceMs({ ...template({ StopGracePeriod: 3_600e9 }), ServiceLabels: { [STACK_LABEL]: stack } });
+    expect(['shop', 'shop--preview-a'].map(graceIn)).toEqual([3_600_000, 10_000]);
+  });
+
   test('omits fields that the spec does not set', () => {
     expect(plan({}).create).toEqual({
       Image: 'busybox:latest',

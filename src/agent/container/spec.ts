@@ -5,6 +5,7 @@ import {
   belongsToPreview,
   type ContainerSpec,
   DOCKER_SOCKETS,
+  effectiveTaskSpec,
   expandContainer,
   exposedPortsOf,
   genericResourceEnv,
@@ -117,7 +118,7 @@ function containerName(task: AssignedTask, template: TaskTemplate): string {
 
 /** Returns the stop grace period in milliseconds, rounded down to whole seconds as in Docker Swarm. */
 export function stopGraceMs(template: TaskTemplate | undefined): number {
-  return Math.floor(graceMs(template?.Spec.ContainerSpec ?? {}) / 1000) * 1000;
+  return Math.floor(graceMs(effectiveTaskSpec(template).ContainerSpec ?? {}) / 1000) * 1000;
 }
 
 function runnableSpec(template: TaskTemplate): ContainerSpec {

@@ -3,6 +3,7 @@ import {
   compareStates,
   containerLabelValue,
   type DesiredState,
+  effectiveTaskSpec,
   hasHttpRoutes,
   hasStandby,
   isMutableReference,
@@ -316,7 +317,7 @@ export function taskPolicy(
 ): TaskPolicy {
   const isUnpinned =
     template?.Image?.State !== 'pinned' && isMutableReference(template?.Spec.ContainerSpec?.Image ?? '');
-  const container = template?.Spec.ContainerSpec;
+  const container = effectiveTaskSpec(template).ContainerSpec;
   const probes = probesOf(container);
   const hooks = {
     post_start: containerLabelValue(container, 'ruche.hook.post-start'),

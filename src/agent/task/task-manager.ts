@@ -11,6 +11,7 @@ import type { ContainerEvent, ContainerInspect } from '../../engine/index.ts';
 import {
   type ContainerId,
   compareStates,
+  effectiveTaskSpec,
   equalCanonical,
   isReady,
   isTerminal,
@@ -206,7 +207,10 @@ export class TaskManager {
     let longestMs = 0;
     for (const { template } of this.#entries.values())
       if (template !== undefined)
-        longestMs = Math.max(longestMs, preStopTimeoutMs(template.Spec.ContainerSpec) + stopGraceMs(template));
+        longestMs = Math.max(
+          longestMs,
+          preStopTimeoutMs(effectiveTaskSpec(template).ContainerSpec) + stopGraceMs(template),
+        );
     return longestMs;
   }
 

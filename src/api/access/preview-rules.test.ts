@@ -82,7 +82,7 @@ beforeAll(async () => {
   await deploy('shop', withRoute('staging.test,*.staging.test', 'shop'));
 });
 beforeEach(async () => {
-  await configure({ Allow: [], Domain: '', MaxReplicas: 0, MemoryBytes: 0, MaxNetworks: 0 });
+  await configure({ Allow: [], Domain: '', MaxReplicas: 0, MemoryBytes: 0, MaxNetworks: 0, DiskBytes: 0 });
   await deploy(PREVIEW, service());
 });
 afterAll(() => api.stop());
@@ -269,6 +269,44 @@ describe('host names', () => {
   });
 });
 
+test('the networks, volumes, secrets and configs of a preview have no labels of their own', async () => {
+  const labeled = { Name: `${PREVIEW}_labeled`, Labels: { ...Labels, 'backup.enable': 'true' } };
+  const requests = {
+    '/networks/create': { ...labeled, Driver: 'overlay' },
+    '/secrets/create': { ...labeled, Data: btoa('x') },
+    '/configs/create': { ...labeled, Data: btoa('x') },
+  };
+  for (const [path, body] of Object.entries(requests))
+    expect(outcomeOf(await api.send(admin, 'POST', path, body)), path).toContain('the label backup.enable');
+  const mount = { Type: 'volume', Source: labeled.Name, Target: '/data', VolumeOptions: { Labels: labeled.Labels } };
+  await expectInBothApis(service({ Mounts: [mount] }), 'the volume label backup.enable');
+
+  const { ID } = await api.root('POST', '/configs/create', { ...labeled, Labels, Data: btoa('x') });
+  const { Spec, Version } = await api.root('GET', `/configs/${ID}`);
+  const relabeled = await api.send(admin, 'POST', `/configs/${ID}/update?version=${Version.Index}`, {
+    ...Spec,
+    ...labeled,
+  });
+  expect(outcomeOf(relabeled)).toContain('the label backup.enable');
+});
+
+test('nobody can start a process in a disabled preview', async () => {
+  await deploy(PREVIEW, { ...service(), ...replicas(1) });
+  const [task] = await api.root('GET', `/tasks?filters={"service":["${PREVIEW}_web"],"desired-state":["running"]}`);
+  const cron = { 'ruche.cron.schedule': '@daily', 'ruche.cron.suspend': 'true' };
+  const job = { ...service(), Name: `${PREVIEW}_job`, Labels: { ...Labels, ...cron }, Mode: { ReplicatedJob: {} } };
+  await api.root('POST', '/services/create', job);
+  const attempts = async () => [
+    outcomeOf(await api.send(admin, 'POST', `/containers/${PREVIEW}_web.1.${task.ID}/exec`, { Cmd: ['true'] })),
+    outcomeOf(await api.send(admin, 'PUT', `/containers/${PREVIEW}_web.1.${task.ID}/archive?path=/`)),
+    outcomeOf(await api.send(admin, 'POST', `/ruche/v1/services/${job.Name}/runs`)),
+  ];
+  expect(await attempts()).toEqual(['accepted', 'accepted', 'accepted']);
+  await configure({ Enabled: false });
+  for (const outcome of await attempts()) expect(outcome).toContain('previews of shop are not enabled');
+  await api.root('DELETE', `/services/${job.Name}`);
+});
+
 test('a disabled preview can only be scaled down and removed', async () => {
   expect(await update((spec) => ({ ...spec, ...replicas(1) }))).toBe('accepted');
   const payload = { Name: `${PREVIEW}_key`, Labels, Data: btoa('x') };
@@ -297,7 +335,14 @@ test('the default rights are stored as version 0.5 has stored them, and others w
     return Array.from(kinds.stack.features?.(stack) ?? [], ({ level }) => level);
   };
   expect(await levelsOf({ Limit: 3 })).toEqual([]);
-  const rights = { Allow: ['privileged'], Domain: 'previews.test', MaxReplicas: 2, MemoryBytes: 1e9, MaxNetworks: 9 };
+  const rights = {
+    Allow: ['privileged'],
+    Domain: 'previews.test',
+    MaxReplicas: 2,
+    MemoryBytes: 1e9,
+    MaxNetworks: 9,
+    DiskBytes: 1e9,
+  };
   expect(await levelsOf(rights)).toEqual(Object.keys(rights).map(() => LEVEL_0_6));
 });
 

@@ -5,9 +5,10 @@
  * administrators too, because the person who deploys a preview has not necessarily read its project.
  */
 import { formatList, formatMs, formatShellArgument, plural } from '../../base/index.ts';
-import { admitPreview, servicesOfStack } from '../../control/index.ts';
+import { admitPreview, isPreview, servicesOfStack, stackOf } from '../../control/index.ts';
 import {
   desiredReplicas,
+  findExcludedObjectLabels,
   findExcludedOptions,
   hostClaims,
   isDefaultHostOfPreview,
@@ -22,6 +23,7 @@ import {
   type PreviewSettings,
   parsePreviewStack,
   type SecretSpec,
+  type Service,
   type ServiceSpec,
   serviceModeKind,
   stopGraceMs,
@@ -37,7 +39,7 @@ import { networkRequirements, payloadRequirements, type Requirement, serviceRequ
 export interface StackWrites {
   readonly services?: readonly ServiceSpec[];
   readonly networks?: readonly NetworkSpec[];
-  /** New secrets and configs. */
+  /** The secrets and configs that are new, or that get other labels. */
   readonly payloads?: readonly SecretSpec[];
 }
 
@@ -53,6 +55,7 @@ interface PreviewRequest extends Required<StackWrites> {
 /** Each rule throws if a request exceeds the rights of its preview. */
 const rules: ReadonlyArray<(request: PreviewRequest) => void> = [
   checkObjectNames,
+  checkObjectLabels,
   checkHostNames,
   checkOptions,
   checkPrivileges,
@@ -79,6 +82,16 @@ export function checkPreviewRights(view: View, stack: string, writes: StackWrite
 }
 
 /**
+ * Checks a request that starts a process in a service without changing its spec, such as an exec or a run of a scheduled job.
+ *
+ * @throws {RucheError} As `admitPreview` does, if the service is in a preview.
+ */
+export function checkPreviewEnabled(view: View, service: Service): void {
+  const stack = stackOf(service);
+  if (stack !== undefined && isPreview(view, stack)) admitPreview(view, stack);
+}
+
+/**
  * Reports whether an update only lowers the number of replicas. That needs no rights, so that a preview can still be
  * stopped after previews were disabled or a right was withdrawn.
  */
@@ -91,6 +104,13 @@ export function isScaleDown(current: ServiceSpec, spec: ServiceSpec): boolean {
 function checkObjectNames({ stack, networks, payloads }: PreviewRequest): void {
   const foreign = [...networks, ...payloads].find(({ Name }) => !Name?.startsWith(`${stack}_`));
   if (foreign !== undefined) throw denied(`the names in this preview start with ${stack}_, unlike ${foreign.Name}`);
+}
+
+function checkObjectLabels({ networks, payloads }: PreviewRequest): void {
+  for (const { Name, Labels } of [...networks, ...payloads]) {
+    const excluded = findExcludedObjectLabels(Labels).map((label) => `the label ${label}`);
+    if (excluded.length > 0) throw denied(`a preview cannot have ${formatList(excluded)}; remove that from ${Name}`);
+  }
 }
 
 /** Every host name must contain the preview's name, even with a stored privilege, so that previews stay apart. */

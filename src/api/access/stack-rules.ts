@@ -101,11 +101,12 @@ export function authorizeProposedRevision(
 /** @param view The store without the proposed revision's preparations. */
 function writesOf(view: View, proposed: ProposedRevision): StackWrites {
   const { Services, Networks, Payloads } = proposed.content;
-  const created = Payloads.filter(({ Kind, ID }) => view.get(Kind, ID) === undefined);
+  // A deployment creates secrets and configs, or changes their labels.
+  const written = Payloads.filter(({ Kind, ID }) => view.get(Kind, ID)?.Spec !== proposed.view.get(Kind, ID)?.Spec);
   return {
     services: Services.map(({ Spec }) => Spec),
     networks: Networks.flatMap(({ Spec }) => Spec ?? []),
-    payloads: created.flatMap(({ Kind, ID }) => proposed.view.get(Kind, ID)?.Spec ?? []),
+    payloads: written.flatMap(({ Kind, ID }) => proposed.view.get(Kind, ID)?.Spec ?? []),
   };
 }
 

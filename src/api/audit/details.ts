@@ -111,6 +111,7 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     maxReplicas: MaxReplicas,
     memoryBytes: budget.MemoryBytes,
     maxNetworks: budget.MaxNetworks,
+    diskBytes: budget.DiskBytes,
   }),
   'POST /stacks/{name}/rollback': stack,
   'DELETE /stacks/{name}': stack,

@@ -4,6 +4,7 @@ import { formatBytes, formatList, formatMs, formatTimestamp, plural } from '../.
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import {
+  DEFAULT_PREVIEW_DISK_BYTES,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
   DEFAULT_PREVIEW_MEMORY_BYTES,
@@ -31,6 +32,7 @@ interface EnableFlags extends ConnectionOptions {
   readonly limit?: number;
   readonly ttl?: string;
   readonly memory?: number;
+  readonly disk?: number;
   readonly maxNetworks?: number;
   /** Each of these is false for its `--no-` option. */
   readonly domain?: string | false;
@@ -64,7 +66,12 @@ export function registerPreviews(stack: Command): void {
     .option(
       '--memory <size>',
       `Most memory of all previews together (default: ${formatBytes(DEFAULT_PREVIEW_MEMORY_BYTES)})`,
-      parseMemory,
+      parseBytes,
+    )
+    .option(
+      '--disk <size>',
+      `Most disk space of all previews together on each node (default: ${formatBytes(DEFAULT_PREVIEW_DISK_BYTES)})`,
+      parseBytes,
     )
     .option(
       '--max-networks <count>',
@@ -79,7 +86,7 @@ export function registerPreviews(stack: Command): void {
     .action(disablePreviews);
 }
 
-function parseMemory(text: string): number {
+function parseBytes(text: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined || bytes <= 0) throw new InvalidArgumentError('Use a size such as 16g.');
   return bytes;
@@ -101,6 +108,7 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
     ...(flags.allow !== undefined && { Allow: [...(flags.allow || [])] }),
     ...(flags.maxReplicas !== undefined && { MaxReplicas: flags.maxReplicas || 0 }),
     ...(flags.memory !== undefined && { MemoryBytes: flags.memory }),
+    ...(flags.disk !== undefined && { DiskBytes: flags.disk }),
     ...(flags.maxNetworks !== undefined && { MaxNetworks: flags.maxNetworks }),
   };
   const daemon = await resolveDaemon(flags);
@@ -137,7 +145,7 @@ function describeAddedPrivileges(privileges: readonly string[]): string {
 }
 
 function describeSettings(name: string, settings: PreviewSettings): string[] {
-  const { Limit, TTLSeconds, Allow, Domain, MaxReplicas } = settings;
+  const { Limit, TTLSeconds, Allow, Domain, MaxReplicas, DiskBytes = DEFAULT_PREVIEW_DISK_BYTES } = settings;
   const { MemoryBytes = DEFAULT_PREVIEW_MEMORY_BYTES, MaxNetworks = DEFAULT_PREVIEW_NETWORKS } = settings;
   const days = TTLSeconds / 86_400;
   const lifetime = Number.isInteger(days) ? plural(days, 'day') : formatMs(TTLSeconds * 1_000);
@@ -147,6 +155,7 @@ function describeSettings(name: string, settings: PreviewSettings): string[] {
       ? 'Previews get no external secret and no privilege, whoever deploys them.'
       : `Previews can use ${formatList(Allow)}, if the user who deploys them can too.`,
     `Together, they can have ${plural(MaxNetworks, 'network')} and ${formatBytes(MemoryBytes)} of memory. A task without a memory limit gets ${formatBytes(DEFAULT_PREVIEW_TASK_BYTES)}.`,
+    `If they take more than ${formatBytes(DiskBytes)} of a node's disk, or more than is left free, the largest one is removed.`,
   ];
   if (MaxReplicas !== undefined) lines.push(`Each service can have ${plural(MaxReplicas, 'replica')}.`);
   if (Domain !== undefined)

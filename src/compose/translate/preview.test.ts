@@ -148,3 +148,17 @@ test('says that COMPOSE_PROJECT_NAME does not tell a preview from its stack', ()
   expect(notesFor('$COMPOSE_PROJECT_NAME')).toContain('COMPOSE_PROJECT_NAME is shop');
   expect(notesFor('shop')).not.toContain('COMPOSE_PROJECT_NAME');
 });
+
+test('leaves out the labels of networks, volumes, secrets and configs', () => {
+  const labels = { 'backup.enable': 'true' };
+  const volumes = [{ type: 'volume', source: 'data', target: '/data', volume: { labels } }];
+  const { notes, ...stack } = previewOf({
+    services: { web: { image: 'web', volumes, secrets: ['users'], configs: ['users'] } },
+    networks: { default: { labels } },
+    volumes: { data: { labels } },
+    secrets: { users: { file: 'users', labels } },
+    configs: { users: { file: 'users', labels } },
+  });
+  expect(JSON.stringify(stack)).not.toContain('backup.enable');
+  expect(notes.filter(({ message }) => message.includes('without the labels backup.enable'))).toHaveLength(5);
+});

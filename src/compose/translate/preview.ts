@@ -73,10 +73,13 @@ class PreviewConverter {
       ...model,
       name: previewStackName(this.#preview.parent, this.#preview.name),
       services: mapValues(services, (service, key) => this.#service(service, key)),
-      networks: networks && mapValues(networks, (network, key) => this.#network(network, key)),
-      volumes: volumes && mapValues(volumes, (volume, key) => this.#volume(volume, key)),
-      secrets: secrets && mapValues(secrets, (secret) => this.#payload(secret)),
-      configs: configs && mapValues(configs, (config) => this.#payload(config)),
+      networks:
+        networks &&
+        mapValues(networks, (network, key) => this.#unlabeled(this.#network(network, key), ['networks', key])),
+      volumes:
+        volumes && mapValues(volumes, (volume, key) => this.#unlabeled(this.#volume(volume, key), ['volumes', key])),
+      secrets: secrets && mapValues(secrets, (secret, key) => this.#unlabeled(this.#payload(secret), ['secrets', key])),
+      configs: configs && mapValues(configs, (config, key) => this.#unlabeled(this.#payload(config), ['configs', key])),
     });
   }
 
@@ -95,6 +98,10 @@ class PreviewConverter {
     const replicas = deploy?.replicas ?? service.scale;
     return compact<ComposeService>({
       ...service,
+      volumes: service.volumes?.map((mount, index) => {
+        const path = ['services', key, 'volumes', index];
+        return mount.volume === undefined ? mount : { ...mount, volume: this.#unlabeled(mount.volume, path) };
+      }),
       ports: undefined,
       scale: undefined,
       gpus: undefined,
@@ -159,6 +166,14 @@ class PreviewConverter {
   /** Nothing can write to a secret or a config, so an external one stays. The manager checks that previews may use it. */
   #payload(payload: ComposePayload): ComposePayload {
     return payload.external ? payload : { ...payload, name: nameInPreview(this.#preview, payload.name) };
+  }
+
+  /** Leaves out the labels of a network, volume, secret or config. */
+  #unlabeled<T extends { readonly labels?: Labels }>(object: T, path: KeyPath): T {
+    const omitted = Object.keys(object.labels ?? {});
+    if (omitted.length === 0) return object;
+    this.#note(path, `A preview runs without the labels ${formatList(omitted)}.`);
+    return { ...object, labels: {} };
   }
 
   #note(path: KeyPath, message: string): void {

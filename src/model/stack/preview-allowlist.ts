@@ -6,10 +6,12 @@
  * and its value must keep the preview isolated.
  */
 import { STACK_LABEL } from '../access/grant.ts';
+import { VOLUME_CLAIM_LABEL } from '../access/volume-claims.ts';
 import { fieldsOf, type GoTypeInfo, goTypeInfo, isSet } from '../json/schema.ts';
-import { findLabel } from '../labels/lookup.ts';
+import { findLabel, type Labels } from '../labels/lookup.ts';
 import { DERIVED_CONTAINER_LABELS, WRITABLE_FILES_LABEL } from '../project/container-labels.ts';
 import { type ServiceSpec, serviceSpecSchema } from '../service/service-spec.ts';
+import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
 
 /** A drain waits for a task to stop, so a preview gets no more time than a service has by default. */
 export const MAX_PREVIEW_STOP_GRACE_MS = 10_000;
@@ -78,6 +80,14 @@ export function isLabelAllowedInPreviews(label: string): boolean {
   return descriptiveLabels.has(label) || previewLabels.allowed.has(findLabel(label)?.name ?? '');
 }
 
+/** A deployment sets these labels itself. Programs such as backup tools select volumes, networks and configs by other ones. */
+const objectLabels: ReadonlySet<string> = new Set([STACK_LABEL, VOLUME_CLAIM_LABEL, IMPLICIT_VOLUME_LABEL]);
+
+/** Returns the labels that a network, volume, secret or config of a preview cannot have. */
+export function findExcludedObjectLabels(labels: Labels = {}): string[] {
+  return Object.keys(labels).filter((label) => !objectLabels.has(label));
+}
+
 const fields = (allowed: string, excluded = ''): Classification => ({
   allowed: new Set(words(allowed)),
   excluded: new Set(words(excluded)),
@@ -134,7 +144,10 @@ export const previewFields: Readonly<Record<string, Classification>> = {
  */
 export function findExcludedOptions(spec: ServiceSpec): string[] {
   const usedLabels = Object.keys({ ...spec.Labels, ...spec.TaskTemplate?.ContainerSpec?.Labels });
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  const volumeLabels = new Set(mounts.flatMap(({ VolumeOptions }) => findExcludedObjectLabels(VolumeOptions?.Labels)));
   return [
+    ...Array.from(volumeLabels, (label) => `the volume label ${label}`),
     ...usedLabels.filter((label) => !isLabelAllowedInPreviews(label)).map((label) => `the label ${label}`),
     ...Array.from(new Set(excludedFields(goTypeInfo(serviceSpecSchema), spec, [])), (path) => `the field ${path}`),
   ];

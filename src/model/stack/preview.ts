@@ -13,6 +13,7 @@ export const DEFAULT_PREVIEW_MEMBERS = 5;
 /** The default budgets that all previews of a stack share. */
 export const DEFAULT_PREVIEW_MEMORY_BYTES = 8 * 1024 ** 3;
 export const DEFAULT_PREVIEW_NETWORKS = 50;
+export const DEFAULT_PREVIEW_DISK_BYTES = 20 * 1024 ** 3;
 /** The memory limit of a preview's task whose spec has none. */
 export const DEFAULT_PREVIEW_TASK_BYTES = 512 * 1024 ** 2;
 
@@ -33,11 +34,13 @@ export interface PreviewSettings {
   readonly MemoryBytes?: number;
   /** The most networks of all previews together. Each takes a subnet from the cluster's address pool. */
   readonly MaxNetworks?: number;
+  /** The most space that the volumes, writable layers and logs of all previews can take on each node. */
+  readonly DiskBytes?: number;
 }
 
 /** Returns the settings that a manager of an older version would ignore, with their feature levels. */
 export function previewFeatures(settings: PreviewSettings | undefined): Feature[] {
-  const newFields = ['Allow', 'Domain', 'MaxReplicas', 'MemoryBytes', 'MaxNetworks'] as const;
+  const newFields = ['Allow', 'Domain', 'MaxReplicas', 'MemoryBytes', 'MaxNetworks', 'DiskBytes'] as const;
   const used = newFields.filter((field) => settings?.[field] !== undefined);
   return used.map((field) => ({ name: `the setting ${field} of previews`, level: LEVEL_0_6 }));
 }

@@ -48,20 +48,23 @@ async function fullNode() {
   };
   const tasks = [task('old', 'web', 'shutdown', 0)];
   const options = { finishedTasks: () => tasks, oldRevisions: async () => void steps.push('revisions') };
-  const reclaimer = new Reclaimer(context, { ...options, pulledImages: undefined, builtImages: undefined });
+  const previews = async () => void steps.push('previews');
+  const reclaimer = new Reclaimer(context, { ...options, previews, pulledImages: undefined, builtImages: undefined });
   const relieve = () => reclaimer.relieve(async () => (steps.includes('trash') ? undefined : stateDirectory), signal);
   return { context, clock, steps, builder, engine, task, tasks, options, reclaimer, relieve };
 }
 
-const GARBAGE = ['pool', 'container old', 'build cache', 'revisions'];
+const GARBAGE = ['pool', 'container old', 'build cache', 'previews', 'revisions'];
 
 test('a full disk gives up its trash last, and only until it has space again', async () => {
   const { context, clock, steps, options } = await fullNode();
-  const disk = await startNodeDisk(context, { ...options, isNeeded: () => expect.unreachable(), onChange: vi.fn() });
+  const unused = () => expect.unreachable();
+  const previewCalls = { budgetsOf: unused, evict: unused };
+  const disk = await startNodeDisk(context, { ...options, previewCalls, isNeeded: unused, onChange: vi.fn() });
   clock.advance(5_000);
   await vi.waitUntil(() => disk.monitor.report.pressure === undefined, { timeout: 20_000 });
   await disk.stop();
-  expect(steps).toEqual([...GARBAGE, 'logs except []', 'trash', 'trash']);
+  expect(steps).toEqual(['container old', 'build cache', 'revisions', 'logs except []', 'trash', 'trash']);
 });
 
 test('a request for space never costs logs or the trash', async () => {
@@ -81,7 +84,7 @@ test('the trash stays if a stopped container cannot be removed', async () => {
   const { steps, engine, relieve } = await fullNode();
   engine.removeContainer = () => Promise.reject(new Error('the engine is down'));
   await relieve();
-  expect(steps).toEqual(['pool', 'build cache', 'revisions', 'logs except []']);
+  expect(steps).toEqual(['pool', 'build cache', 'previews', 'revisions', 'logs except []']);
 });
 
 test('failed tasks lose their containers last, and the last failure of a service keeps its log for a day', async () => {
@@ -95,5 +98,13 @@ test('failed tasks lose their containers last, and the last failure of a service
   );
   await relieve();
   const removed = ['old', 'yesterday', 'first', 'second'].map((id) => `container ${id}`);
-  expect(steps).toEqual(['pool', ...removed, 'build cache', 'revisions', 'logs except [second,fresh]', 'trash']);
+  expect(steps).toEqual([
+    'pool',
+    ...removed,
+    'build cache',
+    'previews',
+    'revisions',
+    'logs except [second,fresh]',
+    'trash',
+  ]);
 });

@@ -1,7 +1,11 @@
 import { join } from 'node:path';
+import { measureDisk } from '../../os/index.ts';
 import type { MemberContext } from '../member-context.ts';
 import { BuiltImages } from './built-images.ts';
 import { DiskMonitor } from './disk-monitor.ts';
+import type { PreviewCalls } from './preview-calls.ts';
+import { PreviewDisk } from './preview-disk.ts';
+import { previewFiles } from './preview-files.ts';
 import { PulledImages, type PulledImagesOptions } from './pulled-images.ts';
 import { Reclaimer, type ReclaimerOptions } from './reclaimer.ts';
 
@@ -16,6 +20,7 @@ export interface NodeDisk {
 export interface NodeDiskOptions
   extends Pick<PulledImagesOptions, 'isNeeded'>,
     Pick<ReclaimerOptions, 'finishedTasks' | 'oldRevisions'> {
+  readonly previewCalls: PreviewCalls;
   /** Called when disk pressure begins or ends. */
   readonly onChange: () => void;
 }
@@ -23,7 +28,7 @@ export interface NodeDiskOptions
 /** Starts monitoring the disks of the state directory and of the engine, and serves the daemon's requests for space. */
 export async function startNodeDisk(
   context: MemberContext,
-  { isNeeded, finishedTasks, oldRevisions, onChange }: NodeDiskOptions,
+  { isNeeded, finishedTasks, oldRevisions, previewCalls, onChange }: NodeDiskOptions,
 ): Promise<NodeDisk> {
   const { configuration, node, space, clock, log } = context;
   const { engine, storage, imageLookup: lookup } = node;
@@ -35,11 +40,13 @@ export async function startNodeDisk(
       ? undefined
       : await PulledImages.open({ file, engine, storage, log, isNeeded });
   const builtImages = pulledImages && storage && lookup && new BuiltImages({ storage, lookup, clock, log, isNeeded });
+  const previews = startPreviewDisk(context, previewCalls);
   const reclaimer = new Reclaimer(context, {
     finishedTasks,
     oldRevisions,
     pulledImages: pulledImages?.reclaim.bind(pulledImages),
     builtImages: builtImages?.reclaim.bind(builtImages),
+    previews: previews?.reclaim.bind(previews),
   });
   const monitor: DiskMonitor = new DiskMonitor({
     paths: storage === undefined ? [] : [...new Set([configuration.stateDirectory, ...storage.directories])],
@@ -60,8 +67,19 @@ export async function startNodeDisk(
       space?.handleWith(undefined);
       stopping.abort();
       await monitor.stop();
+      await previews?.stop();
       await builtImages?.stop();
       await pulledImages?.close();
     },
   };
+}
+
+/** Returns `undefined` for a simulated engine, which stores nothing. */
+function startPreviewDisk(context: MemberContext, calls: PreviewCalls): PreviewDisk | undefined {
+  const { configuration, node, copies, clock, log } = context;
+  const directory = configuration.engine === 'docker' ? node.storage?.directories[0] : configuration.stateDirectory;
+  if (node.volumes === undefined || copies === undefined || directory === undefined) return undefined;
+  const files = previewFiles(node.engine, node.volumes, copies);
+  const freeBytes = async () => (await measureDisk(directory)).freeBytes;
+  return new PreviewDisk({ files, calls, freeBytes, clock, log });
 }

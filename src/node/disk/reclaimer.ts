@@ -28,6 +28,7 @@ export interface ReclaimerOptions {
   readonly finishedTasks: () => readonly FinishedTask[];
   readonly pulledImages: Reclaim | undefined;
   readonly builtImages: Reclaim | undefined;
+  readonly previews: Reclaim | undefined;
   /** Removes the oldest revisions of stacks, with this manager's copies of their images. */
   readonly oldRevisions: Reclaim;
 }
@@ -60,6 +61,7 @@ export class Reclaimer {
       { name: 'the build cache', directories: [...state, ...images], run: () => this.#evictBuildCache() },
       { name: 'pulled images', directories: images, run: options.pulledImages },
       { name: 'built images', directories: images, run: options.builtImages },
+      { name: 'previews', directories: engine, run: options.previews },
     ];
     this.#revisions = {
       name: 'old revisions',

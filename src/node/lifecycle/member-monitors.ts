@@ -10,6 +10,7 @@ import { RequirementReport } from '../conditions/requirement-report.ts';
 import { NodeDevices } from '../devices/node-devices.ts';
 import type { DiskReport } from '../disk/disk-monitor.ts';
 import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
+import { connectPreviewCalls, type PreviewCalls } from '../disk/preview-calls.ts';
 import type { MemberContext } from '../member-context.ts';
 import { UsageExchange } from '../usage/exchange.ts';
 import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
@@ -36,6 +37,7 @@ export class MemberMonitors {
   readonly #conditions: ConditionMonitor;
   readonly #peerReport: PeerReport;
   readonly #requirements: RequirementReport;
+  readonly #previewCalls: PreviewCalls;
   #disk: NodeDisk | undefined;
   #unwatchPool: (() => void) | undefined;
 
@@ -67,6 +69,7 @@ export class MemberMonitors {
       check: findOutdated,
       onChange: () => agent()?.checkDescription(),
     });
+    this.#previewCalls = connectPreviewCalls(connections, nodeId, context.random);
     this.#peerReport = new PeerReport(clock, () => context.node.network.status.unreachablePeers());
   }
 
@@ -116,6 +119,7 @@ export class MemberMonitors {
     this.#disk = await startNodeDisk(context, {
       isNeeded: (query) => images.isNeeded(query),
       oldRevisions: (needsSpace, signal) => images.reclaimCopies(needsSpace, signal),
+      previewCalls: this.#previewCalls,
       finishedTasks: () => agent()?.finishedTasks() ?? [],
       onChange: () => agent()?.checkDescription(),
     });

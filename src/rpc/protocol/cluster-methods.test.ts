@@ -38,6 +38,8 @@ test('each method has the expected channel and allowed callers', () => {
     'image.fetch bulk: manager',
     'image.needed control: worker manager',
     'image.resolve control: manager',
+    'preview.budgets control: worker manager',
+    'preview.evict control: worker manager',
   ]);
 });
 

@@ -139,6 +139,28 @@ export const imageNeeded = callMethod({
   timeoutMs: 10_000,
 });
 
+/** Returns the disk budgets of those stacks that are previews. A node deletes the data of no other stack. */
+export const previewBudgets = callMethod({
+  name: 'preview.budgets',
+  callers: ['worker', 'manager'],
+  channel: 'control',
+  maxConcurrent: 2,
+  request: packed(object({ stacks: list(identifier(), 500) })),
+  response: packed(object({ previews: list(object({ stack: identifier(), budgetBytes: count }), 500) })),
+  timeoutMs: 5_000,
+});
+
+/** Removes a preview whose data the caller deletes to free disk space. It does nothing if the removal has begun. */
+export const previewEvict = callMethod({
+  name: 'preview.evict',
+  callers: ['worker', 'manager'],
+  channel: 'control',
+  maxConcurrent: 2,
+  request: packed(object({ stack: identifier() })),
+  response: nothing,
+  timeoutMs: 10_000,
+});
+
 /** Returns the image that has a tag on a manager. `taggedAt` is a wall-clock time in milliseconds. */
 export const imageDescribe = callMethod({
   name: 'image.describe',
@@ -427,4 +449,6 @@ export const clusterMethods: readonly Method[] = [
   imageFetch,
   imageNeeded,
   imageResolve,
+  previewBudgets,
+  previewEvict,
 ];

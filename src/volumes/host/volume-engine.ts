@@ -10,6 +10,7 @@ import { failed } from '../errors.ts';
 /** An item of `GET /containers/json`. */
 export interface ListedContainer {
   readonly Id: ContainerId;
+  readonly Labels?: Readonly<Record<string, string>> | null;
   readonly Mounts: ReadonlyArray<{
     readonly Name?: string;
     readonly Source?: string;

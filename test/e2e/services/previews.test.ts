@@ -11,7 +11,7 @@ import { send } from '../../support/ingress/client.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
-import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
+import { OPERATION_TIMEOUT_MS, TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 type Variables = Record<string, string>;
 
@@ -247,5 +247,16 @@ describe('previews', { ...requiresBtrfs, ...requiresRestic }, () => {
     for (const kind of ['service', 'network', 'secret', 'config'])
       expect(await docker(`${kind} ls`)).not.toContain('preview');
     expect(await get('shop.test', '/uploads/photo')).toBe('photo');
+  });
+
+  test('a worker evicts a preview that exceeds its disk budget', async () => {
+    await ok('shop', 'stack previews enable --ttl 7d --disk 10m');
+    const command = ['sh', '-c', 'dd if=/dev/zero of=/fill bs=1M count=300; sleep 9999'];
+    const fill = { image: 'busybox', command, deploy: { placement: { constraints: ['node.role==worker'] } } };
+    writeFileSync(join(root, 'pr-1/fill.yaml'), JSON.stringify({ name: 'shop', services: { fill } }));
+    await ok('pr-1', 'deploy -f fill.yaml --preview pr-1 --pull never --detach --yes', job);
+    const isEvicted = async () => (await ok('shop', 'stack ls -q')) === 'shop\n';
+    await waitFor('the preview is evicted', isEvicted, OPERATION_TIMEOUT_MS);
+    expect(await ok('shop', 'history')).toContain('(disk limit on node2)');
   });
 });

@@ -11,6 +11,7 @@ import {
 } from '../../../src/control/replicas/tasks/index.ts';
 import { rolloutPolicy } from '../../../src/control/services/update/replace-slot.ts';
 import {
+  effectiveTaskSpec,
   isJob,
   isTerminal,
   maxConcurrent,
@@ -103,7 +104,7 @@ function assertReservationsFit(view: View, id: NodeId): void {
   let memoryBytes = 0;
   for (const task of view.tasksOfNode(id)) {
     if (!isAssigned(task) || isTerminal(task.Status.State)) continue;
-    const reserved = reservations(view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec ?? {});
+    const reserved = reservations(effectiveTaskSpec(view.template(task.ServiceID, task.Internal.SpecVersion)));
     nanoCpus += reserved.nanoCpus;
     memoryBytes += reserved.memoryBytes;
   }

@@ -1,6 +1,7 @@
 import { engineError } from '../../../engine/index.ts';
 import { encodeJson, execCreateSchema } from '../../../model/index.ts';
 import { principalOf } from '../../access/identity.ts';
+import { checkPreviewEnabled } from '../../access/preview-rules.ts';
 import { isStreamingEndpoint } from '../../engine-routes.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument, readObject } from '../../http/body.ts';
@@ -19,6 +20,20 @@ import { forward } from './forward.ts';
 /** The routes that start an exec instance: Docker's raw stream, and the WebSocket of the dashboard's terminal. */
 const EXEC_START_PATHS: ReadonlySet<string> = new Set(['/exec/{id}/start', '/exec/{id}/ws']);
 
+/** The requests through which a client can run its own code in a container. */
+const INPUT_ENDPOINTS: ReadonlySet<string> = new Set([
+  'POST /containers/{id}/exec',
+  'POST /containers/{id}/attach',
+  'GET /containers/{id}/attach/ws',
+  'PUT /containers/{id}/archive',
+]);
+
+function checkTaskAcceptsInput({ swarm }: ApiPorts, location: ContainerLocation | undefined): void {
+  const view = swarm.manager()?.view();
+  const service = view?.get('service', location?.task?.serviceId ?? '');
+  if (view !== undefined && service !== undefined) checkPreviewEnabled(view, service);
+}
+
 /** Makes a route for containers, exec instances or volumes work for all nodes. Other routes are unchanged. */
 export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, route: Route): Route {
   if (route.resource === 'volume') return withNodeParameter(ports, route);
@@ -32,6 +47,7 @@ export function withRemoteTasks(ports: ApiPorts, locator: ContainerLocator, rout
     if (route.path === '/containers/{id}/exec' && exchange.hasBody)
       exchange.replaceBody(encodeJson(await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES)));
     const location = await locator.locate(exchange);
+    if (INPUT_ENDPOINTS.has(`${route.method} ${route.path}`)) checkTaskAcceptsInput(ports, location);
     const id = exchange.param('id');
     // The docker CLI requests the exit code when the stream ends. It must not report success for truncated output.
     const failure = location && subject === 'exec' ? execs.failureOf(id) : undefined;

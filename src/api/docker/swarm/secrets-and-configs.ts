@@ -60,12 +60,12 @@ async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
 async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const requested = await readSpec(exchange, table);
   const index = parseVersionParam(exchange.query, table);
-  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
+  await commitWrite(ports, exchange, `the ${table}`, (view) => {
     const stored = findSubject(view, table, exchange);
     // As in Swarm, a forbidden change is reported before a stale version.
     const transaction = payloadUpdate(table, stored, requested);
     if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
-    return transaction;
+    return { id: stored.ID, name: stored.Spec.Name ?? '', transaction, warnings: [] };
   });
   return empty();
 }

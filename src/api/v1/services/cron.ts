@@ -13,6 +13,7 @@ import {
 } from '../../../model/index.ts';
 import { visibleJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
+import { checkPreviewEnabled } from '../../access/preview-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { findSubject } from '../../lookup/objects.ts';
@@ -41,6 +42,7 @@ export function cronHandlers({ swarm }: ApiPorts) {
       let started: StartedRun | undefined;
       await commit(swarm, exchange.signal, 'the service', (view, now) => {
         const service = findSubject(view, 'service', exchange);
+        checkPreviewEnabled(view, service);
         const { transaction, number } = manualRun(view, service, now);
         started = { ServiceID: service.ID, Number: number };
         return transaction;

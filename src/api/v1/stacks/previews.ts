@@ -61,6 +61,7 @@ function applyUpdate(stored: PreviewSettings | undefined, update: PreviewUpdate)
     MaxReplicas,
     MemoryBytes,
     MaxNetworks,
+    DiskBytes,
     ...required
   } = { ...defaults, ...stored, ...update };
   return {
@@ -70,6 +71,7 @@ function applyUpdate(stored: PreviewSettings | undefined, update: PreviewUpdate)
     ...(MaxReplicas && { MaxReplicas }),
     ...(MemoryBytes && { MemoryBytes }),
     ...(MaxNetworks && { MaxNetworks }),
+    ...(DiskBytes && { DiskBytes }),
   };
 }
 

@@ -1,4 +1,4 @@
-import { type Constraint, reservations, type ServiceId, type Task } from '../../../model/index.ts';
+import { type Constraint, effectiveTaskSpec, reservations, type ServiceId, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 
@@ -26,7 +26,7 @@ export class RequirementsCache {
   get({ ServiceID, Internal }: Task): TaskRequirements {
     const cached = this.#byService.get(ServiceID);
     if (cached?.specVersion === Internal.SpecVersion) return cached;
-    const taskSpec = this.#view.template(ServiceID, Internal.SpecVersion)?.Spec ?? {};
+    const taskSpec = effectiveTaskSpec(this.#view.template(ServiceID, Internal.SpecVersion));
     const service = this.#view.get('service', ServiceID);
     const { nanoCpus, memoryBytes } = reservations(taskSpec);
     const isStable = service?.Internal.Canary !== undefined && Internal.SpecVersion !== service.Internal.SpecVersion;

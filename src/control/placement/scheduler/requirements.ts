@@ -1,6 +1,7 @@
 import {
   type ConditionType,
   type Constraint,
+  effectiveTaskSpec,
   equalCanonical,
   type HostNeeds,
   hasHttpRoutes,
@@ -129,7 +130,8 @@ function flatMapShared<T, R>(items: readonly T[] | undefined, transform: (item: 
 }
 
 function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequirements): PlacementInputs | undefined {
-  const { Spec, EndpointSpec } = template;
+  const { EndpointSpec } = template;
+  const Spec = effectiveTaskSpec(template);
   const { Resources, Placement, LogDriver, ContainerSpec } = Spec;
   const hostNeeds = hostNeedsOf(ContainerSpec, template.ServiceLabels);
   const specified = hostNeeds ?? Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;

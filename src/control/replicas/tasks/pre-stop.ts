@@ -1,4 +1,4 @@
-import { preStopTimeoutMs, type Task } from '../../../model/index.ts';
+import { effectiveTaskSpec, preStopTimeoutMs, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isLive } from './slot.ts';
 
@@ -6,6 +6,6 @@ import { isLive } from './slot.ts';
 export function awaitsPreStop(view: View, task: Task): boolean {
   const { Status, ServiceID, Internal, JobIteration } = task;
   if (isLive(task) || Status.State !== 'running' || Status.IsFailing || JobIteration !== undefined) return false;
-  const container = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec;
+  const container = effectiveTaskSpec(view.template(ServiceID, Internal.SpecVersion)).ContainerSpec;
   return preStopTimeoutMs(container) > 0 && Status.Reason !== 'pre-stop-ended';
 }

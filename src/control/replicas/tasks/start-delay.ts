@@ -1,6 +1,7 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   compareStates,
+  effectiveTaskSpec,
   hasHttpRoutes,
   isTerminal,
   type Node,
@@ -22,7 +23,7 @@ const STOP_MARGIN_MS = 40_000;
 /** Returns how long a task may take to stop according to its own spec, in milliseconds. */
 export function allowedStopMs(view: View, { ServiceID, Internal }: Task): number {
   const template = view.template(ServiceID, Internal.SpecVersion);
-  const container = template?.Spec.ContainerSpec ?? {};
+  const container = effectiveTaskSpec(template).ContainerSpec ?? {};
   // Requests in progress get a grace period of their own before the stop signal.
   const periods = hasHttpRoutes(template?.ServiceLabels) ? 2 : 1;
   return preStopTimeoutMs(container) + periods * stopGraceMs(container);

@@ -1,6 +1,13 @@
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
 import { hasSubstitute } from '../../../control/index.ts';
-import { isIngressNode, isTerminal, type NodeId, stopGraceMs, type TaskId } from '../../../model/index.ts';
+import {
+  effectiveTaskSpec,
+  isIngressNode,
+  isTerminal,
+  type NodeId,
+  stopGraceMs,
+  type TaskId,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** How often the tasks that wait for their requests are examined, in milliseconds. */
@@ -69,6 +76,7 @@ export class BusyTasks {
     if (task === undefined || isTerminal(task.Status.State)) return false;
     const template = view.template(task.ServiceID, task.Internal.SpecVersion);
     if (template === undefined) return false;
-    return clock.now() < since + stopGraceMs(template.Spec.ContainerSpec ?? {}) && hasSubstitute(view, task);
+    const graceMs = stopGraceMs(effectiveTaskSpec(template).ContainerSpec ?? {});
+    return clock.now() < since + graceMs && hasSubstitute(view, task);
   }
 }

@@ -1,0 +1,87 @@
+/** Finds, measures and deletes what previews have stored on this node. */
+import { dirname } from 'node:path';
+import type { Engine } from '../../engine/index.ts';
+import {
+  type ContainerId,
+  parentStackOf,
+  previewOfObjectName,
+  SERVICE_NAME_LABEL,
+  STACK_LABEL,
+} from '../../model/index.ts';
+import { ExecError, exec, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import type { NodeCopies, VolumeEngine } from '../../volumes/index.ts';
+
+export interface PreviewFiles {
+  /** Returns the stacks with a container or a volume here whose names are those of previews. */
+  list(signal: AbortSignal): Promise<StoredPreview[]>;
+}
+
+export interface StoredPreview {
+  readonly stack: string;
+  /** Returns the allocated bytes of the volumes, writable layers and logs, or `undefined` if that takes too long. */
+  measure(timeoutMs: number, signal: AbortSignal): Promise<number | undefined>;
+  /** Kills and removes the containers, and then deletes the volumes. */
+  delete(signal: AbortSignal): Promise<void>;
+}
+
+export function previewFiles(
+  engine: Pick<Engine, 'inspectContainer' | 'removeContainer'>,
+  volumeEngine: Pick<VolumeEngine, 'list' | 'listContainers'>,
+  copies: Pick<NodeCopies, 'deletePreviewVolume'>,
+): PreviewFiles {
+  async function list(signal: AbortSignal): Promise<StoredPreview[]> {
+    const volumes = await volumeEngine.list(signal);
+    const volumesByStack = Map.groupBy(volumes, ({ Labels }) => Labels?.[STACK_LABEL] ?? '');
+    const containersByStack = Map.groupBy(await volumeEngine.listContainers(), ({ Labels }) =>
+      stackOfContainer(Labels),
+    );
+    const stacks = new Set([...volumesByStack.keys(), ...containersByStack.keys()]);
+    const previews = [...stacks].filter((stack) => parentStackOf(stack) !== undefined);
+    return previews.map((stack) => {
+      const containers = containersByStack.get(stack) ?? [];
+      const named = (volumesByStack.get(stack) ?? []).map(({ Name }) => Name);
+      // The anonymous volumes of a container have no label. They are removed with it.
+      const names = new Set([...named, ...containers.flatMap(({ Mounts }) => Mounts.map(({ Name }) => Name))]);
+      return {
+        stack,
+        async measure(timeoutMs, inner) {
+          const ofVolumes = volumes.filter(({ Name }) => names.has(Name)).map(({ Mountpoint }) => Mountpoint);
+          const ofContainers = await Array.fromAsync(containers, ({ Id }) => directoriesOf(Id, inner));
+          return await measureTrees([...ofVolumes, ...ofContainers.flat()].filter(Boolean), timeoutMs, inner);
+        },
+        async delete(inner) {
+          await Promise.all(containers.map(({ Id }) => engine.removeContainer(Id, inner)));
+          for (const name of named) await copies.deletePreviewVolume(name, inner);
+        },
+      };
+    });
+  }
+
+  async function directoriesOf(id: ContainerId, signal: AbortSignal): Promise<string[]> {
+    const { GraphDriver, LogPath } = (await engine.inspectContainer(id, signal)) ?? {};
+    return [GraphDriver?.Data?.UpperDir ?? '', LogPath ? dirname(LogPath) : ''];
+  }
+
+  return { list };
+}
+
+/** A service that was created through Docker's API need not give its containers the label of its stack. */
+function stackOfContainer(labels: Readonly<Record<string, string>> | null | undefined): string {
+  const service = labels?.[SERVICE_NAME_LABEL];
+  return service === undefined ? '' : (labels?.[STACK_LABEL] ?? previewOfObjectName(service) ?? '');
+}
+
+async function measureTrees(trees: readonly string[], timeoutMs: number, signal: AbortSignal) {
+  if (trees.length === 0) return 0;
+  const options = ['--summarize', '--total', '--block-size=1', '--one-file-system', '--files0-from=-'];
+  try {
+    // The exit code is ignored, because files vanish while a preview runs. The total counts all others.
+    const { stdout } = await exec('du', options, { input: trees.join('\0'), env: TOOL_ENVIRONMENT, timeoutMs, signal });
+    const total = /^(\d+)\ttotal$/m.exec(stdout)?.[1];
+    return total === undefined ? undefined : Number(total);
+  } catch (error) {
+    signal.throwIfAborted();
+    if (error instanceof ExecError) return undefined;
+    throw error;
+  }
+}
