@@ -44,7 +44,6 @@ test("only the code that receives another program's errors searches their messag
     'src/engine/docker/connection-errors.ts', // Docker Engine
     'src/engine/docker/subpaths.ts', // Docker Engine
     'src/engine/embedded/runtime/start-probe.ts', // runc
-    'src/network/kernel/kernel.ts', // iproute2
     'src/volumes/backups/restic.ts', // restic
   ]);
 });

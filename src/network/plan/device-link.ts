@@ -79,7 +79,7 @@ export function deviceOptions(
   { Options = {} }: NetworkSettings,
 ): Pick<DeviceLink, 'driver' | 'mode' | 'parent'> {
   if (driver !== 'macvlan' && driver !== 'ipvlan')
-    throw baseError('not-implemented', { what: `the network driver ${driver}` });
+    throw baseError('not-implemented', { what: 'a network driver other than bridge, overlay, macvlan and ipvlan' });
   const { parent = '', [`${driver}_mode`]: mode = DEFAULT_MODES[driver], ...others } = Options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)

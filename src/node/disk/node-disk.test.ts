@@ -64,7 +64,7 @@ test('a full disk gives up its trash last, and only until it has space again', a
   clock.advance(5_000);
   await vi.waitUntil(() => disk.monitor.report.pressure === undefined, { timeout: 20_000 });
   await disk.stop();
-  expect(steps).toEqual(['container old', 'build cache', 'revisions', 'logs except []', 'trash', 'trash']);
+  expect(steps).toEqual(['pool', 'container old', 'build cache', 'revisions', 'logs except []', 'trash', 'trash']);
 });
 
 test('a request for space never costs logs or the trash', async () => {

@@ -187,11 +187,10 @@ test('refuses a backup, which would outlast the preview', async () => {
   expect(response.body.message).toContain('a preview has no backups');
 });
 
-test('still accepts changes after another stack has added a wildcard for its host name', async () => {
+test('loses its service when another stack adds a wildcard for its host name', async () => {
   const { ID } = await api.root('POST', '/services/create', withLabels(stackService('blog_all'), route('*.shop.test')));
-  const { Spec, Version } = await api.root('GET', `/services/${PREVIEW}_web`);
-  const path = `/services/${PREVIEW}_web/update?version=${Version.Index}`;
-  expect((await api.send(ci, 'POST', path, withLabels(Spec, { 'ruche.lb': 'random' }))).status).toBe(200);
+  const inspect = () => api.send(ci, 'GET', `/services/${PREVIEW}_web`);
+  await expect.poll(async () => (await inspect()).status).toBe(404);
   await api.root('DELETE', `/services/${ID}`);
 });
 
