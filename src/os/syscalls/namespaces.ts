@@ -1,6 +1,7 @@
 // These functions change the calling thread while a synchronous callback runs. Only for a helper process that has no other purpose.
 import { closeSync, openSync } from 'node:fs';
 import { call, tryCall } from './native.ts';
+import { detachNamespaceDirectory } from './network-namespaces.ts';
 
 const CLONE_NEWNS = 0x20000;
 const CLONE_NEWUTS = 0x4000000;
@@ -20,7 +21,7 @@ const IFREQ_BYTES = 40;
 
 /**
  * Runs `work` in new mount, IPC and UTS namespaces. They last as long as the processes that it starts, and their mounts never appear on
- * the host. Afterward, the working directory is `/`.
+ * the host. They do not have the mounts of named network namespaces. Afterward, the working directory is `/`.
  *
  * @param network The path of the network namespace to enter. The default is a new one that has only loopback.
  */
@@ -33,6 +34,7 @@ export function inNewNamespaces<Result>(network: string | undefined, work: () =>
     call('mount', 'none', '/', null, MS_REC | MS_SLAVE, null);
     if (network === undefined) enterNewNetwork();
     else call('setns', open(network), CLONE_NEWNET);
+    detachNamespaceDirectory();
     return work();
   } finally {
     // The next caller must not inherit these namespaces.

@@ -1,4 +1,4 @@
-// These functions move the calling thread into a network namespace and back. Only for the threads of thread-main.ts.
+// These functions move the calling thread into a network namespace and back. Only for helper threads and processes.
 import { closeSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs';
 import { call, check, tryCall } from './native.ts';
 
@@ -60,10 +60,24 @@ export function addNamespace(name: string): void {
 /** Removes the name of a namespace if it exists. Processes inside keep the namespace alive until they exit. */
 export function deleteNamespace(name: string): void {
   const path = namespacePath(name);
+  detachIfMounted(path);
+  rmSync(path, { force: true });
+}
+
+/**
+ * Removes the mounts of all named namespaces from the caller's mount namespace, whose mounts must not be shared.
+ *
+ * A node has one for each task. With a copy of all of them in each task's monitor, every start and stop would have to
+ * update every other task, and runc would parse the whole list several times.
+ */
+export function detachNamespaceDirectory(): void {
+  detachIfMounted(NAMESPACE_DIRECTORY);
+}
+
+function detachIfMounted(path: string): void {
   const result = tryCall('umount2', path, MNT_DETACH);
   const isNotMounted = result === -EINVAL || result === -ENOENT;
   if (!isNotMounted) check('umount2', result);
-  rmSync(path, { force: true });
 }
 
 let isDirectoryShared = false;

@@ -84,6 +84,15 @@ test('root in a task is not root on the node, and a command joins all namespaces
   expect(await readdir('/run/ruche-stage', { recursive: true })).toEqual(['root']);
 });
 
+test("a task's monitor has no mounts of network namespaces, including later ones", async () => {
+  const later = await NetworkNamespace.create();
+  onTestFinished(() => later.dispose());
+  const monitorPid = await succeed('ps', ['-o', 'ppid=', '-p', await pidOf(app)]);
+  const mountInfo = await readFile(`/proc/${monitorPid}/mountinfo`, 'utf8');
+  expect(mountInfo).toContain('/run/ruche-stage');
+  expect(mountInfo).not.toContain('/run/netns');
+});
+
 test('no process of a task has a user or a group of the node', async () => {
   for (const user of ['0', '70:71']) await docker(`exec -d -u ${user} ${app} sleep 999`);
   const namespace = await readlink(`/proc/${await pidOf(app)}/ns/pid`);
