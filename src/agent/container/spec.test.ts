@@ -36,6 +36,14 @@ describe('planContainer', () => {
     expect(configIn('shop--preview-a')).toEqual({ OomScoreAdj: 1_000, CpuShares: 2, Memory: 512 * 1024 ** 2 });
   });
 
+  test("gives the container of a preview its stack's label, so that its image cannot choose another", () => {
+    const labelIn = (stack: string) =>
+      planContainer(task('t1'), { ...template({}), ServiceLabels: { [STACK_LABEL]: stack } }, node).create.Labels?.[
+        STACK_LABEL
+      ];
+    expect(['shop', 'shop--preview-a'].map(labelIn)).toEqual([undefined, 'shop--preview-a']);
+  });
+
   test('limits the stop time of a preview whose spec is from version 0.5', () => {
     const graceIn = (stack: string) =>
       stopGraceMs({ ...template({ StopGracePeriod: 3_600e9 }), ServiceLabels: { [STACK_LABEL]: stack } });

@@ -20,6 +20,7 @@ import {
   previewMemoryLimit,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
+  STACK_LABEL,
   TASK_ID_LABEL,
   TASK_LABEL,
   TASK_NAME_LABEL,
@@ -52,6 +53,14 @@ const LOWEST_PRIORITY = { OomScoreAdj: 1_000, CpuShares: 2 } as const;
 const previewLimits = ({ Spec }: TaskTemplate) => ({ ...LOWEST_PRIORITY, Memory: previewMemoryLimit(Spec) });
 
 /**
+ * The node finds the containers of a preview by this label, to limit their disk space. A spec from Docker's API need not
+ * have it, and the container would then inherit whatever value its image has.
+ */
+function previewLabels({ ServiceLabels: Labels }: TaskTemplate): Readonly<Record<string, string>> {
+  return belongsToPreview({ Labels }) ? { [STACK_LABEL]: Labels?.[STACK_LABEL] ?? '' } : {};
+}
+
+/**
  * Builds the container plan for a task. This is a pure function. Host ports are not included, because their numbers are
  * known only to the component that publishes them.
  *
@@ -67,7 +76,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
   const labels = Object.entries(spec.Labels ?? {}).filter(([label]) => !HOOK_LABELS.includes(label));
   const create: ContainerCreate = {
     Image: spec.Image ?? '',
-    Labels: { ...Object.fromEntries(labels), ...swarmLabels(task, template, name) },
+    Labels: { ...Object.fromEntries(labels), ...previewLabels(template), ...swarmLabels(task, template, name) },
     ...optionalField('Cmd', nonEmpty(spec.Args)),
     ...optionalField('Entrypoint', nonEmpty(spec.Command)),
     ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...taskEnv(task)])),

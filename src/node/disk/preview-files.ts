@@ -33,7 +33,7 @@ export function previewFiles(
     const volumes = await volumeEngine.list(signal);
     const volumesByStack = Map.groupBy(volumes, ({ Labels }) => Labels?.[STACK_LABEL] ?? '');
     const containersByStack = Map.groupBy(await volumeEngine.listContainers(), ({ Labels }) =>
-      stackOfContainer(Labels),
+      previewOfContainer(Labels),
     );
     const stacks = new Set([...volumesByStack.keys(), ...containersByStack.keys()]);
     const previews = [...stacks].filter((stack) => parentStackOf(stack) !== undefined);
@@ -65,10 +65,14 @@ export function previewFiles(
   return { list };
 }
 
-/** A service that was created through Docker's API need not give its containers the label of its stack. */
-function stackOfContainer(labels: Readonly<Record<string, string>> | null | undefined): string {
-  const service = labels?.[SERVICE_NAME_LABEL];
-  return service === undefined ? '' : (labels?.[STACK_LABEL] ?? previewOfObjectName(service) ?? '');
+/**
+ * Returns the preview that a container belongs to, or an empty string. The stack label alone is not enough to delete a
+ * container, because a container of any other service can inherit that label from its image. The agent always sets the
+ * name of the service, and the services of a preview are named after it.
+ */
+function previewOfContainer(labels: Readonly<Record<string, string>> | null | undefined): string {
+  const stack = previewOfObjectName(labels?.[SERVICE_NAME_LABEL] ?? '');
+  return stack !== undefined && stack === labels?.[STACK_LABEL] ? stack : '';
 }
 
 async function measureTrees(trees: readonly string[], timeoutMs: number, signal: AbortSignal) {
