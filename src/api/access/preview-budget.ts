@@ -4,7 +4,7 @@
  * Without it, the limits on one preview would multiply by the number of previews.
  */
 import { formatBytes, formatShellArgument } from '../../base/index.ts';
-import { previewsOf, servicesOfStack, stackOf } from '../../control/index.ts';
+import { contentOf, latestRecord, previewsOf, stackOf } from '../../control/index.ts';
 import {
   DEFAULT_PREVIEW_MEMORY_BYTES,
   DEFAULT_PREVIEW_NETWORKS,
@@ -17,6 +17,7 @@ import {
   parentStackOf,
   previewMemoryLimit,
   type ServiceSpec,
+  type StoredStack,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { denied } from '../http/errors.ts';
@@ -34,31 +35,45 @@ interface BudgetRequest {
 }
 
 /**
- * Checks the sum of the memory limits of all tasks. Only an increase is refused, so previews that are above a lowered
- * budget can still be deployed.
+ * Checks the sum of the memory limits of all tasks, including one-off tasks. Only an increase is refused, so previews
+ * that are above a lowered budget can still be deployed.
  *
  * @throws {RucheError} `access-denied`
  */
 export function checkMemoryBudget({ view, preview: { parent }, settings, services }: BudgetRequest): void {
-  const live = previewsOf(view, parent).flatMap(({ Spec }) => [...servicesOfStack(view, Spec.Name).values()]);
-  const before = live.map(({ Spec }) => Spec);
+  const previews = previewsOf(view, parent);
+  const live = previews.flatMap(({ Spec }) => [...view.find('service', 'stack', Spec.Name)]).map(({ Spec }) => Spec);
+  const pending = previews.flatMap((stack) => pendingSpecs(view, stack));
   const written = new Set(services.map(({ Name }) => Name));
-  const bytes = memoryOf([...before.filter(({ Name }) => !written.has(Name)), ...services]);
+  const bytes = memoryOf([...live.filter(({ Name }) => !written.has(Name)), ...services, ...pending]);
   const budget = settings.MemoryBytes ?? DEFAULT_PREVIEW_MEMORY_BYTES;
-  if (bytes <= budget || bytes <= memoryOf(before)) return;
+  if (bytes <= budget || bytes <= memoryOf([...live, ...pending])) return;
   const option = `--memory ${Math.ceil(bytes / 1024 ** 3)}g`;
   throw denied(
     `the previews of ${parent} could use ${formatBytes(bytes)} of memory together, but their budget is ${formatBytes(budget)}; set lower memory limits, ${advice(parent, option)}`,
   );
 }
 
+/**
+ * Returns the specs that a deployment in progress can still write without another check: those of its revision, and
+ * those that a rollback would restore. A service that waits for a dependency does not exist yet, so other previews could
+ * otherwise be admitted with the same memory.
+ */
+function pendingSpecs(view: View, stack: StoredStack): ServiceSpec[] {
+  if (stack.Deployment.Phase === 'ended') return [];
+  const revisions = [latestRecord(stack).Number, stack.Current].filter((number) => number !== undefined);
+  return revisions.flatMap((number) => contentOf(view, stack, number).Services.map(({ Spec }) => Spec));
+}
+
+/** Of several specs for one service, only the largest counts. */
 function memoryOf(specs: readonly ServiceSpec[]): number {
-  let bytes = 0;
+  const byService = new Map<string | undefined, number>();
   for (const spec of specs) {
     const tasks = isJob(spec) ? maxConcurrent(spec) : desiredReplicas(spec);
-    bytes += tasks * Math.max(MIN_TASK_BYTES, previewMemoryLimit(spec.TaskTemplate));
+    const bytes = tasks * Math.max(MIN_TASK_BYTES, previewMemoryLimit(spec.TaskTemplate));
+    byService.set(spec.Name, Math.max(bytes, byService.get(spec.Name) ?? 0));
   }
-  return bytes;
+  return [...byService.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /**

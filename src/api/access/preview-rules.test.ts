@@ -37,13 +37,18 @@ const configure = (settings: object, stack = 'shop') =>
 
 async function deploy(stack: string, Spec: Spec): Promise<void> {
   await api.root('POST', `${STACKS}/${stack}/deploy`, { Services: [{ Spec }] });
+  expect(await finish(stack)).toBe('succeeded');
+}
+
+/** Returns the state in which the deployment of a stack ends. */
+async function finish(stack: string): Promise<string> {
   for (let step = 0; step < 200; step++) {
     const { Revision } = await api.root('GET', `${STACKS}/${stack}/deployment`);
-    if (!isInProgress(Revision.State)) return expect(Revision.State).toBe('succeeded');
+    if (!isInProgress(Revision.State)) return Revision.State;
     api.clock.advance(1_000);
     await nextTurn();
   }
-  expect.unreachable('the deployment did not finish');
+  return expect.unreachable('the deployment did not finish');
 }
 
 /** Returns the error of a response, or `accepted`. */
@@ -202,6 +207,34 @@ describe('the budget of all previews', () => {
     expect(await update(() => using(GIB / 2))).toBe('accepted');
     expect(await create({ ...service(), ...replicas(1) })).toContain('could use 8 GiB of memory together');
     expect(await create(using(8 * 1024 ** 2))).toContain('could use 7.56 GiB of memory together');
+    await deploy(OTHER, service({}, {}, OTHER));
+  });
+
+  test('one-off tasks count', async () => {
+    await deploy(PREVIEW, using(3 * GIB));
+    const run = () => api.send(admin, 'POST', `/ruche/v1/services/${PREVIEW}_web/run`, { Command: ['true'] });
+    const first = await run();
+    expect(outcomeOf(first)).toBe('accepted');
+    expect(outcomeOf(await run())).toContain('could use 9 GiB of memory together');
+    await api.root('DELETE', `/services/${first.body.ID}`);
+  });
+
+  test('a service counts while its deployment waits for a dependency', async () => {
+    const gate = { ...using(GIB, OTHER), Name: `${OTHER}_gate` };
+    const DependsOn = [{ Service: gate.Name, Condition: 'started' }];
+    const Services = [{ Spec: gate }, { Spec: using(6 * GIB, OTHER), DependsOn }];
+    await api.root('POST', `${STACKS}/${OTHER}/deploy`, { Services });
+    expect(await plan({ Services: [{ Spec: using(2 * GIB) }] })).toContain('could use 9 GiB of memory together');
+    await finish(OTHER);
+    await deploy(OTHER, service({}, {}, OTHER));
+  });
+
+  test('only one of two concurrent deployments gets the rest of the budget', async () => {
+    const submit = (stack: string) =>
+      api.send(admin, 'POST', `${STACKS}/${stack}/deploy`, { Services: [{ Spec: using(5 * GIB, stack) }] });
+    const outcomes = (await Promise.all([PREVIEW, OTHER].map(submit))).map(outcomeOf);
+    expect(outcomes.sort()).toEqual(['accepted', expect.stringContaining('could use 10 GiB')]);
+    for (const stack of [PREVIEW, OTHER]) await finish(stack);
     await deploy(OTHER, service({}, {}, OTHER));
   });
 

@@ -1,4 +1,4 @@
-import type { Instant } from '../../../base/index.ts';
+import { type Instant, Semaphore } from '../../../base/index.ts';
 import { type Plan, type PlanQuery, planObstacle } from '../../../contract/index.ts';
 import type { DeploymentPlan } from '../../../control/index.ts';
 import {
@@ -12,6 +12,7 @@ import {
   planDeployment,
   visibleView,
 } from '../../../control/index.ts';
+import { parentStackOf } from '../../../model/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { jobOf } from '../../access/identity.ts';
@@ -79,12 +80,15 @@ export type Submit = (exchange: Exchange<keyof PlanQuery>, request: SubmitReques
 
 export function submitter(ports: ApiPorts): Submit {
   const checkFit = fitChecker(ports);
-  return (exchange, request) => submit(ports, checkFit, exchange, request);
+  // The revisions of previews commit one at a time, so that each check of their shared limits sees the previous one.
+  const previewQueue = new Semaphore(1);
+  return (exchange, request) => submit(ports, checkFit, previewQueue, exchange, request);
 }
 
 async function submit(
   ports: ApiPorts,
   checkFit: FitChecker,
+  previewQueue: Semaphore,
   exchange: Exchange<keyof PlanQuery>,
   { request, inputs, timeoutSeconds, skipsFit, comparesRelease, filePolicy, beforeWrites }: SubmitRequest,
 ): Promise<Plan> {
@@ -137,13 +141,16 @@ async function submit(
   }
   await beforeWrites?.();
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
-  await commit(swarm, signal, 'the stack', (view, now) => {
-    const decided = decide(view, now, running);
-    if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
-    // The response must describe what is deployed. From here on, the loop notices changes by others.
-    if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
-    return decided.submission.transaction ?? { preconditions: [], changes: [] };
-  });
+  const commitRevision = () =>
+    commit(swarm, signal, 'the stack', (view, now) => {
+      const decided = decide(view, now, running);
+      if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+      // The response must describe what is deployed. From here on, the loop notices changes by others.
+      if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
+      return decided.submission.transaction ?? { preconditions: [], changes: [] };
+    });
+  const isPreview = parentStackOf(plan.Stack) !== undefined;
+  await (isPreview ? previewQueue.run(commitRevision, signal) : commitRevision());
   return plan;
 }
 
