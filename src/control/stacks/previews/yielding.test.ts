@@ -16,7 +16,7 @@ const route = (host: string, path = '/') => ({
   Labels: { 'ruche.http.host': host, 'ruche.http.path': path, 'ruche.http.port': '80', 'ruche.http.tls': 'off' },
 });
 
-function deploy(world: StackWorld, stack: string, specs: Record<string, ServiceSpec>): void {
+function submit(world: StackWorld, stack: string, specs: Record<string, ServiceSpec>): void {
   const Services = Object.entries(specs).map(([key, { Labels, TaskTemplate }]) => ({
     Spec: {
       Name: `${stack}_${key}`,
@@ -28,6 +28,10 @@ function deploy(world: StackWorld, stack: string, specs: Record<string, ServiceS
   const request = { kind: 'deploy', accepted: runToCompletion(acceptStackRequest(stack, sent)), sent } as const;
   const { submission } = planDeployment(world.view, request, { ...contextOf(world), caller: unrestrictedCaller() });
   world.apply([submission.transaction ?? expect.unreachable('no transaction')]);
+}
+
+function deploy(world: StackWorld, stack: string, specs: Record<string, ServiceSpec>): void {
+  submit(world, stack, specs);
   world.run(30);
 }
 
@@ -96,6 +100,14 @@ test('a node can evict only a preview that it runs, and learns the budgets of no
   world.apply([evict(PREVIEW, own) ?? expect.unreachable('no transaction')]);
   expect(isRemoved(world.view.get('stack', stackId(PREVIEW)) ?? expect.unreachable('no stack'))).toBe(true);
   expect(evict(PREVIEW, own)).toBeUndefined();
+});
+
+test('a deployment that an eviction aborts names the disk limit', () => {
+  const world = withPreview({ web: {} });
+  const nodeId = previewTasks(world)[0]?.NodeID ?? expect.unreachable('no task');
+  submit(world, PREVIEW, { web: {}, db: {} });
+  world.apply([previewEviction(world.view, PREVIEW, nodeId, contextOf(world)) ?? expect.unreachable('no transaction')]);
+  expect(world.view.get('stack', stackId(PREVIEW))?.History.at(-2)?.Failure?.Message).toContain('(disk limit on ');
 });
 
 test('nothing waits long for a task of a preview from version 0.5 to stop', () => {

@@ -6,10 +6,14 @@ import { endBlockedDeployment } from './replace-blocked-deployment.ts';
 import { endFailingDeployment } from './replace-failing-deployment.ts';
 
 /** Aborts a deployment that is failing or blocked, and returns the stack afterward. Throws `stack-busy` if it must continue. */
-export function endEarlierDeployment({ view, stack, origin, kept }: ProposedRevision, now: number) {
+export function endEarlierDeployment(
+  { view, stack, origin, kept }: ProposedRevision,
+  now: number,
+  user: string | undefined,
+) {
   const stored = view.get('stack', stackId(stack));
   if (origin === 'removal' && stored?.Preview !== undefined) {
-    const stopped = endForRemoval(view, stored, now);
+    const stopped = endForRemoval(view, stored, now, user);
     return { stored: stopped, history: stopped.History, warnings: [] };
   }
   // A partial deployment cannot replace a failing one that has changed services which it leaves out. It would accept

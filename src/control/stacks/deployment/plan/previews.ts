@@ -147,10 +147,13 @@ function settingsAfterRemoval({ Allow: _withdrawn, ...settings }: PreviewSetting
 /**
  * Aborts the deployment in progress of a preview that is being removed, because a pull request can be closed at any
  * time.
+ *
+ * @param user Who removes the preview. For an eviction, this is the only explanation that the deploying client sees.
  */
-export function endForRemoval(view: View, stack: StoredStack, now: Instant): StoredStack {
+export function endForRemoval(view: View, stack: StoredStack, now: Instant, user: string | undefined): StoredStack {
   if (stack.Deployment.Phase === 'ended') return stack;
-  const stopped = stopDeployment(stack, { Message: 'a removal has replaced it' }, 'It was not rolled back.');
+  const Message = user === undefined ? 'the preview was removed' : `the preview was removed by ${user}`;
+  const stopped = stopDeployment(stack, { Message }, 'It was not rolled back.');
   return withLatestRecord(stopped, { State: stopped.Deployment.Result ?? 'failed', EndedAt: timeOfDay(view, now) });
 }
 

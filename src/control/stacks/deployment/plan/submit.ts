@@ -96,7 +96,7 @@ export function decideSubmission(
   const { view, stack: name, content, origin } = proposed;
   const { now } = options;
   const previews = previewFields(proposed, now);
-  const { stored, ...earlier } = endEarlierDeployment(proposed, now);
+  const { stored, ...earlier } = endEarlierDeployment(proposed, now, options.user);
   checkNoDumpRestore(view, name);
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
