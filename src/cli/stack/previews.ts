@@ -4,12 +4,14 @@ import { formatBytes, formatList, formatMs, formatTimestamp, plural } from '../.
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import {
+  belongsToPreview,
   DEFAULT_PREVIEW_DISK_BYTES,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
   DEFAULT_PREVIEW_MEMORY_BYTES,
   DEFAULT_PREVIEW_NETWORKS,
   DEFAULT_PREVIEW_TASK_BYTES,
+  hostClaims,
   type PreviewSettings,
   parentStackOf,
   parseSize,
@@ -66,12 +68,12 @@ export function registerPreviews(stack: Command): void {
     .option(
       '--memory <size>',
       `Most memory of all previews together (default: ${formatBytes(DEFAULT_PREVIEW_MEMORY_BYTES)})`,
-      parseBytes,
+      parseBudget,
     )
     .option(
       '--disk <size>',
       `Most disk space of all previews together on each node (default: ${formatBytes(DEFAULT_PREVIEW_DISK_BYTES)})`,
-      parseBytes,
+      parseBudget,
     )
     .option(
       '--max-networks <count>',
@@ -86,9 +88,11 @@ export function registerPreviews(stack: Command): void {
     .action(disablePreviews);
 }
 
-function parseBytes(text: string): number {
+/** Refuses a tiny size. `--disk 50` would mean 50 bytes, and the nodes would remove all previews with their data. */
+export function parseBudget(text: string): number {
   const bytes = parseSize(text);
-  if (bytes === undefined || bytes <= 0) throw new InvalidArgumentError('Use a size such as 16g.');
+  if (bytes === undefined || bytes < 1024 ** 2)
+    throw new InvalidArgumentError('Use a size of at least 1m with a unit, such as 16g.');
   return bytes;
 }
 
@@ -118,8 +122,10 @@ async function enablePreviews(argument: string | undefined, flags: EnableFlags):
       `Warning: Previews get the variables, secrets, untracked files and registry logins of ${name}. Everyone who can deploy one can read them, and reach whatever they unlock, such as an external database. Enable previews for a staging stack, and not for production.`,
     );
   }
-  const portWarning = describeReachablePorts(name, await fetchApi<Service[]>(daemon, '/services'));
-  if (portWarning !== undefined) printNote(printable(portWarning));
+  const services = await fetchApi<Service[]>(daemon, '/services');
+  const domain = body.Domain ?? Previews?.Domain;
+  for (const warning of [describeReachablePorts(name, services), describeSharedCookies(name, domain, services)])
+    if (warning !== undefined) printNote(printable(warning));
   const before = Previews?.Allow ?? [];
   const after = body.Allow ?? before;
   const added = after.filter((privilege) => !Previews?.Enabled || !before.includes(privilege));
@@ -180,6 +186,26 @@ export function describeReachablePorts(
     });
   if (entries.length === 0) return undefined;
   return `Warning: Previews can connect to the published ports of ${stack} with its passwords, and so read or change its data: ${entries.sort().join(', ')}. Remove the ports that only its own services need, and use "ruche port-forward" instead.`;
+}
+
+/**
+ * Returns a warning if previews would be on the same site as a route of any stack. Without the Public Suffix List, the
+ * last two labels stand for the site, so unrelated names in a suffix such as `co.uk` get the warning too.
+ *
+ * @param domain The domain of the previews. If it is empty, they are below the host names of their stack.
+ */
+export function describeSharedCookies(
+  stack: string,
+  domain: string | undefined,
+  services: ReadonlyArray<Pick<Service, 'Spec'>>,
+): string | undefined {
+  const siteOf = (host: string) => host.split('.').slice(-2).join('.');
+  const claims = services.filter(({ Spec }) => !belongsToPreview(Spec)).flatMap(({ Spec }) => hostClaims(Spec));
+  const bases = domain ? [domain] : claims.filter((claim) => claim.stack === stack).map(({ host }) => host);
+  const sites = new Set(bases.map(siteOf));
+  const shared = claims.find(({ host }) => sites.has(siteOf(host)));
+  if (shared === undefined) return undefined;
+  return `Warning: Previews may be able to read and overwrite the cookies of ${shared.host} and of other names in ${siteOf(shared.host)}. To prevent that, give them an unrelated domain with --domain.`;
 }
 
 async function disablePreviews(argument: string | undefined, flags: ConnectionOptions): Promise<void> {
