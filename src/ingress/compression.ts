@@ -1,5 +1,6 @@
 // The backend of a route cannot compress. With any filter, HAProxy never ends a stream to which `failed-requests.ts` has responded.
 // The requests whose responses may be compressed therefore pass through a compressing backend and a private frontend first.
+import { CANONICAL_HOST } from './canonical-request.ts';
 import { type Backend, CLOSED_BACKEND } from './plan.ts';
 
 /** Only HAProxy can connect to this socket, so it can trust the headers. */
@@ -23,9 +24,15 @@ export function renderCompressionMap(backends: readonly Backend[]): string {
 
 const MODE = `var(txn.route),map_str(${COMPRESSION_MAP},assets)`;
 
-/** The rules of the public frontend, after it has set `txn.route`. They only guess, and the type of the response decides. */
+/**
+ * The rules of the public frontend, after it has set `txn.route`. They only guess, and the type of the response decides.
+ *
+ * Compression weakens the ETag and removes the length, which programs need for `If-Match` and for checksums. By default, it therefore
+ * applies only when a browser loads a part of a page, whose headers no program sees.
+ */
 export const compressionLines = [
-  'acl wants_compression path_end -i .css .js .mjs .svg',
+  'http-request set-var(txn.extension) path,field(-1,.)',
+  'acl wants_compression req.fhdr(sec-fetch-dest),concat(:,txn.extension) -i -m str image:svg',
   'acl wants_compression req.fhdr(sec-fetch-dest) -m str script style worker',
   `acl wants_compression ${MODE} -m str all`,
   'acl is_small method GET',
@@ -43,6 +50,9 @@ export const compressionLines = [
   'use_backend compress-%[var(txn.compression)] if { var(txn.compression) -m found }',
 ];
 
+/** A script that later fetches the same URL must not get the weakened ETag from a cache. */
+const VARY_BY_DESTINATION = `http-response add-header Vary Sec-Fetch-Dest if { res.fhdr(etag) -m beg '"' }`;
+
 const typesByMode = { assets: ASSET_TYPES, all: `${ASSET_TYPES} ${DOCUMENT_TYPES}` };
 
 export const compressingBackends = Object.entries(typesByMode).map(([mode, types]) => ({
@@ -50,6 +60,7 @@ export const compressingBackends = Object.entries(typesByMode).map(([mode, types
   lines: [
     'compression algo gzip',
     `compression type ${types}`,
+    ...(mode === 'assets' ? [VARY_BY_DESTINATION] : []),
     // The private frontend logs the request.
     'http-request set-log-level silent',
     `http-request set-header ${BACKEND_HEADER} %[var(txn.route)]`,
@@ -66,7 +77,7 @@ export const compressedFrontendLines = [
   'timeout http-keep-alive 24d',
   'http-request set-var(txn.client) req.hdr_ip(x-real-ip)',
   'http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)',
-  'http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)',
+  `http-request set-var(txn.host) ${CANONICAL_HOST}`,
   `http-request set-var(txn.route) req.fhdr(${BACKEND_HEADER})`,
   `http-request del-header ${BACKEND_HEADER}`,
   'use_backend %[var(txn.route)]',

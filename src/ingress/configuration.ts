@@ -7,6 +7,13 @@ import {
   type ProxySettings,
 } from '../model/index.ts';
 import {
+  CANONICAL_HOST,
+  CANONICAL_PATH,
+  INVALID_PATH,
+  INVALID_PATH_CONDITIONS,
+  IS_AMBIGUOUS_PATH,
+} from './canonical-request.ts';
+import {
   COMPRESSION_MAP,
   compressedFrontendLines,
   compressingBackends,
@@ -398,22 +405,18 @@ const HAS_PREFIXES = '@';
 /** In the map of restricted paths, this value keeps the backend that the map of prefixes has selected. */
 const UNRESTRICTED = '-';
 
-const INVALID_PATH = respondWithPage('invalid-path');
-
 /** Selects the backend with at most four lookups, regardless of the number of routes. */
 const routingLines = [
-  `http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.) if { req.fhdr(host) -m reg '${HOST_HEADER}' }`,
+  `http-request set-var(txn.host) ${CANONICAL_HOST} if { req.fhdr(host) -m reg '${HOST_HEADER}' }`,
   `http-request set-var(txn.route) var(txn.host),map_str(${paths.hosts})`,
   `http-request set-var(txn.route) var(txn.host),field(2,.,0),map_str(${paths.wildcards}) unless { var(txn.route) -m found }`,
   `acl has_prefixes var(txn.route) -m beg ${HAS_PREFIXES}`,
-  // A task may read `//admin`, `/%61dmin`, `/admin;x`, `/\admin` and `/x/../admin` as `/admin`. They must not evade that route.
-  String.raw`http-request set-var(txn.path) "path,url_dec,concat(/),regsub(';[^/]*',,g),regsub('[/\\\\]+',/,g)" if has_prefixes`,
-  `${INVALID_PATH} if has_prefixes !{ var(txn.path) -m beg / } || has_prefixes { var(txn.path) -m sub /../ /./ }`,
+  `http-request set-var(txn.path) ${CANONICAL_PATH} if has_prefixes`,
+  ...INVALID_PATH_CONDITIONS.map((condition) => `${INVALID_PATH} if has_prefixes ${condition}`),
   // Express and ASP.NET ignore case, so `/Admin` must not evade an allowlist or a password either.
   `http-request set-var(txn.restricted) var(txn.route),concat(,txn.path),lower,map_beg(${paths.restricted}) if has_prefixes`,
   'acl has_restriction var(txn.restricted) -m found',
-  // Applications disagree about these. For example, URL parsers read `//x/admin` as the path `/admin` on the host `x`.
-  String.raw`${INVALID_PATH} if has_restriction { path -m reg '^//|\\|%00' }`,
+  `${INVALID_PATH} if has_restriction ${IS_AMBIGUOUS_PATH}`,
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
   `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
   ...compressionLines,

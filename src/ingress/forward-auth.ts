@@ -1,4 +1,5 @@
 // Asks another service whether a request may pass. See docs/decisions/96-route-options.md.
+import { canonicalRequestLines } from './canonical-request.ts';
 import { respondWithPage } from './error-pages.ts';
 import { type Backend, CLOSED_BACKEND } from './plan.ts';
 
@@ -50,8 +51,17 @@ local function is_identity(name)
   return false
 end
 
-local function format_request(txn, backend, path)
-  local method, uri = txn.sf:method(), txn.sf:pathq()
+-- Returns the canonical path as a browser would spell it, with the request's query.
+local function canonical_uri(txn)
+  local path = txn:get_var('txn.path')
+  local ends_with_slash = txn.sf:path():sub(-1) == '/'
+  if path ~= '/' and not ends_with_slash then path = path:sub(1, -2) end
+  local escaped = path:gsub("[^%w/._~!$&'()*+,=:@-]", function(byte) return ('%%%02X'):format(byte:byte()) end)
+  return escaped .. (txn.sf:pathq():match('%?.*') or '')
+end
+
+local function format_request(txn, backend, path, uri)
+  local method = txn.sf:method()
   assert(uri:find('^/%C*$'), 'the path is invalid')
   local lines = {
     'GET ' .. path .. ' HTTP/1.1',
@@ -104,10 +114,10 @@ local function read_page(socket, headers)
   end
 end
 
-local function send_check(socket, txn, backend, path)
+local function send_check(socket, txn, backend, path, uri)
   socket:settimeout(${TIMEOUT_SECONDS + 1})
   assert(socket:connect('${SOCKET}'))
-  assert(socket:send(format_request(txn, backend, path)))
+  assert(socket:send(format_request(txn, backend, path, uri)))
   local status, headers = read_head(socket)
   assert(status >= 200 and status < 500, 'the service has failed')
   return { status = status, headers = headers, body = status >= 300 and read_page(socket, headers) }
@@ -127,12 +137,28 @@ local function admit(txn, headers)
   txn:set_var('txn.is_admitted', true)
 end
 
-core.register_action('authenticate', { 'http-req' }, function(txn, backend, path)
+-- Returns nothing if the service has failed.
+local function check(txn, backend, path, uri)
   local socket = core.tcp()
   -- An uncaught error would add a line to HAProxy's log, which is in memory, for each request.
-  local has_response, response = pcall(send_check, socket, txn, backend, path)
+  local has_response, response = pcall(send_check, socket, txn, backend, path, uri)
   socket:close()
-  if not has_response then return end
+  if has_response then return response end
+end
+
+-- Some tasks read '/a%2Fb' or '/a;x/b' as '/a/b', and others do not. The service must admit the request in both meanings.
+local function check_both_meanings(txn, backend, path)
+  local literal, canonical = txn.sf:pathq(), canonical_uri(txn)
+  local response = check(txn, backend, path, literal)
+  if not response or response.status >= 300 or canonical == literal then return response end
+  local second = check(txn, backend, path, canonical)
+  if not second or second.status >= 300 then return second end
+  return response
+end
+
+core.register_action('authenticate', { 'http-req' }, function(txn, backend, path)
+  local response = check_both_meanings(txn, backend, path)
+  if not response then return end
   if response.status < 300 then return admit(txn, response.headers) end
   for name in pairs(transport) do response.headers[name] = nil end
   txn:done(response)
@@ -164,6 +190,7 @@ export function forwardAuthLines({ route, authBackend, trustsIdentity }: Backend
   if (authBackend === undefined) return [respondWithPage('auth-unavailable')];
   const cookies = Array.from({ length: MAX_COOKIES }, (_, index) => `var(txn.auth_cookie${index + 1})`);
   return [
+    ...canonicalRequestLines,
     REMOVE_IDENTITY,
     `http-request lua.authenticate ${authBackend} '${route.ForwardAuth.Path}'`,
     `${respondWithPage('auth-unavailable')} unless { var(txn.is_admitted) -m found }`,

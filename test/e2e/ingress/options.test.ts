@@ -25,6 +25,8 @@ import { freePorts } from '../../support/ingress/ports.ts';
 import { IngressRecords, NODE_ID } from '../../support/ingress/records.ts';
 
 const RESPONSE_TIMEOUT_MS = 20_000;
+/** The headers with which a browser loads a style sheet. */
+const AS_STYLE = { 'accept-encoding': 'gzip', 'sec-fetch-dest': 'style' };
 const TEXT = 'Some text that repeats. '.repeat(10_000);
 
 let parent: string;
@@ -131,6 +133,20 @@ function testResponses(): void {
     expect(await compressedTypes('none.test')).toEqual([]);
   });
 
+  test('by default, a program gets the ETag and the length of the task, also beside a cache', async () => {
+    const headers = { 'content-type': 'image/svg+xml', 'content-length': TEXT.length, etag: '"v1"' };
+    route('web', await listen((_, response) => response.writeHead(200, headers).end(TEXT)));
+    await apply();
+    const headersOf = async (destination: object) =>
+      (await open(at('/drawing.svg', { 'accept-encoding': 'gzip', ...destination }))).headers;
+    for (const program of [{}, { 'sec-fetch-dest': 'empty' }])
+      expect(await headersOf(program)).toMatchObject({ etag: '"v1"', 'content-length': String(TEXT.length) });
+    expect(await headersOf({ 'sec-fetch-dest': 'image' })).toMatchObject({
+      'content-encoding': 'gzip',
+      vary: expect.stringContaining('Sec-Fetch-Dest'),
+    });
+  });
+
   test("leaves events, streams, ranges and the application's own compression as they are", async () => {
     const event = Buffer.from('data: 1\n\n');
     const cases = [
@@ -150,7 +166,7 @@ function testResponses(): void {
     route('all', port, { compress: 'true' });
     await apply();
     for (const [index, { host, body = event }] of cases.entries())
-      expect(await once(await open(at(`/${index}.css`, { 'accept-encoding': 'gzip' }, host)), 'data')).toEqual([body]);
+      expect(await once(await open(at(`/${index}.css`, AS_STYLE, host)), 'data')).toEqual([body]);
   });
 
   test('a request for an asset keeps its client, its restrictions and its connection, and is logged once', async () => {
@@ -162,7 +178,7 @@ function testResponses(): void {
     const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
     onTestFinished(() => agent.destroy());
     const headers = {
-      'accept-encoding': 'gzip',
+      ...AS_STYLE,
       'ruche-backend': 'secure._',
       'x-real-ip': '127.0.0.2',
       'x-forwarded-for': '2001:db8::1',
@@ -186,7 +202,7 @@ function testResponses(): void {
     route('all', port, { compress: 'true' });
     await apply();
     const isCompressed = async (host: string) => {
-      const headers = await headersOverHttp2({ ':authority': host, ':path': '/a.css', 'accept-encoding': 'gzip' });
+      const headers = await headersOverHttp2({ ':authority': host, ':path': '/a.css', ...AS_STYLE });
       return headers['content-encoding'] === 'gzip';
     };
     const isBeforeVersion3 = /version 2\./.test((await run(program, ['-v'])).stdout);
@@ -206,6 +222,7 @@ function testResponses(): void {
       '--noproxy',
       '*',
       '--compressed',
+      '-HSec-Fetch-Dest: style',
       '-H',
       'Host: web.test',
       `http://127.0.0.1:${ports.HttpPort}/a.css`,
@@ -333,6 +350,37 @@ function testForwardAuth(): void {
     socket.close();
     const concurrent = await Promise.all(Array.from({ length: 200 }, () => statusOf(at('/admin'))));
     expect(new Set(concurrent)).toEqual(new Set([200]));
+  });
+
+  test('no spelling of a path or a host name evades the rules of the authentication service', async () => {
+    const authPort = await listen(({ headers }, response) => {
+      const url = String(headers['x-original-url']).replace('http://', '');
+      const isOpen = url.startsWith('web.test/public/') || !/^web[.]test\/(admin|caf%C3%A9|public)/.test(url);
+      const isConsistent = url === `${headers['x-forwarded-host']}${headers['x-forwarded-uri']}`;
+      response.writeHead(isConsistent ? (isOpen ? 200 : 401) : 500).end();
+    });
+    route('auth', authPort);
+    route('web', await listen(), { 'forward-auth': `http://auth:${authPort}`, compress: 'true' });
+    await apply();
+    const ambiguous = ['..', '%2e%2E', '..;x', '..%5c', '..%2f', '%252e%252e'].map((dots) => `/public/${dots}/admin`);
+    const paths = {
+      200: ['/', '/public/', '/public/a%2Fb;c?d=/../', '/public//a%20b', '/100%25', '/a..b/...'],
+      400: [...ambiguous, '/./admin', '//x/admin', '/\\admin', '/admin%00', '/%zz'],
+      401: ['/admin', '/%61dmin', '/;x/admin', '/%2Fadmin', '/caf%c3%a9', '/public%2Fa', '/public;x/a'],
+    };
+    // A request whose response may be compressed passes through a second frontend.
+    for (const headers of [{}, { 'accept-encoding': 'gzip' }]) {
+      for (const [status, ofStatus] of Object.entries(paths))
+        for (const path of ofStatus) expect(await statusOf(at(path, headers)), path).toBe(Number(status));
+      for (const host of ['web.test.', 'WEB.test', 'web.test:80', 'web.test.:080']) {
+        expect(await statusOf(at('/admin', { ...headers, host })), host).toBe(401);
+        expect((await send(at('/', { ...headers, host }))).echo?.headers.host).toBe('web.test');
+      }
+    }
+    expect(await statusOverHttp2({ ':authority': 'Web.test.', ':path': '/admin' })).toBe(401);
+    expect(await statusOverHttp2({ ':authority': 'Web.test.', ':path': '/' })).toBe(200);
+    const { echo } = await send(at('/a%2Fb;c', { host: 'Web.test.:8080' }));
+    expect(echo).toMatchObject({ url: '/a%2Fb;c', headers: { host: 'web.test:8080' } });
   });
 
   test('refuses CONNECT, whose tunnel would carry unchecked requests to the task', async () => {
