@@ -236,7 +236,8 @@ class NodeAgent implements Agent {
         (container) => container?.State.Paused === true,
         () => false,
       );
-    this.#probes = new TaskProbes({ clock, random, prober: options.prober ?? noProber, isPaused });
+    const prober = options.prober ?? noProber;
+    this.#probes = new TaskProbes({ clock, random, prober, isPaused });
     this.#taskManager = new TaskManager({
       nodeId,
       bootId,
@@ -245,7 +246,13 @@ class NodeAgent implements Agent {
       hostUptimeMs: options.hostUptimeMs ?? (() => clock.now()),
       runner: this.#runner,
       probes: this.#probes,
-      commands: new TaskCommands({ clock, log, exec: options.exec, checksHealth: options.engine.kind === 'docker' }),
+      commands: new TaskCommands({
+        clock,
+        log,
+        exec: options.exec,
+        prober,
+        checksHealth: options.engine.kind === 'docker',
+      }),
       mayMissSignals: options.engine.kind !== 'embedded',
       dataPlane: network.dataPlane,
       files,

@@ -685,6 +685,7 @@ export {
   hasComposeStartup,
   hasNetAdmin,
   healthStartPeriodMs,
+  isServerWithData,
   limits,
   maxConcurrent,
   maxReplicasPerNode,

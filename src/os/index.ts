@@ -68,6 +68,7 @@ export {
   statHostPath,
 } from './host-paths.ts';
 export { type Jail, type JailMount, jailCommand } from './jail.ts';
+export { parseListener, reachablePorts, readListeners } from './listeners.ts';
 export { ALLOCATOR_ENVIRONMENT, reclaimMemory } from './memory.ts';
 export { withoutOomProtection } from './oom.ts';
 export {

@@ -4,6 +4,7 @@ import {
   formatDuration,
   type Healthcheck,
   type Integer,
+  isServerWithData,
   msToNanos,
   nanosToMs,
   UNLIMITED_START_MS,
@@ -29,6 +30,8 @@ export interface StartupCheck {
   readonly intervalMs: number;
   readonly timeoutMs: number;
   readonly retries: number;
+  /** Whether early checks wait until the container listens. See `isServerWithData`. */
+  readonly awaitsListener: boolean;
 }
 
 /** Swarm's error for a container stopped because of a failed health check. Clients match this exact text. */
@@ -50,19 +53,26 @@ export function withUnlimitedStart(check: Healthcheck): Healthcheck {
   return check.Test?.[0] === 'NONE' ? check : { ...check, StartPeriod: msToNanos(UNLIMITED_START_MS) };
 }
 
-function toStartupCheck(check: Healthcheck, shell: unknown): StartupCheck {
+type Inspected = Pick<ContainerInspect, 'Config' | 'State' | 'Mounts'>;
+
+function toStartupCheck(check: Healthcheck, { Config, Mounts }: Inspected): StartupCheck {
+  const shell = 'Shell' in Config ? Config.Shell : undefined;
+  const startIntervalMs = milliseconds(check.StartInterval) || undefined;
+  const ports = Object.keys(Config.ExposedPorts ?? {});
   const [kind, ...args] = check.Test ?? [];
   const prefix = Array.isArray(shell) && shell.length > 0 ? shell.map(String) : ['/bin/sh', '-c'];
   return {
     command: kind === 'CMD-SHELL' ? [...prefix, ...args] : args,
-    startIntervalMs: milliseconds(check.StartInterval) || undefined,
+    startIntervalMs,
     intervalMs: durationMs(check, 'Interval'),
     timeoutMs: durationMs(check, 'Timeout'),
     retries: retriesOf(check),
+    awaitsListener: startIntervalMs === undefined && isServerWithData({ ports, mounts: Mounts ?? [] }),
   };
 }
 
-export function toHealthInfo({ Config, State }: Pick<ContainerInspect, 'Config' | 'State'>): HealthInfo {
+export function toHealthInfo(inspect: Inspected): HealthInfo {
+  const { Config, State } = inspect;
   const { Health } = State;
   if (Health === undefined || Health.Status === 'none') return { health: 'none' };
   const check = Config.Healthcheck ?? {};
@@ -75,11 +85,10 @@ export function toHealthInfo({ Config, State }: Pick<ContainerInspect, 'Config' 
   const skippedChecks = Math.min(excessChecks, Math.max(0, (Log?.length ?? 0) - 1));
   const last = Log?.at(-1 - skippedChecks);
   const hasFailed = last !== undefined && last.ExitCode !== 0;
-  const shell = 'Shell' in Config ? Config.Shell : undefined;
   return {
     health: isConclusive ? Health.Status : 'starting',
     healthTimeoutMs: healthTimeoutMs(check),
-    ...(milliseconds(check.StartPeriod) === UNLIMITED_START_MS && { startupCheck: toStartupCheck(check, shell) }),
+    ...(milliseconds(check.StartPeriod) === UNLIMITED_START_MS && { startupCheck: toStartupCheck(check, inspect) }),
     ...(hasFailed ? { healthReport: describeFailure((streak ?? 1) - skippedChecks, last) } : {}),
   };
 }

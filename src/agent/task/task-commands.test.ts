@@ -54,6 +54,17 @@ test('the first health check does not wait for a fixed time', async () => {
   expect(ran).toEqual(['check']);
 });
 
+test('a database is checked only at its regular interval until it listens', async () => {
+  const { failing, ran, after } = await start({ healthyAfterMs: 1e9, isDatabase: true });
+  failing.add('probe');
+  await after(25);
+  expect(ran).toEqual([]);
+  await after(20);
+  expect(ran).toEqual(['check']);
+  failing.clear();
+  expect(await after(8)).toMatchObject({ State: 'running' });
+});
+
 test.each([
   ['without a check', {}, 'completed'],
   ['that was never healthy', { healthyAfterMs: 1e9 }, 'completed'],

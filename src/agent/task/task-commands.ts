@@ -7,7 +7,7 @@ import {
   type TaskId,
 } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
-import type { AgentLog, Exec } from '../dependencies.ts';
+import type { AgentLog, ContainerSandbox, Exec, Prober } from '../dependencies.ts';
 import { truncateError } from './container-info.ts';
 import type { HookKind, TaskEvent, TaskMachine } from './events.ts';
 import type { StartupCheck } from './health.ts';
@@ -16,11 +16,14 @@ import { dueHook, shouldRun } from './observe.ts';
 /** How much of the end of a command's output goes into the task's status, in characters. */
 const MAX_OUTPUT_CHARACTERS = 300;
 
+const LISTENER_TIMEOUT_MS = 1_000;
+
 export interface TaskCommandsOptions {
   readonly clock: Clock;
   readonly log: AgentLog;
   /** Undefined for a simulated engine. */
   readonly exec: Exec | undefined;
+  readonly prober: Prober;
   /** Whether the engine may wait for a whole interval before its first health check. */
   readonly checksHealth: boolean;
 }
@@ -30,6 +33,7 @@ type Activity = HookKind | 'health';
 interface Run {
   readonly taskId: TaskId;
   readonly id: ContainerId;
+  readonly sandbox: ContainerSandbox | undefined;
   readonly signal: AbortSignal;
   readonly onEvent: (event: TaskEvent) => void;
 }
@@ -54,7 +58,8 @@ export class TaskCommands {
     if (activity === undefined || machine.container === undefined) return;
     const controller = new AbortController();
     this.#running.set(taskId, { activity, controller });
-    const run = { taskId, id: machine.container.id, signal: controller.signal, onEvent };
+    const { id, sandbox } = machine.container;
+    const run = { taskId, id, sandbox, signal: controller.signal, onEvent };
     const work = activity === 'health' ? check && this.#checkHealth(run, check) : this.#runHook(run, activity, machine);
     work?.catch((error: unknown) => {
       if (error !== run.signal.reason)
@@ -87,21 +92,38 @@ export class TaskCommands {
   }
 
   /** The checks continue after a success, because the engine counts no failure until one of its own checks has passed. */
-  async #checkHealth({ id, signal, onEvent }: Run, check: StartupCheck): Promise<void> {
+  async #checkHealth(run: Run, check: StartupCheck): Promise<void> {
+    const { id, signal, onEvent } = run;
     const { clock } = this.#options;
-    const passesAfter = async (delayMs: number) => {
+    const pause = async (delayMs: number) => {
       await sleep(clock, delayMs, signal);
       signal.throwIfAborted();
-      return (await this.#attempt(id, [{ Cmd: check.command }], check.timeoutMs, signal)) === undefined;
     };
+    const passes = async () =>
+      (await this.#attempt(id, [{ Cmd: check.command }], check.timeoutMs, signal)) === undefined;
     const startedAt = clock.now();
-    const startDelayMs = () => check.startIntervalMs ?? earlyCheckDelayMs(clock.now() - startedAt, check.intervalMs);
+    let checkedAt = startedAt;
     let isHealthy = false;
-    while (!isHealthy) isHealthy = await passesAfter(startDelayMs());
+    while (!isHealthy) {
+      await pause(check.startIntervalMs ?? earlyCheckDelayMs(clock.now() - startedAt, check.intervalMs));
+      const isEarly = clock.now() < checkedAt + check.intervalMs;
+      if (isEarly && check.awaitsListener && !(await this.#isListening(run))) continue;
+      isHealthy = await passes();
+      checkedAt = clock.now();
+    }
     onEvent({ kind: 'healthChecked', health: 'healthy' });
     let failures = 0;
-    while (failures < check.retries) failures = (await passesAfter(check.intervalMs)) ? 0 : failures + 1;
+    while (failures < check.retries) {
+      await pause(check.intervalMs);
+      failures = (await passes()) ? 0 : failures + 1;
+    }
     onEvent({ kind: 'healthChecked', health: 'unhealthy' });
+  }
+
+  async #isListening({ taskId, sandbox }: Run): Promise<boolean> {
+    const target = { protocol: 'listener' } as const;
+    const { outcome } = await this.#options.prober.probe({ taskId, sandbox, target, timeoutMs: LISTENER_TIMEOUT_MS });
+    return outcome === 'success';
   }
 
   /** Runs commands in order, and describes the first failure. It throws only if it is canceled. */

@@ -131,7 +131,7 @@ export interface ContainerInspect {
   };
   readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged'>;
   /** Only a volume has a name. */
-  readonly Mounts?: ReadonlyArray<{ readonly Type?: string; readonly Name?: string }> | null;
+  readonly Mounts?: ReadonlyArray<{ readonly Type?: string; readonly Name?: string; readonly RW?: boolean }> | null;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
     /** Maps each container port to the host ports on which it is published. */
     readonly Ports?: Readonly<

@@ -206,6 +206,24 @@ export function earlyCheckDelayMs(ageMs: number, intervalMs: number): number {
   return Math.min(intervalMs, MAX_EARLY_CHECK_DELAY_MS, Math.max(MIN_EARLY_CHECK_DELAY_MS, ageMs / 2));
 }
 
+/**
+ * Reports whether a container is a server with data. Until it listens on a port that others can reach, its health check
+ * runs only at the regular interval, as under Compose.
+ *
+ * Such a server initializes an empty volume before it listens, and common checks go wrong during that time. PostgreSQL
+ * and MySQL run a temporary server on a Unix socket, which passes `pg_isready`, so that a migration would start too
+ * early. RabbitMQ's check can create the server's cookie file with the wrong owner.
+ *
+ * @param container The ports that the container exposes, such as `5432/tcp`, and its mounts as the Engine API reports them.
+ */
+export function isServerWithData(container: {
+  readonly ports: readonly string[];
+  readonly mounts: ReadonlyArray<{ readonly Type?: string; readonly RW?: boolean }>;
+}): boolean {
+  const exposesTcpPort = container.ports.some((port) => /^\d+(\/tcp)?$/.test(port));
+  return exposesTcpPort && container.mounts.some(({ Type, RW }) => RW === true && Type !== 'tmpfs');
+}
+
 /** Reports whether a task has done the work of a service that may complete, so that it is not restarted. */
 export function hasCompleted(spec: { readonly Labels?: Labels | undefined }, { Status }: Task): boolean {
   return Status.State === 'complete' && Status.Reason === 'completed' && labelValue(spec, 'ruche.may-complete');

@@ -27,7 +27,8 @@ services:
   db:
     build: {context: db, network: none}
     volumes: [data:/data]
-    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 10s, start_interval: 1s, start_period: 5m}
+    expose: [5432]
+    healthcheck: {test: pg_isready -h /tmp}
     deploy: {placement: *workers}
   migrate:
     <<: *app
@@ -52,8 +53,16 @@ services:
 volumes: {data: {}}
 `;
 
+/** Like the official image, this runs a temporary server on the Unix socket, which passes the health check. */
 const DATABASE = `set -e
-[ -s "$PGDATA/PG_VERSION" ] || { initdb --no-sync --no-locale --auth=trust; echo 'host all all all trust' >> "$PGDATA/pg_hba.conf"; }
+if [ ! -s "$PGDATA/PG_VERSION" ]; then
+  initdb --no-sync --no-locale --auth=trust
+  echo 'host all all all trust' >> "$PGDATA/pg_hba.conf"
+  postgres -c listen_addresses= -c unix_socket_directories=/tmp -c fsync=off &
+  busybox sleep 5
+  kill $!
+  wait
+fi
 exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp -c jit=off -c fsync=off
 `;
 

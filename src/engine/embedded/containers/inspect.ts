@@ -61,7 +61,7 @@ function phaseState({ state }: ContainerRecord): ContainerState {
 }
 
 /** Returns `Mounts` in the Engine API format. As in Docker, it omits the mounts that `--tmpfs` requested. */
-export function mountPoints({ mounts, create }: ContainerRecord): readonly object[] {
+export function mountPoints({ mounts, create }: ContainerRecord): ReadonlyArray<Readonly<Record<string, unknown>>> {
   return mounts
     .filter((mount) => mount.kind !== 'tmpfs' || !(mount.target in (create.HostConfig?.Tmpfs ?? {})))
     .map(mountPoint);

@@ -86,6 +86,11 @@ export function applyProbeResult(
   return { Status: FailingStreak >= plan.retries ? 'unhealthy' : health.Status, FailingStreak, Log };
 }
 
+/** Reports whether a container is checked more often than it would be by Docker, because it has not been healthy yet. */
+export function hasEarlyChecks({ Status }: Health, { startIntervalMs, startPeriodMs }: HealthPlan): boolean {
+  return Status === 'starting' && startIntervalMs === undefined && startPeriodMs === UNLIMITED_START_MS;
+}
+
 /**
  * Returns the delay until the next check, in milliseconds.
  *
@@ -95,7 +100,7 @@ export function nextDelay(health: Health, plan: HealthPlan, ageMs: number): numb
   const { intervalMs, startIntervalMs, startPeriodMs } = plan;
   if (health.Status !== 'starting' || ageMs >= startPeriodMs) return intervalMs;
   if (startIntervalMs !== undefined) return startIntervalMs;
-  if (startPeriodMs === UNLIMITED_START_MS) return earlyCheckDelayMs(ageMs, intervalMs);
+  if (hasEarlyChecks(health, plan)) return earlyCheckDelayMs(ageMs, intervalMs);
   // Docker defaults to 5 s even if the regular interval is shorter. Ruche uses the shorter of the two.
   return Math.min(defaults.startIntervalMs, intervalMs);
 }

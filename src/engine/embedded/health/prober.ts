@@ -1,12 +1,22 @@
 import { type Cancel, messageOf, wallTime } from '../../../base/index.ts';
-import { commandFailure, formatDuration, msToNanos, parseInstant, timestamp } from '../../../model/index.ts';
+import {
+  commandFailure,
+  formatDuration,
+  isServerWithData,
+  msToNanos,
+  parseInstant,
+  timestamp,
+} from '../../../model/index.ts';
+import { reachablePorts, readListeners } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
+import { mountPoints } from '../containers/inspect.ts';
 import type { EngineContext } from '../context.ts';
 import type { ExecTable } from '../exec/exec-table.ts';
 import {
   applyProbeResult,
   type Health,
   type HealthPlan,
+  hasEarlyChecks,
   healthPlan,
   initialHealth,
   nextDelay,
@@ -21,6 +31,8 @@ class HealthProber {
   readonly #container: Container;
   readonly #plan: HealthPlan;
   readonly #startedAtMs: number;
+  /** The age of the container at the end of its latest check. */
+  #checkedAtAgeMs = 0;
   #cancel: Cancel = () => undefined;
   #hasStopped = false;
 
@@ -56,8 +68,12 @@ class HealthProber {
   async #check(): Promise<void> {
     // A paused container cannot respond, but that does not make it unhealthy.
     if (this.#container.isPaused) return this.#scheduleNext();
+    const isPremature = await this.#isPremature();
+    if (this.#hasStopped) return;
+    if (isPremature) return this.#scheduleNext();
     const isStartPeriod = this.#ageMs() < this.#plan.startPeriodMs;
     const result = await this.#probe();
+    this.#checkedAtAgeMs = this.#ageMs();
     if (this.#hasStopped || !this.#container.isRunning) return;
     const before = this.#container.health ?? initialHealth;
     const after = applyProbeResult(before, result, this.#plan, isStartPeriod);
@@ -68,6 +84,19 @@ class HealthProber {
     if (after.Status !== before.Status)
       this.#context.events.emit(this.#container.record, `health_status: ${after.Status}`);
     this.#scheduleNext();
+  }
+
+  /** Reports whether an early check must be skipped, because the container may still be initializing its data. */
+  async #isPremature(): Promise<boolean> {
+    const { health = initialHealth, record } = this.#container;
+    const isDue = this.#ageMs() >= this.#checkedAtAgeMs + this.#plan.intervalMs;
+    if (isDue || !hasEarlyChecks(health, this.#plan)) return false;
+    const ports = Object.keys({ ...record.image.config.ExposedPorts, ...record.create.ExposedPorts });
+    if (!isServerWithData({ ports, mounts: mountPoints(record) })) return false;
+    const namespace = record.networkNamespace ?? record.sandbox?.path;
+    // If the sockets cannot be listed, the container is checked at the regular interval.
+    const listeners = namespace === undefined ? [] : await readListeners(namespace).catch(() => []);
+    return reachablePorts(listeners).length === 0;
   }
 
   async #save(health: Health): Promise<void> {

@@ -3,9 +3,15 @@ import { isIPv4 } from 'node:net';
 import type { ProbeRequest, ProbeResult, Prober } from '../../../agent/index.ts';
 import { formatMs, messageOf, unreachable } from '../../../base/index.ts';
 import { isRouteHost } from '../../../model/index.ts';
-import { type FilterInstruction, NativeSocket, SystemCallError } from '../../../os/index.ts';
+import {
+  type FilterInstruction,
+  NativeSocket,
+  reachablePorts,
+  readListeners,
+  SystemCallError,
+} from '../../../os/index.ts';
 import { type Exchange, exchangeOf, type Reply } from './exchange.ts';
-import { describeListeners, reachablePorts, readListeners } from './listeners.ts';
+import { describeListeners } from './listeners.ts';
 
 /**
  * Accepts only packets from the loopback device. No other machine can then complete a connection, even if the task changes its routes

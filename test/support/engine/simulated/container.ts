@@ -23,6 +23,8 @@ export interface ContainerBehavior {
   readonly stopExitCode?: number;
   readonly healthyAfterMs?: number;
   readonly unhealthyAfterMs?: number;
+  /** Makes the container look like a database, which exposes a port and has a volume. */
+  readonly isDatabase?: boolean;
   /** Lines that the container writes to stdout when it starts. */
   readonly output?: readonly string[];
 }
@@ -92,7 +94,9 @@ export class SimulatedContainer {
         Image: this.create.Image,
         Tty: this.create.Tty ?? false,
         ...(this.create.Healthcheck === undefined ? {} : { Healthcheck: this.create.Healthcheck }),
+        ...(this.behavior.isDatabase && { ExposedPorts: { '5432/tcp': {} } }),
       },
+      ...(this.behavior.isDatabase && { Mounts: [{ Type: 'volume', RW: true }] }),
     };
   }
 
