@@ -22,6 +22,8 @@ const REGISTRY_TIMEOUT_MS = 3_000;
 const MAX_LATENCY_MS = 2_000;
 const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
+/** A new release responds with errors this often, so that its verdict takes several rounds. */
+const SITE_ERROR_PROBABILITY = 0.4;
 
 /** Creates the leader's jobs with I/O that uses `simulatedCall`. */
 export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): readonly LeaderJob[] {
@@ -59,18 +61,21 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
     runCredentialHelper: (helper, _registry, signal) =>
       simulatedCall(environment, signal, () => ({ RegistryAuth: helper })),
     readLogTail: ({ ID }, _count, signal) => simulatedCall(environment, signal, () => [`log of ${ID}`]),
-    examineNode: (_nodeId, query, signal) => simulatedCall(environment, signal, () => simulatedExamination(query)),
+    examineNode: (_nodeId, query, signal) =>
+      simulatedCall(environment, signal, () =>
+        simulatedExamination(query, withProbability(environment.random, SITE_ERROR_PROBABILITY) ? 500 : 200),
+      ),
     readUsage: (nodes, signal) =>
       simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
   });
 }
 
-/** Every task listens and responds, and no site has visitors. */
-export function simulatedExamination({ tasks }: NodeQuery): NodeExamination {
+/** Every task listens and responds with `status`, and no site has visitors. */
+export function simulatedExamination({ tasks }: NodeQuery, status = 200): NodeExamination {
   const examine = ({ requests }: TaskQuery) => ({
     hasHealthCheck: false,
     isListening: true,
-    responses: requests.map(() => 200),
+    responses: requests.map(() => status),
   });
   return { tasks: tasks.map(examine), traffic: [] };
 }

@@ -6,10 +6,12 @@ import {
   formatRouteRequest,
   type HttpRoute,
   hasFeatureLevel,
+  hasHttpRoutes,
   httpRoutes,
   isJob,
   LEVEL_0_6,
   labelValue,
+  MIN_ERRORS,
   probesOf,
   type ReleaseBaseline,
   type ReleaseCheck,
@@ -37,17 +39,25 @@ export const BRIEF_TIMEOUT_MS = 3_000;
 /** The number of working requests that are stored for a route. Each step of a deployment rewrites them. */
 const MAX_WORKING_REQUESTS = 24;
 
-/** Reports whether a deployment compares the new version of a service with the running one. */
-export function isCompared(view: View, { action, desired }: ServiceChange): boolean {
-  if (desired === undefined || action === 'none' || isJob(desired.Spec)) return false;
-  return hasFeatureLevel(view, LEVEL_0_6) && labelValue(desired.Spec, COMPARE_LABEL);
+/** A request that keeps failing within this time before a release does not count as working. In milliseconds. */
+const RECENT_ERRORS_MS = 60_000;
+
+/**
+ * Returns the services whose behavior a deployment compares before and after the release. That includes the unchanged
+ * ones with a route, because a change to an application server or a database breaks the site in front of it.
+ */
+export function comparedChanges(view: View, changes: readonly ServiceChange[]): ServiceChange[] {
+  if (!hasFeatureLevel(view, LEVEL_0_6) || changes.every(({ action }) => action === 'none')) return [];
+  return changes.filter(({ action, desired }) => {
+    if (desired === undefined || isJob(desired.Spec) || !labelValue(desired.Spec, COMPARE_LABEL)) return false;
+    return action !== 'none' || hasHttpRoutes(desired.Spec.Labels);
+  });
 }
 
-/** Returns the queries to the nodes about the running versions of the services that a deployment changes. */
+/** Returns the queries to the nodes about the running versions of the services that a deployment compares. */
 export function planBaselineExamination(view: View, changes: readonly ServiceChange[]): ExaminationPlan {
-  const subjects = changes.flatMap((change) => {
-    const { live, desired } = change;
-    if (live === undefined || desired === undefined || !isCompared(view, change)) return [];
+  const subjects = comparedChanges(view, changes).flatMap(({ live, desired }) => {
+    if (live === undefined || desired === undefined) return [];
     // No probe can enter the network of the host, because it would reach every process of the node.
     if (isJob(live.Spec) || usesHostNetwork(live.Spec)) return [];
     const needsRequests = !hasOwnCheck(desired.Spec);
@@ -126,8 +136,13 @@ function workingRequests({ response, requests }: RouteExamination): string[] {
   const working = requests.filter(hasLastSucceeded);
   const isBroken = (typeof response === 'number' && response >= 500) || working.length < requests.length / 2;
   if (isBroken) return [];
-  working.sort((a, b) => b.successAgesMs.length - a.successAgesMs.length);
-  return working.slice(0, MAX_WORKING_REQUESTS).map(({ key }) => key);
+  // Requests that differ only in their query or their body have the same key. If one of them keeps failing already, its
+  // errors would be blamed on the release as soon as nobody sends the others.
+  const reliable = working.filter(
+    ({ errorAgesMs }) => errorAgesMs.filter((ageMs) => ageMs <= RECENT_ERRORS_MS).length < MIN_ERRORS,
+  );
+  reliable.sort((a, b) => b.successAgesMs.length - a.successAgesMs.length);
+  return reliable.slice(0, MAX_WORKING_REQUESTS).map(({ key }) => key);
 }
 
 /** Returns the rule for the successor of a task that listens on a port. */
@@ -150,6 +165,11 @@ export function hasResponded({ Status }: RouteBaseline): boolean {
   return Status !== undefined && Status < 500;
 }
 
+/** Reports whether anything about a route worked in the previous release, so that it can fail this one. */
+export function hasWorked(baseline: RouteBaseline): boolean {
+  return hasResponded(baseline) || baseline.WorkingRequests !== undefined;
+}
+
 /**
  * Returns what a new task must do before it is ready. The requests count only with the order `start-first`. Otherwise,
  * no old task could take the traffic meanwhile, and an application may need a visit to its upgrade page.
@@ -160,18 +180,24 @@ export function readinessCheckOf(baseline: ReleaseBaseline | undefined, spec: Se
   return Requests.length > 0 && updatePolicy(spec).order === 'start-first' ? { Requests } : undefined;
 }
 
-/** Returns the line of a plan about how the new tasks of a service will be checked, such as `a new task must listen on a port`. */
+/**
+ * Returns the line of a plan about how a changed service will be checked, such as `a new task must listen on a port`.
+ *
+ * @param unchangedSites The addresses of the working routes of the stack's unchanged services.
+ */
 export function describeChecks(
   change: ServiceChange,
   running: ServiceExamination | undefined,
   baseline: ReleaseBaseline | undefined,
+  unchangedSites: readonly string[],
 ): string | undefined {
   const spec = change.desired?.Spec;
-  if (spec === undefined || isJob(spec) || change.live === undefined) return undefined;
+  if (spec === undefined || isJob(spec) || change.live === undefined || change.action === 'none') return undefined;
   const hasVisitors = baseline?.Routes.some(({ WorkingRequests }) => WorkingRequests !== undefined);
   const rules = [
     ...(change.startsTasks ? [`a new task must ${describeTaskRule(change, spec, running, baseline)}`] : []),
     ...(hasVisitors ? ["visitors' requests must not start to fail"] : []),
+    ...(unchangedSites.length > 0 ? [`${formatList(unchangedSites)} must keep working`] : []),
   ];
   return rules.length === 0 ? undefined : rules.join(', and ');
 }

@@ -27,7 +27,7 @@ import type { View } from '../../../../store/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
-import { BRIEF_TIMEOUT_MS, hasResponded } from './baseline.ts';
+import { BRIEF_TIMEOUT_MS, hasResponded, hasWorked } from './baseline.ts';
 import {
   type ExaminationPlan,
   type Examinations,
@@ -192,10 +192,6 @@ function currentRegression(
   };
 }
 
-function hasWorked(baseline: RouteBaseline): boolean {
-  return hasResponded(baseline) || baseline.WorkingRequests !== undefined;
-}
-
 /**
  * Returns the store time at which the last task of the release became ready. Earlier responses prove nothing: a site can
  * work until its database is updated, or fail until then.
@@ -204,10 +200,10 @@ function updatedAt(view: View, stack: StoredStack, pending: PendingVerdict): Ins
   const live = servicesOfStack(view, stack.Spec.Name);
   let latest = 0;
   for (const { Name, Action, StartedAt = 0 } of stack.Deployment.Services) {
-    const service = live.get(Name);
-    if (Action === 'none' || service === undefined) continue;
+    if (Action === 'none') continue;
     latest = Math.max(latest, StartedAt);
-    for (const task of view.tasksOfService(service.ID)) {
+    const service = live.get(Name);
+    for (const task of service === undefined ? [] : view.tasksOfService(service.ID)) {
       const readyAt = readySince(task) ?? 0;
       // A task that became ready after the verdict was requested is a restart, and no part of the update.
       if (readyAt <= pending.StartedAt) latest = Math.max(latest, readyAt);

@@ -35,8 +35,17 @@ export function chooseFallback(
   const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
   const isRejected = origin === 'deploy' && stored !== undefined && isCurrentRejected(stored);
-  if (stored !== undefined && hasFailed(stored) && !isRejected && !isStackReady(view, name, now)) return current;
+  if (stored !== undefined && hasFailed(stored) && !isRejected && isBroken(view, stored, now)) return current;
   return { number: undefined, content: liveContent(view, name, current?.content) };
+}
+
+/** The tasks of a release that responds with errors are ready, but that release is nothing to return to. */
+function isBroken(view: View, stack: StoredStack, now: number): boolean {
+  const { Name } = stack.Spec;
+  const { Verdict } = stack.Deployment;
+  const hasRegression = Verdict?.State === 'failed' || (Verdict?.State === 'pending' && Verdict.Regressions.length > 0);
+  if (hasRegression && matchesRevision(view, Name, contentOf(view, stack, latestRecord(stack).Number))) return true;
+  return !isStackReady(view, Name, now);
 }
 
 /**

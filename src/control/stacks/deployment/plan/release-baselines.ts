@@ -1,8 +1,13 @@
 /** Plans how each service of a release is compared with its running version. See docs/design/release-checks.md. */
-import { COMPARE_LABEL, labelValue, type ReleaseBaseline, type StoredStack } from '../../../../model/index.ts';
-import type { View } from '../../../../store/index.ts';
+import {
+  COMPARE_LABEL,
+  httpRoutes,
+  labelValue,
+  type ReleaseBaseline,
+  type StoredStack,
+} from '../../../../model/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
-import { baselineOf, describeChecks, isCompared } from '../comparison/baseline.ts';
+import { baselineOf, comparedChanges, describeChecks, hasWorked } from '../comparison/baseline.ts';
 import type { Examinations } from '../comparison/examine.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { hasFailed } from './fallback.ts';
@@ -16,7 +21,7 @@ interface PlannedComparison {
   readonly warnings: readonly Warning[];
 }
 
-/** @param running How the changed services behave now. Without it, and in a rollback, nothing is compared. */
+/** @param running How the compared services behave now. Without it, and in a rollback, nothing is compared. */
 export function planComparison(
   { view, origin, kept }: ProposedRevision,
   stored: StoredStack | undefined,
@@ -27,19 +32,46 @@ export function planComparison(
   const checks = new Map<string, string>();
   const warnings: Warning[] = [];
   if (origin !== 'deploy' || running === undefined) return { baselines, checks, warnings };
-  for (const change of changes.filter(({ name }) => !kept?.has(name))) {
+  const compared = new Set(comparedChanges(view, changes));
+  for (const change of changes) {
     const { name } = change;
     const examination = running.get(name);
-    const baseline = chooseBaseline(view, stored, change, running);
+    const current = compared.has(change) ? baselineOf(change, examination) : undefined;
+    const baseline = chooseBaseline(change, current, failedBaseline(stored, name, kept));
     if (baseline !== undefined) baselines.set(name, baseline);
-    const description = describeChecks(change, examination, baseline);
-    if (description !== undefined) checks.set(name, description);
     for (const gap of examination?.gaps.slice(0, 1) ?? [])
       warnings.push(
         warning('no-check', name, `${name}: the release is not fully compared with the running one: ${gap}`),
       );
   }
+  const unchanged = changes.filter(({ action }) => action === 'none');
+  const unchangedSites = unchanged.flatMap((change) => workingSites(change, baselines.get(change.name)));
+  for (const change of changes) {
+    const { name } = change;
+    const description = describeChecks(change, running.get(name), baselines.get(name), unchangedSites);
+    if (description !== undefined) checks.set(name, description);
+  }
   return { baselines, checks, warnings };
+}
+
+/** Returns the addresses of a service's routes that can fail the release, such as `shop.example.com/`. */
+function workingSites({ desired }: ServiceChange, baseline: ReleaseBaseline | undefined): string[] {
+  const working = new Set(baseline?.Routes.filter(hasWorked).map(({ Name }) => Name));
+  const routes = httpRoutes(desired?.Spec.Labels).filter(({ Name }) => working.has(Name));
+  return routes.map(({ Hosts, Path }) => `${Hosts[0]}${Path}`);
+}
+
+/** Returns the baseline that a service had in the stack's last deployment, if that has failed and is still in place. */
+function failedBaseline(
+  stored: StoredStack | undefined,
+  name: string,
+  kept: ProposedRevision['kept'],
+): ReleaseBaseline | undefined {
+  if (stored === undefined || !hasFailed(stored)) return undefined;
+  const { Services } = stored.Deployment;
+  // A partial deployment is not blamed for a failed release of which it leaves a part alone.
+  if (kept?.has(name) && Services.some(({ Name, Action }) => Action !== 'none' && kept.has(Name))) return undefined;
+  return Services.find(({ Name }) => Name === name)?.Baseline;
 }
 
 /**
@@ -47,16 +79,12 @@ export function planComparison(
  * same release again does not make it succeed.
  */
 function chooseBaseline(
-  view: View,
-  stored: StoredStack | undefined,
   change: ServiceChange,
-  running: Examinations,
+  current: ReleaseBaseline | undefined,
+  earlier: ReleaseBaseline | undefined,
 ): ReleaseBaseline | undefined {
-  const { name, desired, startsTasks } = change;
+  const { desired, startsTasks } = change;
   if (desired === undefined || !labelValue(desired.Spec, COMPARE_LABEL)) return undefined;
-  const current = isCompared(view, change) ? baselineOf(change, running.get(name)) : undefined;
-  const failed = stored !== undefined && hasFailed(stored) ? stored.Deployment.Services : [];
-  const earlier = failed.find(({ Name }) => Name === name)?.Baseline;
   if (startsTasks || earlier === undefined) return current;
   if (change.action === 'none') return earlier;
   // The labels of the routes may have changed, so the requests are those of the new spec.

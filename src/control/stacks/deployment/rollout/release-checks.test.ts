@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { routed } from '../../../../../test/support/control/route-world.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
-import { service } from '../../../../../test/support/control/stack-world.ts';
+import { job, service } from '../../../../../test/support/control/stack-world.ts';
 import { LEVEL_0_5, type ServiceSpec } from '../../../../model/index.ts';
 import { releaseCheckOf } from '../../../replicas/tasks/index.ts';
 
@@ -108,6 +108,73 @@ test('a stranger cannot fail a release through a page that works for others', ()
   expect(world.deploy([web('web:2')]).State).toBe('succeeded');
 });
 
+test('a client that keeps breaking a page with its query cannot fail a release when the other visitors leave', () => {
+  const world = running(web('web:1'));
+  let isMalicious = true;
+  const respond = (path: string) => (path === '/search' && isMalicious ? 500 : 200);
+  for (const image of ['web:1', 'web:2']) world.agents.setBehavior(image, { respond });
+  world.visits = ['/search'];
+  world.work(10);
+  isMalicious = false;
+  world.work(1);
+  world.start([web('web:2')]);
+  isMalicious = true;
+  world.visits = ['/search', '/search'];
+  expect(world.finish().State).toBe('succeeded');
+});
+
+describe('an unchanged site in front of a changed service', () => {
+  /** The site responds with status 500 at `path` unless its application server has one of the images `db:1` and `db:2`. */
+  function site(path: string): SiteWorld {
+    const world = running(web('web:1'), service('app', 'db:1'));
+    const works = () => ['db:1', 'db:2'].includes(world.images.app ?? '');
+    world.agents.setBehavior('web:1', { respond: (requested) => (requested !== path || works() ? 200 : 500) });
+    world.visits = path === '/' ? [] : [path, path];
+    world.work(2);
+    return world;
+  }
+  const release = (image: string) => [web('web:1'), service('app', image)];
+
+  test('is named in the plan, and passes a good release', () => {
+    const world = site('/');
+    expect([...(world.start(release('db:2')).checks ?? [])]).toEqual([
+      ['shop_app', 'a new task must listen on a port, and a.test/ must keep working'],
+    ]);
+    expect(world.finish().State).toBe('succeeded');
+  });
+
+  test.each(['/', '/cart'])('fails a release that breaks %s, until that is rolled back', (path) => {
+    const world = site(path);
+    expect(world.deploy(release('typo:1'))).toMatchObject({
+      State: 'failed',
+      Failure: { Service: 'shop_web' },
+      Notes: [expect.stringContaining('look for the cause in shop_app')],
+    });
+    expect(world.deploy(release('typo:1')).State).toBe('failed');
+    expect(world.deploy(release('typo:2')).State).toBe('failed');
+    expect(world.deploy(release('db:1')).State).toBe('succeeded');
+  });
+
+  test('fails a release that removes what it needs', () => {
+    expect(site('/').deploy([web('web:1')])).toMatchObject({ State: 'failed', Failure: { Service: 'shop_web' } });
+  });
+
+  test('only causes a warning if it was broken before', () => {
+    const world = running(web('bad:1'), service('app', 'db:1'));
+    expect(world.deploy([web('bad:1'), service('app', 'db:2')])).toMatchObject({
+      State: 'succeeded',
+      Notes: [expect.stringContaining('as it did before the release')],
+    });
+  });
+});
+
+test('a job fails at the timeout, and gets no monitor period on top of it', () => {
+  const world = running(web('web:1'));
+  world.start([web('web:1'), job('migrate', 'endless:1')], { TimeoutSeconds: 10 });
+  world.work(13);
+  expect(world.record.Failure?.Message).toContain('no progress for 10');
+});
+
 describe('a release that has replaced the old task, and responds with errors', () => {
   function failing(spec: ServiceSpec = {}) {
     const world = running(web('web:1', STOP_FIRST));
@@ -148,6 +215,16 @@ describe('a release that has replaced the old task, and responds with errors', (
 
   test('can be rolled back without a wait', () => {
     expect(failing().rollBack().State).toBe('succeeded');
+  });
+
+  test.each(['has failed', 'is still failing'])('is never the revision to roll back to if it %s', (state) => {
+    const world = failing();
+    if (state === 'has failed') world.finish();
+    expect(world.deploy([web('bad:1', STOP_FIRST)])).toMatchObject({
+      Number: 3,
+      RollbackTo: 1,
+      Notes: [expect.stringContaining('"ruche stack rollback shop 1"')],
+    });
   });
 
   test('fails again if it is repeated, unless the comparison is turned off', () => {

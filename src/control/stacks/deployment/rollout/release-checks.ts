@@ -3,7 +3,7 @@
  * docs/design/release-checks.md explains them.
  */
 
-import type { Instant } from '../../../../base/index.ts';
+import { formatList, type Instant } from '../../../../base/index.ts';
 import type { ReleaseCheck, Service, ServiceProgress, StoredStack } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
@@ -63,10 +63,19 @@ export function applyVerdict(
   if (Verdict.State === 'pending') return { next: explained, hasPassed: false };
 
   const { Service: name, Message, TaskID } = Verdict.Regression;
-  const reason = `The stack was not rolled back, because the new version of ${name} has served requests, and may have changed its data.`;
+  const reason = explainNoRollback(Services, name);
   const note = latestRecord(stack).RollbackTo === undefined ? reason : `${reason} ${describeManualRollback(stack)}`;
   return {
     next: stopDeployment(explained, { Service: name, Message, ...(TaskID && { TaskID }) }, note),
     hasPassed: false,
   };
+}
+
+/** Says why a release stays in place. If the failing service is unchanged, this also names the likely culprits. */
+function explainNoRollback(services: readonly ServiceProgress[], failing: string): string {
+  const changed = services.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
+  const reason =
+    'The stack was not rolled back, because the release has served requests, and may have changed its data.';
+  if (changed.length === 0 || changed.includes(failing)) return reason;
+  return `${failing} is unchanged, so look for the cause in ${formatList(changed)}. ${reason}`;
 }

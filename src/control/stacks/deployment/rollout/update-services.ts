@@ -7,6 +7,7 @@ import {
   configuredDeadlineMs,
   type DeploymentFailure,
   healthStartPeriodMs,
+  isJob,
   type RevisionService,
   type Service,
   type ServiceProgress,
@@ -243,7 +244,8 @@ export class RolloutStep {
       // cut short.
       const startPeriodMs = TimeoutMs === DEFAULT_TIMEOUT_MS ? healthStartPeriodMs(Spec) : 0;
       const longerDeadlineMs = Math.max(0, (configuredDeadlineMs(Spec) ?? startPeriodMs) - TimeoutMs);
-      return delayMs + monitorMs + longerDeadlineMs;
+      // A job is done when it exits, so it has no monitor period.
+      return (isJob(Spec) ? 0 : delayMs + monitorMs) + longerDeadlineMs;
     });
     return isOverdue(Deployment, this.#state.now, Math.max(...ownWaits) + this.#stopping.graceMs);
   }
