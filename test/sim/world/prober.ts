@@ -1,4 +1,4 @@
-import type { Prober } from '../../../src/agent/index.ts';
+import type { ProbeResult, Prober } from '../../../src/agent/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { Host } from './host.ts';
 
@@ -8,9 +8,13 @@ export const UNREADY_DURATION = ms(8_000);
 /** Creates a prober whose probes succeed, unless a fault has made their task unready. */
 export function simulatedProber(host: Host, now: () => number): Prober {
   return {
-    probe: ({ taskId }) => {
+    probe: ({ taskId, target }) => {
       const isBusy = now() < (host.unreadyUntil.get(taskId) ?? 0);
-      return Promise.resolve(isBusy ? { outcome: 'failure', message: 'busy' } : { outcome: 'success', message: 'ok' });
+      const result: ProbeResult = isBusy
+        ? { outcome: 'failure', message: 'busy' }
+        : { outcome: 'success', message: 'ok' };
+      // The check of a release reads the status, because it also accepts a redirect or status 404.
+      return Promise.resolve(target.protocol === 'http' ? { ...result, status: isBusy ? 503 : 200 } : result);
     },
     release: () => undefined,
   };
