@@ -3,7 +3,8 @@
  *
  * An archive keeps numeric owners, modes, times, symbolic and hard links, devices, holes and extended attributes, which include ACLs
  * and file capabilities. It omits sockets, SELinux labels and the `trusted` attributes, which the jail cannot read. The other
- * `security` attributes, such as those of IMA, are saved but not unpacked, because the jail cannot set them.
+ * `security` attributes, such as those of IMA, are saved but not unpacked, because the jail cannot set them. Neither is
+ * `btrfs.compression`, which only tunes the file system: other file systems reject it, and so does the volume pool.
  */
 import { describeExit, exec, type Jail, jailCommand, streamProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed } from '../errors.ts';
@@ -14,7 +15,7 @@ const COMMON = ['--file=-', '--directory=/volume', '--numeric-owner', '--blockin
 const ATTRIBUTES = ['--xattrs', '--xattrs-include=*', '--xattrs-exclude=security.selinux'];
 const SETTABLE_ATTRIBUTES = [
   '--xattrs',
-  ...['user.*', 'system.*', 'btrfs.*', 'security.capability'].map((names) => `--xattrs-include=${names}`),
+  ...['user.*', 'system.*', 'security.capability'].map((names) => `--xattrs-include=${names}`),
 ];
 /**
  * The longest path that tar can unpack, although it can pack longer ones. This is `PATH_MAX` without the final zero.

@@ -87,7 +87,7 @@ export async function* receive(
   if (!isVerification) await separateHardLinks(directory, signal);
   const args = [
     ...[...COMMON, ...PASS_OPTIONS[pass], '--delete', '--force'],
-    ...['--filter=-x system.*', '--filter=-x security.selinux'],
+    ...['--filter=-x system.*', '--filter=-x security.selinux', '--filter=-x btrfs.*'],
     ...(isVerification ? ['--itemize-changes'] : []),
     ...['--blocking-io', `--rsh=${REMOTE_SHELL}`, 'source:/volume/', '/volume/'],
   ];
