@@ -146,7 +146,11 @@ function findLeaseObstacle(view: View, group: FailoverGroup): FailoverObstacle |
   }
   if (!hasFeatureLevel(view, LEVEL_0_6))
     return { kind: 'final', reason: `${problem}; upgrade all nodes, or add the label ruche.unreachable.action=stop` };
-  const kind = view.get('node', group.nodeId)?.Status.State === 'down' ? 'final' : 'pending';
+  const primary = view.get('node', group.nodeId);
+  // A database exits when its disk fails, and the node cannot store the lease of the next task, so it would never confirm
+  // that. The failover is safe without it, because it then waits until the node has reported that the task has stopped.
+  if (primary?.Status.State === 'ready' && outageOf(primary) !== undefined) return undefined;
+  const kind = primary?.Status.State === 'down' ? 'final' : 'pending';
   return { kind, reason: `${problem}, because its node has not confirmed a lease yet` };
 }
 

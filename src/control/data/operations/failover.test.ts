@@ -111,6 +111,20 @@ describe('a dead pool', () => {
     expect(world.task).toMatchObject({ NodeID: world.standby, Status: { State: 'running' } });
   });
 
+  test('needs no lease that its node cannot store, but then waits for the report of the stop', () => {
+    const world = new FailoverWorld({ managers: 2 });
+    world.addManager();
+    world.run(6);
+    expect(world.obstacle()?.reason).toContain('has not confirmed a lease');
+    world.agents.powerOff(world.primary);
+    world.report(world.primary, { PoolHealth: 'dead' });
+    world.work(120);
+    expect([world.newestOperation.Status.Phase, world.volume.NodeID]).toEqual(['stopping', world.primary]);
+    world.agents.powerOn(world.primary);
+    world.work(10);
+    expect(world.runningOn('db')).toEqual([world.standby]);
+  });
+
   test('stops nothing if no failover can follow', () => {
     const world = new FailoverWorld({ labels: KEEP });
     const { ID } = world.task;
