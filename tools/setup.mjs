@@ -101,7 +101,7 @@ const prerequisites = {
   start: [],
   test: ['start'],
   full: ['start', 'test'],
-  vm: ['start', 'test'],
+  vm: ['start', 'test', 'full'],
   bench: ['start', 'test'],
 };
 

@@ -271,19 +271,26 @@ async function runVmTests(): Promise<void> {
   else if (await buildBundle()) {
     execFileSync(process.execPath, ['tools/setup.mjs', '--for', 'vm'], { stdio: 'inherit' });
     for (const platform of (process.env.DEBIAN_SUITE ?? 'bookworm,trixie,arm64').split(',')) {
-      const file = platform === 'arm64' ? 'test/vm/arm64.test.ts' : 'test/vm/scenario.test.ts';
-      const { name, command } = vitest(`vm-${platform}`, 'test/vm/vitest.config.ts', [file], 'verbose');
-      await runStep({
-        name,
-        command: sandboxed(workDirectory, command),
-        env: { DEBIAN_SUITE: platform },
-        platform,
-        deadlineMinutes: VM_DEADLINE_MINUTES,
-        showsOutput: true,
-      });
+      const tests = platform === 'arm64' ? ['arm64'] : ['scenario', 'disk-failure'];
+      for (const test of tests.filter((each) => each === (process.env.VM_TEST ?? each)))
+        await runVmTest(test, platform);
     }
   }
   await checkForLeaks();
+}
+
+/** Runs one file of `test/vm`. Each has its own sandbox, because the guests have fixed names and addresses. */
+async function runVmTest(test: string, platform: string): Promise<void> {
+  const file = `test/vm/${test}.test.ts`;
+  const { name, command } = vitest(`vm-${platform}-${test}`, 'test/vm/vitest.config.ts', [file], 'verbose');
+  await runStep({
+    name,
+    command: sandboxed(workDirectory, command),
+    env: { DEBIAN_SUITE: platform },
+    platform,
+    deadlineMinutes: VM_DEADLINE_MINUTES,
+    showsOutput: true,
+  });
 }
 
 async function buildBundle(): Promise<boolean> {

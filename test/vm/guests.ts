@@ -4,6 +4,7 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
 import { run, succeed, succeedOnline, waitFor } from '../support/command.ts';
 import { buildPackages } from '../support/machines/machines.ts';
@@ -13,6 +14,9 @@ export const STEP_TIMEOUT_MS = 10 * 60_000;
 export const CACHE = resolve('node_modules/.cache/ruche-vm');
 export const GATEWAY = 254;
 const guests = new Map<number, ChildProcess>();
+
+const dataDiskOf = (directory: string, index: number) => join(directory, `vm${index}-data.img`);
+const monitorOf = (directory: string, index: number) => join(directory, `vm${index}-monitor.sock`);
 
 /** Returns the address of the guest `vm1`, `vm2` and so on. */
 export const address = (index: number) => `198.18.0.${index}`;
@@ -75,9 +79,18 @@ export async function writePackageDisk(directory: string, versions: readonly str
   await succeed('mke2fs', ['-q', '-t', 'ext4', '-d', files, join(directory, 'packages.img')], options);
 }
 
-/** Creates a guest with its own copy of the image, and starts it. */
-export async function createGuest(directory: string, image: string, index: number): Promise<void> {
+/**
+ * Creates a guest with its own copy of the image, and starts it. With `hasDataDisk`, its `/dev/vdc` is an empty ext4
+ * file system.
+ */
+export async function createGuest(
+  directory: string,
+  image: string,
+  index: number,
+  { hasDataDisk = false } = {},
+): Promise<void> {
   const name = `vm${index}`;
+  if (hasDataDisk) await succeed('mke2fs', ['-q', '-t', 'ext4', dataDiskOf(directory, index), '16G']);
   await succeed('ip', ['-batch', '-'], { input: `tuntap add ${name} mode tap\nlink set ${name} up master lan\n` });
   await succeed('cp', ['--sparse=always', `${image}/disk.img`, `${directory}/${name}.img`], {
     timeoutMs: STEP_TIMEOUT_MS,
@@ -98,6 +111,7 @@ export async function boot(directory: string, image: string, index: number): Pro
     `systemd.hostname=${name} ip=${address(index)}::${address(GATEWAY)}:255.255.255.0::eth0:none`,
     `systemd.set_credential="ssh.authorized_keys.root:${key}"`,
   ];
+  const dataDisk = dataDiskOf(directory, index);
   const qemu = spawn(
     'qemu-system-x86_64',
     [
@@ -107,6 +121,8 @@ export async function boot(directory: string, image: string, index: number): Pro
       ...['-kernel', `${image}/vmlinuz`, '-initrd', `${image}/initrd.img`, '-append', kernelArguments.join(' ')],
       ...['-drive', `file=${directory}/${name}.img,format=raw,if=virtio,cache=unsafe`],
       ...['-drive', `file=${directory}/packages.img,format=raw,if=virtio,readonly=on`],
+      ...(existsSync(dataDisk) ? ['-drive', `id=data,file=${dataDisk},format=raw,if=virtio,cache=unsafe`] : []),
+      ...['-monitor', `unix:${monitorOf(directory, index)},server=on,wait=off`],
       ...['-nic', `tap,ifname=${name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0${index}`],
       ...['-chardev', `file,id=console,path=${CACHE}/${name}.log,append=on`, '-serial', 'chardev:console'],
     ],
@@ -135,6 +151,19 @@ export async function cutPower(index: number): Promise<void> {
   if (!qemu?.kill('SIGKILL')) throw new Error(`vm${index} is not running`);
   await once(qemu, 'exit');
   await run('ssh', ['-O', 'exit', address(index)]);
+}
+
+/** Makes each later read and write of a guest's data disk fail with an I/O error. The device stays attached. */
+export async function breakDataDisk(directory: string, index: number): Promise<void> {
+  const monitor = connect(monitorOf(directory, index));
+  monitor.write('drive_del data\n');
+  let output = '';
+  for await (const chunk of monitor) {
+    output += chunk;
+    // The monitor prints its prompt before and after the command.
+    if (output.split('(qemu)').length > 2) return;
+  }
+  throw new Error(`the monitor of vm${index} has closed its connection: ${output}`);
 }
 
 /** Ends all guests. They share this process's error output, so vitest cannot exit while they run. */

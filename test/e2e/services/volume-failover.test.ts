@@ -387,4 +387,27 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
       await succeed('chattr', ['-i', poolFile]);
     }
   });
+
+  test('continues on its standby after a disk failure', async () => {
+    const standby = await waitUntilProtected();
+    const failed = primary;
+    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS }).not.toMatch(/would not fail over|no working standby/);
+    const poolFile = join(hostPaths(swarm.lab, { name: failed }).state, 'pool.img');
+    await succeed('chattr', ['+i', poolFile]);
+    const failedAt = Date.now();
+    try {
+      await expect
+        .poll(async () => (await history()).at(-1), { timeout: OPERATION_TIMEOUT_MS })
+        .toMatchObject({ Kind: 'standby', Source: failed, Target: standby });
+      // Until its pool turns read-only, the failed node can still acknowledge writes to its page cache.
+      const decidedAt = Date.now();
+      for (const client of clients) {
+        const { acknowledgedAt } = await writeAfter(client, decidedAt);
+        console.log(`disk failure: ${client.name} resumed after ${acknowledgedAt - failedAt} ms`);
+        await client.read();
+      }
+    } finally {
+      await succeed('chattr', ['-i', poolFile]);
+    }
+  });
 });
