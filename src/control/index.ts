@@ -136,6 +136,7 @@ export {
   whenFenced,
 } from './data/operations/index.ts';
 export {
+  type ComparisonPlan,
   type FailoverGroup,
   failoverGroupsOn,
   findStandbyGroup,

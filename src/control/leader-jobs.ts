@@ -15,6 +15,7 @@ import {
   type Retirement,
   retirementJob,
   type StandbyIo,
+  standbyComparisonJob,
   standbyImageJob,
   standbySyncJob,
 } from './data/standby/index.ts';
@@ -110,6 +111,7 @@ function volumeJobs({
     copyReviewJob(reviewCopies),
     standbySyncJob(standby),
     standbyImageJob(standby),
+    standbyComparisonJob(standby),
     retirementJob(retire),
     previewRemovalJob(previews),
   ];

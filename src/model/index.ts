@@ -986,6 +986,7 @@ export {
   isStandbyHolder,
   type StandbyAssignment,
   type StandbyCopy,
+  type StandbyDifference,
   type StandbyEntry,
   type StandbyInventory,
   type StandbyResponse,

@@ -108,7 +108,7 @@ export async function openNodeVolumes(
   });
   const users = new TaskUsers(node.engine, node.volumes);
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
-  const standby = new StandbyHost({ pool, snapshots, host, clock, stateDirectory });
+  const standby = new StandbyHost({ pool, snapshots, host, clock, random, stateDirectory });
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
     if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);

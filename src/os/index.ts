@@ -115,7 +115,14 @@ export type { LinkKind, NetlinkRequest, NewLink } from './syscalls/netlink-reque
 export { NAMESPACE_DIRECTORY } from './syscalls/network-namespaces.ts';
 export { type FilterInstruction, NativeSocket, type SocketOptions } from './syscalls/socket.ts';
 export { Terminal } from './syscalls/terminal.ts';
-export { findInodeFlags, openInNetwork, readAttribute, readGenerations, sampleExtents } from './syscalls/thread.ts';
+export {
+  findInodeFlags,
+  findNextExtent,
+  openInNetwork,
+  readAttribute,
+  readGenerations,
+  sampleExtents,
+} from './syscalls/thread.ts';
 export { runCommand, TOOL_ENVIRONMENT, TOOL_TIMEOUT_MS } from './tools.ts';
 export {
   createUserNamespace,

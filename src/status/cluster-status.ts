@@ -53,6 +53,7 @@ import { primaryProblems } from './services/primary.ts';
 import { crashLoopOf, misplacementOf, probeProblemOf, serviceProblems } from './services/problems.ts';
 import { splitDataWarnings } from './split-data.ts';
 import { previewWarnings, shortenedHistoryWarnings, stackProblems, variableWarnings } from './stacks.ts';
+import { comparisonWarnings } from './standby-comparisons.ts';
 import { assessStandbys, standbyWarnings } from './standbys.ts';
 import { statusProblems } from './status-problems.ts';
 import { stoppingTaskWarnings } from './stopping-tasks.ts';
@@ -147,6 +148,7 @@ export function* assessCluster(
       ...withCode('data', conversionFindings(view, permissions)),
       ...withCode('data', failoverFindings(protection)),
       ...withCode('standby', standbyWarnings(view, standbys)),
+      ...withCode('standby', comparisonWarnings(protection, standbys)),
       ...withCode('backup', backups.problems),
       ...withCode('data', backups.notes),
       ...withCode('data', recoveryNotes(view, permissions, failingOver)),

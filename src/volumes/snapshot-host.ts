@@ -116,12 +116,18 @@ export class SnapshotHost {
 
   /**
    * Takes snapshots that show all volumes of a group at one instant, and returns them in the group's order. It needs no manager. If the
-   * reason is `automatic` and no volume has changed, it pauses nothing, and returns the previous snapshots.
+   * reason is `automatic` and no volume has changed, it pauses nothing, and returns the previous snapshots, unless
+   * `needsNew` is set.
    *
    * @throws {RucheError} `volume-operation-refused` for a volume outside the pool, or `volume-operation-failed` or
    *   `volume-operation-nested-subvolume`, which also become a problem of the pool.
    */
-  take(group: SnapshotGroup, reason: SnapshotReason, signal: AbortSignal): Promise<LocalSnapshot[]> {
+  take(
+    group: SnapshotGroup,
+    reason: SnapshotReason,
+    signal: AbortSignal,
+    { needsNew = false } = {},
+  ): Promise<LocalSnapshot[]> {
     const { projects, clock } = this.#options;
     const names = group.volumes.map(({ volume }) => volume.Name);
     // Pausing the containers is not enough, because the daemon itself writes to a volume when it updates the files
@@ -130,7 +136,8 @@ export class SnapshotHost {
       const members = await Array.fromAsync(group.volumes, (entry) => this.#locate(entry, signal));
       try {
         for (const member of members) await this.#saveProjectState(member, signal);
-        const renewed = reason === 'automatic' ? await this.#renew(members, group.retentionMs) : undefined;
+        const mayRenew = reason === 'automatic' && !needsNew;
+        const renewed = mayRenew ? await this.#renew(members, group.retentionMs) : undefined;
         const snapshots = renewed ?? (await retryRaces(() => this.#create(members, reason, group.retentionMs, signal)));
         for (const { subvolume } of members) this.#store.failures.delete(subvolume);
         return snapshots;
@@ -316,6 +323,6 @@ async function readProjectState(subvolume: string | undefined): Promise<Buffer> 
 
 function toReport(snapshot: LocalSnapshot): ReportedSnapshot {
   const { subvolume: _path, holds: _holds, isFormerStandby: _former, trashStart: _start, ...rest } = snapshot;
-  const { ancestry: _ancestry, ...reported } = rest;
+  const { ancestry: _ancestry, isSuspect: _suspect, difference: _difference, ...reported } = rest;
   return reported;
 }

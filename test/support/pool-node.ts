@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { expect } from 'vitest';
 import { systemEnvironment } from '../../src/daemon/system.ts';
+import type { StandbyInventory } from '../../src/model/index.ts';
 import { resultOf, StandbyHost, VolumePool } from '../../src/volumes/index.ts';
 import { runTool } from '../../src/volumes/pool/btrfs.ts';
 import { keepWithoutEngine } from './pool-copies.ts';
@@ -37,13 +38,21 @@ export async function createPoolNode(cleanup: AsyncDisposableStack) {
     snapshots: { take: unused },
     host: { marks, findSwapObstacle: async () => undefined, requireStopped: unused },
     clock,
+    random,
     stateDirectory,
   });
   const pathOf = (id: string) =>
     pool.snapshots.pathOf(pool.snapshots.list().find((each) => each.id === id) ?? unused());
+  const describe = async () => {
+    const request = { operation: 'standby-describe', recordIds: [volume.recordId] } as const;
+    return (await resultOf(host.run(request, Readable.from([]), never))) as StandbyInventory;
+  };
   let received = 0;
+  let comparisons = 0;
   return {
     root,
+    stateDirectory,
+    describe,
     pool,
     host,
     pathOf,
@@ -59,6 +68,13 @@ export async function createPoolNode(cleanup: AsyncDisposableStack) {
     receive(id: string, stream: Buffer | AsyncIterable<Buffer>, parentId?: string, sizeBytes = 0) {
       const request = { volume, id, takenAt: ++received, sizeBytes, ...(parentId && { parentId }) };
       return resultOf(host.run({ operation: 'standby-receive', ...request }, Readable.from(stream), never));
+    },
+    listChecksums: (id: string) => buffer(host.run({ operation: 'standby-checksums', id }, Readable.from([]), never)),
+    /** Compares a snapshot with the primary's listing, and returns the difference that this node then reports. */
+    async compare(id: string, listing: Buffer) {
+      const request = { recordId: volume.recordId, id, comparedAt: ++comparisons };
+      await resultOf(host.run({ operation: 'standby-compare', ...request }, Readable.from(listing), never));
+      return (await describe()).differences?.[0];
     },
     commit(snapshotId: string, afterSequence: number) {
       const request = { volumes: [{ ...volume, snapshotId }], afterSequence, confirmedAt: 1 };

@@ -24,6 +24,10 @@ export interface StandbyAssignment {
   readonly StartError?: string;
   /** The earlier standbys that were replaced for a `StartError`, since the last one that had none. */
   readonly RejectedNodeIDs?: readonly NodeId[];
+  /** The store time at which the last comparison of the copy with the original has finished. */
+  readonly ComparedAt?: Instant;
+  /** Why several comparisons in a row could not finish. */
+  readonly ComparisonError?: string;
   readonly Failover?: FailoverDecision;
 }
 
@@ -75,6 +79,17 @@ export interface StandbyEntry {
   readonly confirmedAt: Instant;
 }
 
+/** A standby's snapshot that has differed from the primary's. Nobody knows which of the two is damaged. */
+export interface StandbyDifference {
+  readonly recordId: string;
+  /** The standby's version, in its trash. */
+  readonly snapshotId: string;
+  /** The quoted path of the first file that differs, in printable ASCII. */
+  readonly file: string;
+  /** The store time at which the comparison has started. */
+  readonly comparedAt: Instant;
+}
+
 /** What a node has of some volumes. */
 export interface StandbyInventory {
   /** The number of the last sync that the node has completed, for any volume. */
@@ -84,6 +99,8 @@ export interface StandbyInventory {
   readonly snapshotIds: readonly string[];
   /** What on the node would prevent the promotion of a copy, such as a container that uses a volume of that name. */
   readonly obstacles?: ReadonlyArray<{ readonly recordId: string; readonly reason: string }>;
+  /** The newest difference of each volume, for as long as the node has its version. */
+  readonly differences?: readonly StandbyDifference[];
 }
 
 /** How a node has responded to a manager's request for its inventory. */

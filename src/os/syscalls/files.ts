@@ -12,6 +12,9 @@ const LOCK_RETRY_MS = 20;
 const MAX_ATTRIBUTE_BYTES = 4096;
 const MAX_DEVICE_MAJOR = 0xfff;
 const MAX_DEVICE_MINOR = 0xfffff;
+/** FS_IOC_FIEMAP and its structure with room for one extent, from linux/fiemap.h. */
+const FIEMAP = 0xc020660bn;
+const FIEMAP_FIELDS = { start: 0, length: 8, mappedCount: 20, extentCount: 24, extentStart: 32, end: 88 } as const;
 
 /**
  * Takes an exclusive lock on an open file or directory. Returns false if another open file holds it. The lock is released when this
@@ -40,6 +43,20 @@ export function readAttributeSync(fd: number, name: string): string | undefined 
   const result = tryCall('getxattr', `/proc/self/fd/${fd}`, name, value, BigInt(value.length));
   if (result === -constants.errno.ENODATA || result === -constants.errno.ENOTSUP) return undefined;
   return value.toString('latin1', 0, check('getxattr', result));
+}
+
+/**
+ * Returns the start of the first extent of an open file that ends after `offset`, or `undefined` if only a hole follows.
+ * Both are in bytes. Only for helpers, because it can block.
+ */
+export function findNextExtentSync(fd: number, offset: number): number | undefined {
+  const map = Buffer.alloc(FIEMAP_FIELDS.end);
+  map.writeBigUInt64LE(BigInt(offset), FIEMAP_FIELDS.start);
+  map.writeBigUInt64LE(2n ** 64n - 1n, FIEMAP_FIELDS.length);
+  map.writeUInt32LE(1, FIEMAP_FIELDS.extentCount);
+  call('ioctl', fd, FIEMAP, map);
+  if (map.readUInt32LE(FIEMAP_FIELDS.mappedCount) === 0) return undefined;
+  return Number(map.readBigUInt64LE(FIEMAP_FIELDS.extentStart));
 }
 
 interface SpecialFile {

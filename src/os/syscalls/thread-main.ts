@@ -4,7 +4,7 @@ import { closeSync, openSync } from 'node:fs';
 import { serveRequests } from '../helper-supervisor.ts';
 import { ifExists } from '../processes.ts';
 import { findInodeFlagsSync, readGenerationsSync, sampleExtentsSync } from './btrfs.ts';
-import { readAttributeSync } from './files.ts';
+import { findNextExtentSync, readAttributeSync } from './files.ts';
 import { asSystemCallError, call } from './native.ts';
 import { applyRequests, assignNamespaceIds, linksNotUp } from './netlink-operations.ts';
 import { inNetwork } from './network-namespaces.ts';
@@ -17,6 +17,7 @@ const operations = {
   linksNotUp,
   assignNamespaceIds,
   readAttribute: readAttributeSync,
+  findNextExtent: findNextExtentSync,
   readGenerations: readGenerationsSync,
   sampleExtents: sampleExtentsSync,
   findInodeFlags: findInodeFlagsSync,

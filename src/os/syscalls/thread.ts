@@ -58,6 +58,11 @@ export function readAttribute(fd: number, name: string): Promise<string | undefi
   return callOnThread('disk', 'readAttribute', fd, name);
 }
 
+/** Returns the start of the first extent of an open file that ends after `offset`, or `undefined` if only a hole follows. */
+export function findNextExtent(fd: number, offset: number): Promise<number | undefined> {
+  return callOnThread('disk', 'findNextExtent', fd, offset);
+}
+
 /** Returns the generations of a btrfs subvolume, as of the last commit. */
 export function readGenerations(subvolume: string): Promise<Generations> {
   return callOnThread('disk', 'readGenerations', subvolume);

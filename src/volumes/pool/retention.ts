@@ -5,7 +5,7 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Store time
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
-import { type AncestryPosition, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
+import { type AncestryPosition, type ReportedSnapshot, type StandbyDifference, TRASH_MS } from '../../model/index.ts';
 import type { TrashStart } from '../host/marks.ts';
 
 export interface LocalSnapshot extends ReportedSnapshot {
@@ -18,6 +18,13 @@ export interface LocalSnapshot extends ReportedSnapshot {
   readonly ancestry?: readonly AncestryPosition[];
   /** The snapshot was received in a sync, and the node has since stopped being the standby of its volume. */
   readonly isFormerStandby?: true;
+  /**
+   * A comparison has found that this node's data of the volume differs from the primary's. The snapshot may share the
+   * damaged blocks, so it is not used as the parent of a stream.
+   */
+  readonly isSuspect?: true;
+  /** The snapshot is in the trash because it has this node's version of data that has differed. */
+  readonly difference?: Pick<StandbyDifference, 'file' | 'comparedAt'>;
   readonly trashStart?: TrashStart;
   /** Who needs the snapshot, such as a standby or an operation. With a hold, neither its age nor a lack of space deletes it. */
   readonly holds: readonly string[];

@@ -1,14 +1,11 @@
 import { constants, open } from 'node:fs/promises';
 import { errorCode } from '../../os/index.ts';
+import { allocateAligned } from './direct-io.ts';
 
 const BLOCK_BYTES = 4096;
 /** The errors that show a failed disk. After one, btrfs turns read-only. A lack of space or of file descriptors is not among them. */
 const DISK_ERRORS: readonly unknown[] = ['EIO', 'EROFS', 'ENXIO', 'ENODEV', 'EUCLEAN'];
 
-/** The project's type definitions have no browser globals. */
-declare const WebAssembly: { Memory: new (pages: { initial: number; maximum: number }) => { buffer: ArrayBuffer } };
-
-/** Direct I/O needs memory that starts at a page boundary, which Node.js guarantees only for WebAssembly. */
 let alignedBlock: Uint8Array | undefined;
 
 /**
@@ -19,7 +16,7 @@ let alignedBlock: Uint8Array | undefined;
  */
 export async function hasTestWriteFailed(path: string): Promise<boolean> {
   try {
-    alignedBlock ??= new Uint8Array(new WebAssembly.Memory({ initial: 1, maximum: 1 }).buffer, 0, BLOCK_BYTES);
+    alignedBlock ??= allocateAligned(BLOCK_BYTES);
     await using file = await open(path, constants.O_WRONLY | constants.O_CREAT | constants.O_DIRECT, 0o600);
     await file.write(alignedBlock, 0, BLOCK_BYTES, 0);
     return false;

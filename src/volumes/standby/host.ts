@@ -7,26 +7,33 @@
 import { addAbortListener } from 'node:events';
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, Semaphore, unreachable, wallTime } from '../../base/index.ts';
-import { STACK_LABEL, type StandbyInventory, standbyHolder } from '../../model/index.ts';
+import { type Clock, type Random, Semaphore, unreachable, wallTime } from '../../base/index.ts';
+import { STACK_LABEL, type StandbyDifference, type StandbyInventory, standbyHolder } from '../../model/index.ts';
 import { readIfExists, replaceFile } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { SPACE_CHECK_MS } from '../host/space.ts';
 import type { VolumeHost } from '../host/volume-host.ts';
+import { quoteFileName } from '../pool/btrfs.ts';
 import { dataOf } from '../pool/pooled-data.ts';
 import { intoTrash, type LocalSnapshot, outOfTrash } from '../pool/retention.ts';
+import { newSnapshotId } from '../pool/snapshot-store.ts';
 import { sendSnapshot } from '../pool/streams.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import { requireSafeLayout, type SnapshotHost } from '../snapshot-host.ts';
 import { counted, watchWhile } from '../streams.ts';
-import type { OperationStream, StandbyRequest, StreamRequest } from '../transport/operations.ts';
+import type { ComparisonRequest, OperationStream, StandbyRequest, StreamRequest } from '../transport/operations.ts';
+import { SnapshotComparer } from './comparison.ts';
 import { type LedgerState, StandbyLedger } from './ledger.ts';
+
+/** How often a comparison checks that the pool can still afford to keep its snapshot. */
+const COMPARISON_SPACE_CHECK_MS = 1_000;
 
 export interface StandbyHostOptions {
   readonly pool: VolumePool;
   readonly snapshots: Pick<SnapshotHost, 'take'>;
   readonly host: Pick<VolumeHost, 'marks' | 'requireStopped' | 'findSwapObstacle'>;
   readonly clock: Clock;
+  readonly random: Random;
   readonly stateDirectory: string;
 }
 
@@ -34,6 +41,7 @@ export interface StandbyHostOptions {
 export class StandbyHost {
   readonly #options: StandbyHostOptions;
   readonly #ledger: StandbyLedger;
+  readonly #comparer: SnapshotComparer;
   /**
    * A lock for each volume that receives a stream. A canceled stream can still be finishing when the next one arrives.
    */
@@ -67,11 +75,13 @@ export class StandbyHost {
         pool.snapshots.change(id, (snapshot) =>
           isTrashed ? intoTrash(snapshot, wallTime(options.clock)) : outOfTrash(snapshot),
         ),
+      markSuspect: (id: string) => pool.snapshots.change(id, (snapshot) => ({ ...snapshot, isSuspect: true })),
       areRelated: async (a: LocalSnapshot, b: LocalSnapshot) =>
         (await lineageOf(pool, a)) === (await lineageOf(pool, b)),
     };
     this.#options = options;
     this.#ledger = new StandbyLedger(storage, host.marks);
+    this.#comparer = new SnapshotComparer(options.clock);
   }
 
   /** Runs a manager's request. They are documented in `transport/transport.ts`. */
@@ -81,18 +91,20 @@ export class StandbyHost {
         return await this.#describe(request.recordIds, signal);
       case 'standby-take': {
         for (const name of request.stoppedVolumes ?? []) await this.#options.host.requireStopped(name, signal);
-        const take = () => this.#options.snapshots.take(request.snapshots, 'automatic', signal);
+        const needsNew = request.needsNew === true;
+        const take = () => this.#options.snapshots.take(request.snapshots, 'automatic', signal, { needsNew });
         return await this.#ledger.take(request, take, signal);
       }
       case 'standby-prove':
         return void (await this.#ledger.prove(request, signal));
       case 'standby-send':
         return yield* this.#send(request.id, request.parentId, signal);
-      case 'standby-receive': {
-        const { recordId } = request.volume;
-        const lock = this.#receiving.getOrInsertComputed(recordId, () => new Semaphore(1));
-        return await lock.run(() => this.#receive(request, input, signal), signal);
-      }
+      case 'standby-receive':
+        return await this.#streamLock(request.volume.recordId).run(() => this.#receive(request, input, signal), signal);
+      case 'standby-checksums':
+        return yield* this.#listChecksums(request.id, signal);
+      case 'standby-compare':
+        return await this.#compare(request, input, signal);
       case 'standby-commit':
         return await this.#ledger.commit(request, signal);
       default:
@@ -116,6 +128,65 @@ export class StandbyHost {
     return obstacles.length === 0 ? inventory : { ...inventory, obstacles };
   }
 
+  #streamLock(recordId: string): Semaphore {
+    return this.#receiving.getOrInsertComputed(recordId, () => new Semaphore(1));
+  }
+
+  async *#listChecksums(id: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    using snapshot = await this.#openForComparison(id, signal);
+    yield* this.#comparer.list(snapshot.directory, snapshot.signal);
+  }
+
+  async #compare(request: ComparisonRequest, listing: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const { recordId, id, comparedAt } = request;
+    using snapshot = await this.#openForComparison(id, signal);
+    const path = await this.#comparer.findDifference(snapshot.directory, listing, snapshot.signal);
+    if (path === undefined) return;
+    const file = quoteFileName(path).replaceAll(/[^ -~]/gu, '?');
+    // Wait for a stream that is arriving, because its snapshot inherits the difference from its parent.
+    await this.#streamLock(recordId).run(async () => {
+      await this.#keepInTrash(recordId, { file, comparedAt }, signal);
+      await this.#ledger.noteDifference(recordId, signal);
+    }, signal);
+  }
+
+  /**
+   * Puts a snapshot of the current copy into the trash. It has a new ID, because the primary's version has the ID of the
+   * copy, and an export or a restore would choose that one.
+   */
+  async #keepInTrash(
+    recordId: string,
+    difference: Omit<StandbyDifference, 'recordId' | 'snapshotId'>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { pool, clock, random } = this.#options;
+    const [entry] = (await this.#ledger.describe([recordId], signal)).entries;
+    const copy = pool.listSnapshots().find(({ id }) => id === entry?.snapshotId);
+    if (copy === undefined) throw refused('this node no longer has the copy that it has compared');
+    using source = await pool.snapshots.open(copy.id);
+    const identity = { id: newSnapshotId(random), subvolume: source.path, holds: [], difference };
+    const kept = intoTrash({ ...copy, ...identity }, wallTime(clock));
+    const { takenAt, unchangedUntil, expiresAt } = kept;
+    await pool.snapshots.take(
+      [kept],
+      (work) => work(signal).then(() => ({ takenAt, unchangedUntil, expiresAt })),
+      signal,
+    );
+  }
+
+  /**
+   * Holds a snapshot for a comparison, which can take hours. The snapshot keeps all data that is overwritten meanwhile,
+   * so the result's signal aborts, and the hold is released, when the pool runs short of space.
+   */
+  async #openForComparison(id: string, signal: AbortSignal) {
+    const { pool, clock } = this.#options;
+    const held = new DisposableStack();
+    const { path } = held.use(await pool.snapshots.open(id));
+    const watch = held.use(watchWhile(clock, COMPARISON_SPACE_CHECK_MS, () => pool.measureSpareSpace(0), signal));
+    held.use(addAbortListener(watch.signal, () => held.dispose()));
+    return { directory: dataOf(path), signal: watch.signal, [Symbol.dispose]: () => held.dispose() };
+  }
+
   async *#send(id: string, parentId: string | undefined, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const store = this.#options.pool.snapshots;
     using held = new DisposableStack();
@@ -129,7 +200,7 @@ export class StandbyHost {
   async #receive(request: StreamRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     const { pool } = this.#options;
     const { volume, id, parentId } = request;
-    await this.#ledger.admit(volume, signal);
+    await this.#ledger.admit(request, signal);
     // A failed attempt may have left a record with this ID.
     await pool.snapshots.sweep();
     // The primary chooses both IDs, so they must not name the snapshots of another volume.

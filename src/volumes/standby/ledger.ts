@@ -11,6 +11,7 @@ import {
   describeVolumeProblem,
   isStandbyHolder,
   MAX_ADOPTED_GENERATION,
+  type StandbyDifference,
   type StandbyEntry,
   type StandbyInventory,
   type StandbyVolume,
@@ -23,6 +24,7 @@ import type {
   CommitRequest,
   CommitResponse,
   ProofRequest,
+  StreamRequest,
   SyncSnapshot,
   TakeRequest,
 } from '../transport/operations.ts';
@@ -48,6 +50,7 @@ export interface LedgerStorage {
   setHold(id: string, holder: string, isHeld: boolean): Promise<void>;
   /** Moves a snapshot into the trash, or takes it out again. */
   setTrashed(id: string, isTrashed: boolean): Promise<void>;
+  markSuspect(id: string): Promise<void>;
   /** Reports whether two snapshots descend from the same subvolume. */
   areRelated(a: LocalSnapshot, b: LocalSnapshot): Promise<boolean>;
 }
@@ -143,10 +146,27 @@ export class StandbyLedger {
   /**
    * Runs on the standby, before a stream is read.
    *
-   * @throws {RucheError} `volume-operation-refused` if a later generation has fenced that of the volume.
+   * @throws {RucheError} `volume-operation-refused` if a later generation has fenced that of the volume, or if the
+   *   parent differs from the primary's.
    */
-  admit(volume: StandbyVolume, signal: AbortSignal): Promise<void> {
-    return this.#lock.run(async () => this.#requireNotFenced(await this.#read(), volume, signal), signal);
+  admit({ volume, parentId }: Pick<StreamRequest, 'volume' | 'parentId'>, signal: AbortSignal): Promise<void> {
+    return this.#lock.run(async () => {
+      await this.#requireNotFenced(await this.#read(), volume, signal);
+      const parent = this.#snapshotsOf(volume.recordId).find(({ id }) => id === parentId);
+      if (parent?.isSuspect) throw refused(`snapshot ${parentId} differs from the original`);
+    }, signal);
+  }
+
+  /**
+   * Runs on the standby, when a comparison has found a difference. No stream of that volume may be in progress.
+   *
+   * Later syncs have built on the compared snapshot, so this marks all snapshots of the volume. None of them is a parent
+   * from now on, which makes the next stream a full one. The copy stays usable until that has arrived.
+   */
+  noteDifference(recordId: string, signal: AbortSignal): Promise<void> {
+    return this.#lock.run(async () => {
+      for (const { id } of this.#snapshotsOf(recordId).filter(isAvailable)) await this.#storage.markSuspect(id);
+    }, signal);
   }
 
   /** Holds a snapshot that has arrived. It replaces one from an interrupted sync, but never the complete copy. */
@@ -222,11 +242,20 @@ export class StandbyLedger {
       );
       return usable.sort((a, b) => isHeld(b) - isHeld(a) || b.takenAt - a.takenAt).slice(0, MAX_OFFERED_SNAPSHOTS);
     });
+    const differences = recordIds.flatMap((recordId) => this.#newestDifference(recordId) ?? []);
     return {
       sequence,
       entries: entries.filter(({ recordId }) => recordIds.includes(recordId)),
-      snapshotIds: offered.map(({ id }) => id),
+      snapshotIds: offered.flatMap(({ id, isSuspect }) => (isSuspect ? [] : id)),
+      ...(differences.length > 0 && { differences }),
     };
+  }
+
+  #newestDifference(recordId: string): StandbyDifference | undefined {
+    const differences = this.#snapshotsOf(recordId).flatMap(({ id, difference }) =>
+      difference === undefined ? [] : { recordId, snapshotId: id, ...difference },
+    );
+    return differences.sort((a, b) => b.comparedAt - a.comparedAt)[0];
   }
 
   async #hasNewerOriginal({ recordId, generation }: StandbyEntry, signal: AbortSignal): Promise<boolean> {

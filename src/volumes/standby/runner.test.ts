@@ -35,6 +35,9 @@ class FakeNode {
         this.snapshots.set(id, { ...(this.snapshots.get(id) ?? expect.unreachable()), holds: isHeld ? [holder] : [] });
       },
       setTrashed: async (id) => void this.trashed.push(id),
+      markSuspect: async (id) => {
+        this.snapshots.set(id, { ...(this.snapshots.get(id) ?? expect.unreachable()), isSuspect: true });
+      },
       areRelated: async () => this.isRelated,
     },
     new VolumeMarks({
@@ -110,13 +113,14 @@ function start() {
     async relaySnapshot({ from, to }, { volume, id, parentId }) {
       const stream = parentId === undefined ? id : `${id} from ${parentId}`;
       const snapshot = nodeOf(from).snapshots.get(id) ?? expect.unreachable();
-      await nodeOf(to).ledger.admit(volume, never);
+      await nodeOf(to).ledger.admit({ volume, ...(parentId && { parentId }) }, never);
       streams.push(stream);
       await hooks.onStream(stream);
       nodeOf(to).snapshots.set(id, { ...snapshot, holds: [], isReceived: true });
       await nodeOf(to).ledger.noteArrival(volume, id, never);
     },
     commitStandby: (id, request) => nodeOf(id).ledger.commit(request, never),
+    compareSnapshot: () => expect.unreachable(),
     measureSnapshot: async () => 1,
     cloneSnapshot: () => expect.unreachable(),
     retire: () => expect.unreachable(),

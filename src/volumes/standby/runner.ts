@@ -5,7 +5,7 @@
  * A group is a set of services that must run on one node, with their volumes there.
  */
 import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
-import type { StandbyIo, SyncPlan } from '../../control/index.ts';
+import type { ComparisonPlan, StandbyIo, SyncPlan } from '../../control/index.ts';
 import {
   copyHolderOf,
   findCompleteCopy,
@@ -57,6 +57,7 @@ export type StandbyTransport = Pick<
   | 'takeForStandby'
   | 'relaySnapshot'
   | 'commitStandby'
+  | 'compareSnapshot'
   | 'measureSnapshot'
   | 'cloneSnapshot'
   | 'prepare'
@@ -132,6 +133,28 @@ export class StandbyRunner implements StandbyIo {
     return (await Promise.allSettled(proofs)).every(({ status }) => status === 'fulfilled');
   }
 
+  /**
+   * Compares the standby's copy of each volume with the same snapshot on the primary. Syncs continue meanwhile, and the
+   * next one replaces a copy that differs.
+   */
+  async compare(plan: ComparisonPlan, signal: AbortSignal): Promise<void> {
+    const { manager, transport } = this.#options;
+    for (const recordId of plan.recordIds) {
+      // Ask just before each volume, because both nodes keep only the snapshots of the last syncs.
+      const inventory = await this.#call('asking the standby', CALL_TIMEOUT_MS, signal, (inner) =>
+        transport.describeStandby(plan.to, [recordId], inner),
+      );
+      const copy = inventory.entries.find((entry) => entry.recordId === recordId);
+      if (copy === undefined) throw failed('the standby has no copy to compare');
+      if (awaitsReplacement(inventory)) continue;
+      await transport.compareSnapshot(
+        plan,
+        { recordId, id: copy.snapshotId, comparedAt: manager().storeNow() },
+        signal,
+      );
+    }
+  }
+
   async prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
     const { manager, transport } = this.#options;
     for (const template of templates) await transport.prepare(nodeId, previewOf(manager().view(), template), signal);
@@ -150,7 +173,8 @@ export class StandbyRunner implements StandbyIo {
     // Ask for a proof of ancestry only when all nodes run 0.6. A manager of version 0.5 would reject the report of a
     // volume that has diverged.
     const proof = hasFeatureLevel(manager().view(), LEVEL_0_6) && { copies: known.entries };
-    const request = { ...contents, ...proof, offeredIds: known.snapshotIds };
+    const replacement = awaitsReplacement(known) && { needsNew: true as const };
+    const request = { ...contents, ...proof, ...replacement, offeredIds: known.snapshotIds };
     const taken = await this.#call('taking the snapshots', FLUSH_TIMEOUT_MS, signal, (inner) =>
       transport.takeForStandby(plan.from, request, inner),
     );
@@ -220,4 +244,9 @@ export class StandbyRunner implements StandbyIo {
   ): Promise<T> {
     return withTimeout(this.#options.clock, { what, timeoutMs, signal }, work);
   }
+}
+
+/** Reports whether a standby has stopped offering its own copy as a parent, because that differs from the original. */
+function awaitsReplacement({ entries, snapshotIds }: StandbyInventory): boolean {
+  return entries.some(({ snapshotId }) => !snapshotIds.includes(snapshotId));
 }

@@ -165,6 +165,16 @@ export interface TakeRequest {
   readonly copies?: readonly StandbyEntry[];
   /** The node refuses if a container that can write to one of these volumes is running. */
   readonly stoppedVolumes?: readonly string[];
+  /** The standby's copy must be replaced, so an idle volume needs a new snapshot too. */
+  readonly needsNew?: true;
+}
+
+/** Names a snapshot that a primary and its standby both have. */
+export interface ComparisonRequest {
+  readonly recordId: string;
+  readonly id: string;
+  /** The current store time. */
+  readonly comparedAt: number;
 }
 
 export interface ProofRequest {
@@ -204,6 +214,8 @@ export type StandbyRequest =
   | ({ readonly operation: 'standby-prove' } & ProofRequest)
   | { readonly operation: 'standby-send'; readonly id: string; readonly parentId?: string }
   | ({ readonly operation: 'standby-receive' } & StreamRequest)
+  | { readonly operation: 'standby-checksums'; readonly id: string }
+  | ({ readonly operation: 'standby-compare' } & ComparisonRequest)
   | ({ readonly operation: 'standby-commit' } & CommitRequest);
 
 export function isStandbyRequest(request: NodeRequest): request is StandbyRequest {
@@ -330,6 +342,12 @@ export type SyncSnapshot = Type.Static<typeof syncSnapshotSchema>;
 
 /** The reason is shown to users, so it must be one line of printable characters. */
 const obstacleSchema = Type.Object({ recordId: text, reason: Type.String({ pattern: '^[ -~]{1,1000}$' }) });
+const differenceSchema = Type.Object({
+  recordId: text,
+  snapshotId: snapshotIdSchema,
+  file: Type.String({ pattern: '^[ -~]{1,1000}$' }),
+  comparedAt: wallTimeSchema,
+});
 const inventorySchema = Type.Object({
   sequence: counterSchema,
   entries: Type.Array(
@@ -345,6 +363,7 @@ const inventorySchema = Type.Object({
   ),
   snapshotIds: Type.Array(snapshotIdSchema, { maxItems: MAX_LISTED_SNAPSHOTS }),
   obstacles: Type.Optional(Type.Array(obstacleSchema, { maxItems: MAX_LISTED_VOLUMES })),
+  differences: Type.Optional(Type.Array(differenceSchema, { maxItems: MAX_LISTED_VOLUMES })),
 });
 
 /** The result of each operation that has one. */

@@ -50,6 +50,7 @@ import {
   type AdoptionRequest,
   type CommitRequest,
   type CommitResponse,
+  type ComparisonRequest,
   type LoadRequest,
   type NodeRequest,
   type NodeVolume,
@@ -329,6 +330,16 @@ export class VolumeTransport {
     const { id, parentId } = request;
     const stream = this.#call(from, { operation: 'standby-send', id, ...(parentId && { parentId }) }, signal);
     await resultOf(this.#call(to, { operation: 'standby-receive', ...request }, signal, counted(stream, onBytes)));
+  }
+
+  /** Relays the checksums of a snapshot from a primary to its standby. The standby's inventory then has any difference. */
+  async compareSnapshot(
+    { from, to }: { readonly from: NodeId; readonly to: NodeId },
+    request: ComparisonRequest,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const listing = this.#call(from, { operation: 'standby-checksums', id: request.id }, signal);
+    await resultOf(this.#call(to, { operation: 'standby-compare', ...request }, signal, listing));
   }
 
   /** Completes a sync: the standby makes the received snapshots its complete copy, in one durable write. */

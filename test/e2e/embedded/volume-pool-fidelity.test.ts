@@ -1,15 +1,21 @@
 /** Whatever an application creates in its volume arrives on the standby, or the error names it. It uses two real pools. */
 import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { systemEnvironment } from '../../../src/daemon/system.ts';
 import { execOutput, TOOL_ENVIRONMENT } from '../../../src/os/index.ts';
 import { pack, unpack } from '../../../src/volumes/host/archive.ts';
+import * as rsync from '../../../src/volumes/host/rsync.ts';
+import { SnapshotComparer } from '../../../src/volumes/standby/comparison.ts';
 import { requiresBtrfs } from '../../support/backups.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { createPoolNode } from '../../support/pool-node.ts';
 import { DELETE_SOCKETS, DESCRIBE_TREE, randomChanges } from '../../support/random-tree.ts';
 
 const MIB = 1024 ** 2;
+const { clock } = systemEnvironment();
 const never = new AbortController().signal;
 /** To search for more failures, set RUCHE_TREE_SEEDS to a larger number. */
 const SEEDS = Array.from({ length: Number(process.env.RUCHE_TREE_SEEDS ?? 3) }, (_, seed) => seed);
@@ -37,12 +43,27 @@ async function createVolume() {
   return {
     run: (script: string) => runIn(live, script),
     describeCopy: () => runIn(copy(), DESCRIBE_TREE),
+    /** Runs the comparison that looks for damaged data, and returns the path that it reports. */
+    findDifference(): Promise<string | undefined> {
+      const original = join(primary.pathOf(copyId ?? expect.unreachable()), 'data');
+      const listing = new SnapshotComparer(clock).list(original, never);
+      return new SnapshotComparer(clock).findDifference(join(copy(), 'data'), listing, never);
+    },
     /** Unpacks an archive of the copy, as the restore of a backup does, and runs a script in the result. */
     async runInRestored(script: string): Promise<string> {
       const restored = await standby.pool.createSubvolume();
       await mkdir(join(restored, 'data'));
       await unpack(join(restored, 'data'), pack(join(copy(), 'data'), never), never);
       return await runIn(restored, script);
+    },
+    /** Copies the volume with rsync, as a move does, and runs a script in the result. */
+    async runInMoved(script: string): Promise<string> {
+      const moved = await standby.pool.createSubvolume();
+      await mkdir(join(moved, 'data'));
+      const toSender = new PassThrough();
+      const sent = rsync.send(join(live, 'data'), 'final', toSender, never);
+      await pipeline(rsync.receive(join(moved, 'data'), 'final', sent, never), toSender);
+      return await runIn(moved, script);
     },
     usedBytesOfCopy: async (name: string) => (await stat(join(copy(), 'data', name))).blocks * 512,
     /** Returns the size of the stream. As in a real sync, a full one follows an error, but only an expected one. */
@@ -81,12 +102,21 @@ describe("a standby's copy", requiresBtrfs, () => {
         await volume.sync(failover > 0 ? CLONE_ERROR : undefined);
         expect(await volume.describeCopy()).toBe(original);
       }
+      expect(await volume.findDifference()).toBeUndefined();
       await volume.failOver();
       expect(await volume.run(DESCRIBE_TREE)).toBe(original);
     }
     // A backup has everything but the sockets.
     const withoutSockets = await volume.run(`${DELETE_SOCKETS}\n${DESCRIBE_TREE}`);
     expect(await volume.runInRestored(DESCRIBE_TREE)).toBe(withoutSockets);
+  });
+
+  test('a file that has inherited "chattr +c" can be synced, restored and moved', async () => {
+    const volume = await createVolume();
+    await volume.run('mkdir logs; chattr +c logs; echo line > logs/today');
+    await volume.sync();
+    expect(await volume.runInRestored('cat logs/today')).toBe('line\n');
+    expect(await volume.runInMoved('cat logs/today')).toBe('line\n');
   });
 
   test('keeps the holes of a sparse file, and their zeros are not sent', async () => {

@@ -103,6 +103,7 @@ export class HostVolumes {
       listSnapshots: () => [...this.pool.snapshots.values()],
       setHold: async (...request) => this.pool.setHold(...request),
       setTrashed: (...request) => this.pool.setTrashed(...request),
+      markSuspect: (id) => this.pool.change(id, (snapshot) => ({ ...snapshot, isSuspect: true })),
       areRelated: async () => true,
     },
     this.marks,

@@ -6,6 +6,7 @@ import type { HostVolumes } from './host-volumes.ts';
 
 const MAX_STREAM_MS = { full: 12_000, incremental: 1_500 };
 const REJECTION_PROBABILITY = 0.1;
+const DIFFERENCE_PROBABILITY = 0.2;
 
 /** Runs some work on a node. It can fail before or after that. */
 export type CallVolumes = <T>(
@@ -34,7 +35,9 @@ export function simulatedStandbyTransport(
     takeForStandby: (nodeId, { snapshots, stoppedVolumes = [], ...request }, signal) =>
       call(nodeId, signal, (data, isInUse) => {
         if (stoppedVolumes.some(isInUse)) throw failure('a container still uses the volume');
-        return data.standby.take(request, async () => data.takeIfChanged(snapshots), signal);
+        const take = async () =>
+          request.needsNew ? data.takeSnapshots(snapshots, 'automatic') : data.takeIfChanged(snapshots);
+        return data.standby.take(request, take, signal);
       }),
     cloneSnapshot: (nodeId, id, { operationId, volume }, signal) =>
       call(nodeId, signal, (data) => {
@@ -45,7 +48,7 @@ export function simulatedStandbyTransport(
         return receipt;
       }),
     async relaySnapshot({ from, to }, { volume, id, parentId }, _onBytes, signal) {
-      await call(to, signal, (data) => data.standby.admit(volume, signal));
+      await call(to, signal, (data) => data.standby.admit({ volume, ...(parentId && { parentId }) }, signal));
       const snapshot = await call(from, signal, (data) => {
         data.pool.requireIo('read');
         return data.pool.require(id);
@@ -76,6 +79,16 @@ export function simulatedStandbyTransport(
         const remove = async () => void (isPooled && data.delete(current.Name));
         return data.marks.retire(current, { save, remove }, signal);
       }),
+    async compareSnapshot({ from, to }, { recordId, id }, signal) {
+      for (const nodeId of [from, to])
+        await call(nodeId, signal, ({ pool }) => {
+          pool.requireIo('read');
+          pool.require(id);
+        });
+      await sleep(clock, 1 + random.below(MAX_STREAM_MS.full), signal);
+      if (withProbability(random, DIFFERENCE_PROBABILITY))
+        await call(to, signal, ({ standby }) => standby.noteDifference(recordId, signal));
+    },
     commitStandby: (nodeId, request, signal) => call(nodeId, signal, (data) => data.standby.commit(request, signal)),
     measureSnapshot: (nodeId, _id, signal) => call(nodeId, signal, () => 1),
     prepare: (nodeId, _task, signal) => call(nodeId, signal, () => undefined),

@@ -16,7 +16,7 @@ export {
   standbyNodeOf,
   templatesOfStandby,
 } from './group.ts';
-export { type StandbyIo, standbyImageJob, standbySyncJob } from './jobs.ts';
+export { type ComparisonPlan, type StandbyIo, standbyComparisonJob, standbyImageJob, standbySyncJob } from './jobs.ts';
 export { declinesFailover, hasManagersForLeases, leaseLoop } from './lease-loop.ts';
 export { fitsOnStandby, standbyLoop } from './loop.ts';
 export { type Outage, outageOf, poolHealthOf } from './outage.ts';

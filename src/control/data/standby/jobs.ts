@@ -30,6 +30,7 @@ import {
   standbyNodeOf,
   templatesOfGroup,
 } from './group.ts';
+import { poolHealthOf } from './outage.ts';
 
 /**
  * The time limit of one sync. It is long because a first copy can take hours; a transfer that makes no progress is
@@ -56,13 +57,24 @@ const PULL_INTERVAL_MS = 30 * 60_000;
  */
 const PULL_TIMEOUT_MS = 70 * 60_000;
 
-/** The I/O of the standby jobs. Both methods are idempotent. */
+/** The time from the end of one comparison of a copy with its original to the start of the next one. */
+const COMPARISON_INTERVAL_MS = 24 * 3_600_000;
+/** The time limit of a comparison. At the rate of the nodes, it is enough for about 5 TiB. */
+const COMPARISON_TIMEOUT_MS = 7 * 24 * 3_600_000;
+
+export interface ComparisonPlan extends Pick<SyncPlan, 'from' | 'to'> {
+  readonly recordIds: readonly string[];
+}
+
+/** The I/O of the standby jobs. All methods are idempotent. */
 export interface StandbyIo {
   /**
    * Resolves when the standby durably has every write from before the call. It rejects with the code `standby-failed`
    * if the standby could not store the sync.
    */
   sync(plan: SyncPlan, signal: AbortSignal): Promise<unknown>;
+  /** Compares the standby's copy with the original. The standby itself keeps and reports a difference. */
+  compare(plan: ComparisonPlan, signal: AbortSignal): Promise<void>;
   /** Pulls the images of future tasks on a node. It rejects if the node could not start one of these tasks. */
   prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void>;
 }
@@ -71,7 +83,7 @@ export interface StandbyIo {
  * Creates the job that syncs each standby at its interval. It writes to the store only after the first copy, and when
  * syncs start or stop failing.
  */
-export function standbySyncJob(io: StandbyIo): LeaderJob<SyncPlan> {
+export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan> {
   return {
     name: 'standby-syncs',
     timeoutMs: SYNC_TIMEOUT_MS,
@@ -126,7 +138,9 @@ function nextSyncAt({ nodeId, intervalMs }: StandbyGroup, lastEndAt: Instant): I
  * Creates the job that pulls each group's images on its standby. It is separate from the sync job, so that a release
  * with a new image does not interrupt a first copy.
  */
-export function standbyImageJob(io: StandbyIo): LeaderJob<{ nodeId: NodeId; templates: TaskTemplate[] }> {
+export function standbyImageJob(
+  io: Pick<StandbyIo, 'prepare'>,
+): LeaderJob<{ nodeId: NodeId; templates: TaskTemplate[] }> {
   return {
     name: 'standby-images',
     timeoutMs: PULL_TIMEOUT_MS,
@@ -150,6 +164,50 @@ export function standbyImageJob(io: StandbyIo): LeaderJob<{ nodeId: NodeId; temp
       return changeAssignment(view, id, context, (stored) => ({ ...stored, StartError: storedError(outcome.error) }));
     },
   };
+}
+
+/**
+ * Creates the job that compares each standby's copy with the original: after the first copy, and then once a day. The
+ * time is stored, so that an election does not make all nodes read their data again.
+ */
+export function standbyComparisonJob(io: Pick<StandbyIo, 'compare'>): LeaderJob<ComparisonPlan> {
+  return {
+    name: 'standby-comparisons',
+    timeoutMs: COMPARISON_TIMEOUT_MS,
+    backoff: { initialMs: 60_000, maxMs: 3_600_000 },
+    concurrency: 16,
+    keys,
+    changedKeys,
+    input(view, id) {
+      const group = hasFeatureLevel(view, LEVEL_0_6) ? groupOfKey(view, id) : undefined;
+      const plan = group?.records.every((record) => hasWorkingCopy(view, record)) && planSync(view, group);
+      if (!plan) return undefined;
+      const { from, to, volumes } = plan;
+      // Leave a failing disk to the move or the failover that saves its data.
+      if ([from, to].some((nodeId) => poolHealthOf(view.get('node', nodeId)) !== undefined)) return undefined;
+      return { from, to, recordIds: volumes.map(({ recordId }) => recordId) };
+    },
+    dueAt(view, id) {
+      const comparedAt = view.get('volumeRecord', id)?.Standby?.ComparedAt;
+      return comparedAt === undefined ? 0 : comparedAt + COMPARISON_INTERVAL_MS;
+    },
+    perform: (plan, signal) => io.compare(plan, signal),
+    record(view, id, outcome, context) {
+      if (outcome.kind === 'succeeded')
+        return changeAssignment(view, id, context, ({ ComparisonError: _error, ...rest }) => ({
+          ...rest,
+          ComparedAt: context.now,
+        }));
+      if (outcome.failures !== REPORTED_FAILURES) return undefined;
+      const ComparisonError = storedError(outcome.error);
+      return changeAssignment(view, id, context, (stored) => ({ ...stored, ComparisonError }));
+    },
+  };
+}
+
+function hasWorkingCopy(view: View, record: VolumeRecord): boolean {
+  const { HasCopy = false, PassError } = record.Standby ?? {};
+  return HasCopy && PassError === undefined && !isBeingReplaced(view, record);
 }
 
 function groupOfKey(view: View, id: string): StandbyGroup | undefined {

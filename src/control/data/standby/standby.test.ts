@@ -16,6 +16,7 @@ import {
 import {
   findStandbyGroup,
   retirementJob,
+  standbyComparisonJob,
   standbyImageJob,
   standbyReport,
   standbySyncJob,
@@ -26,7 +27,7 @@ const STANDBY = { 'ruche.volume.standby': '10s' };
 const volume = (Source: string): Mount => ({ Type: 'volume', Source, Target: `/${Source}` });
 const hostPath: Mount = { Type: 'bind', Source: '/srv/files', Target: '/files' };
 const unused = () => expect.unreachable();
-const syncs = standbySyncJob({ sync: unused, prepare: unused });
+const syncs = standbySyncJob({ sync: unused });
 
 function specOf(
   Name: string,
@@ -449,7 +450,7 @@ test('replaces a standby that cannot start the tasks, but never with one that ha
   const other = addNode();
   const failToPrepare = () => {
     const outcome = { kind: 'failed', error: new Error('no such path'), failures: 3 } as const;
-    const job = standbyImageJob({ sync: unused, prepare: unused });
+    const job = standbyImageJob({ prepare: unused });
     world.apply([job.record(world.view, record().ID, outcome, context()) ?? unused()]);
     world.run(340);
   };
@@ -457,4 +458,25 @@ test('replaces a standby that cannot start the tasks, but never with one that ha
   expect(record().Standby).toEqual({ NodeID: other, FormerNodeID: standby, RejectedNodeIDs: [standby] });
   failToPrepare();
   expect(record().Standby).toMatchObject({ NodeID: other, StartError: 'no such path' });
+});
+
+test('compares a copy at once and then daily, but not while its primary is down', () => {
+  const { world, primary, standby, context, record } = startProtected();
+  const job = standbyComparisonJob({ compare: unused });
+  const { ID } = record();
+  expect(job.input(world.view, ID)).toEqual({ from: primary, to: standby, recordIds: [ID] });
+  expect(job.dueAt(world.view, ID, undefined)).toBe(0);
+
+  const failure = { kind: 'failed', error: new Error('the pool is full'), failures: 3 } as const;
+  world.apply([job.record(world.view, ID, failure, context()) ?? unused()]);
+  world.run(20);
+  expect(record().Standby?.ComparisonError).toBe('the pool is full');
+  const finishedAt = world.clock.now();
+  world.apply([job.record(world.view, ID, { kind: 'succeeded', result: undefined }, context()) ?? unused()]);
+  world.run(20);
+  expect(record().Standby?.ComparisonError).toBeUndefined();
+  expect(job.dueAt(world.view, ID, undefined)).toBe(finishedAt + 24 * 3_600_000);
+
+  world.setState(primary, 'down');
+  expect(job.input(world.view, ID)).toBeUndefined();
 });
