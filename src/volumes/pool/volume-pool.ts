@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { mkdir, readdir } from 'node:fs/promises';
+import { access, constants, mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
 import { measureDisk, undefinedIfNotFound } from '../../os/index.ts';
@@ -263,7 +263,13 @@ export class VolumePool {
     }
   }
 
-  /** Writes all data that is dirty at the time of the call. Concurrent callers share the work. */
+  /**
+   * Writes all data that is dirty at the time of the call. Concurrent callers share the work.
+   *
+   * @throws {RucheError} `volume-operation-failed` if the pool is read-only. After a failed commit, btrfs turns read-only,
+   *   and `sync` then succeeds without writing anything. A volume with uncommitted writes would look unchanged, and a
+   *   sync would confirm a standby's copy that lacks them.
+   */
   async flush(): Promise<void> {
     const start = () => {
       this.#nextFlush = undefined;
@@ -273,6 +279,9 @@ export class VolumePool {
     // Wait for the next flush, because the one in progress may have begun before the caller's data was written.
     this.#nextFlush ??= this.#flushing.then(start, start);
     await this.#nextFlush;
+    await access(this.#mountPoint, constants.W_OK).catch((error: unknown) => {
+      throw failed(`the volume pool cannot be written to: ${messageOf(error)}`);
+    });
   }
 
   /** Creates an empty subvolume, or a writable clone of the snapshot at a path. Returns its path. */

@@ -86,6 +86,18 @@ describe("the streams of a standby's pool", requiresBtrfs, () => {
     expect(await describeCopy(a, 's4')).toBe(await describeCopy(b, 's4'));
   });
 
+  test('a flush keeps failing after a failed commit, which makes a changed volume look unchanged', async () => {
+    await using own = new AsyncDisposableStack();
+    const { pool, stateDirectory, take } = await createPoolNode(own);
+    const subvolume = await pool.createSubvolume();
+    await take('s1', subvolume);
+    await writeFile(join(subvolume, 'order'), 'acknowledged');
+    // The loop device reports an I/O error for each write to an immutable file.
+    await runTool('chattr', ['+i', join(stateDirectory, 'pool.img')]);
+    await expect(pool.flush()).rejects.toThrow();
+    await expect(pool.flush()).rejects.toThrow('cannot be written to');
+  });
+
   describe('a crafted stream', () => {
     const start = (id: string): StreamCommand[] => [
       ['subvol', { path: id, uuid: randomBytes(16), ctransid: 1 }],
