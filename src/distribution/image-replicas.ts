@@ -78,12 +78,12 @@ export class ImageReplicas {
   }
 
   store(): Promise<ReplicaStore> {
-    const { directory, hasSpace, log, onChange } = this.#options;
+    const { directory, clock, hasSpace, log, onChange } = this.#options;
     const onDamaged = (digest: string) => {
       log.warn({ digest }, 'deleted a damaged blob from the copies of images');
       onChange();
     };
-    this.#store ??= ReplicaStore.open({ directory, hasSpace, onDamaged }).catch((error: unknown) => {
+    this.#store ??= ReplicaStore.open({ directory, clock, hasSpace, onDamaged }).catch((error: unknown) => {
       this.#store = undefined;
       throw error;
     });
@@ -152,19 +152,19 @@ export class ImageReplicas {
 
   /** Returns the source that reads this node's copy. It yields no blob of another image. */
   source(id: string): ImageSource {
-    const open = () => this.store();
+    const open = async (digest = id) => {
+      const store = await this.store();
+      // The ID of an image is the digest of its configuration.
+      const isOwnBlob = digest === id || (await store.layersOf(id))?.some((layer) => layer === digest);
+      if (!isOwnBlob) throw imageError('image-unknown', { name: id });
+      return store.source(id);
+    };
     return {
-      async sizes(signal) {
-        const store = await open();
-        return await store.source(id).sizes(signal);
-      },
+      sizes: async (signal) => (await open()).sizes(signal),
       async *read(digest, signal) {
-        const store = await open();
-        // The ID of an image is the digest of its configuration.
-        const isOwnBlob = digest === id || (await store.layersOf(id))?.includes(digest);
-        if (!isOwnBlob) throw imageError('image-unknown', { name: id });
-        yield* store.source(id).read(digest, signal);
+        yield* (await open(digest)).read(digest, signal);
       },
+      verifiedFile: async (digest, signal) => (await open(digest)).verifiedFile(digest, signal),
     };
   }
 
@@ -206,7 +206,10 @@ export class ImageReplicas {
     if (image === undefined) return false;
     const store = await this.store();
     const save = (isPresent: (diffId: string) => boolean) => toBuffers(layers.saveLayers(id, isPresent, signal));
-    const addImage = () => store.addArchive(parseDigest(id, 'the image ID'), save, signal);
+    const engineStore = layers.store;
+    const localFiles =
+      engineStore && ((isPresent: (diffId: string) => boolean) => engineStore.layerFiles(id, isPresent, signal));
+    const addImage = () => store.addArchive(parseDigest(id, 'the image ID'), save, signal, localFiles);
     // Images with the same base are exported one at a time, so that only the first archive has their shared layers.
     await this.#exportsByBase.withLock(image.baseLayer ?? id, signal, () => this.#exporting.run(addImage, signal));
     log.info({ image: id }, 'stored a copy of an image from the engine');

@@ -248,6 +248,7 @@ test.each([
   expect(blobs.size).toBe(0);
   const empty = await ReplicaStore.open({
     directory: join(root, 'x'),
+    clock,
     hasSpace: async () => true,
     onDamaged: () => undefined,
   });

@@ -1,6 +1,14 @@
 import { type Clock, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
 import type { Engine, ImageArchives, ImageLayers, OnCopyProgress } from '../engine/index.ts';
-import { type ImageSource, loadableImage, parseDigest, readContents } from '../images/index.ts';
+import {
+  type BlobInfo,
+  type ImageContents,
+  type ImageSource,
+  loadableImage,
+  parseDigest,
+  readContents,
+  totalSize,
+} from '../images/index.ts';
 import { localImageIds } from '../model/index.ts';
 import { replicationError } from '../replication/index.ts';
 import { type CallerInfo, imageBlob, imageSizes, type Peers } from '../rpc/index.ts';
@@ -60,17 +68,37 @@ export interface LayerLoader {
  * @returns The ID by which the engine knows the image.
  */
 export async function loadLayers(
-  { engine, archives, layers, log, onProgress }: LayerLoader,
+  loader: LayerLoader,
   source: ImageSource,
   image: string,
   signal: AbortSignal,
 ): Promise<string> {
+  const { engine, layers, log, onProgress } = loader;
   const contents = await readContents(source, parseDigest(image, 'the image ID'), signal);
-  const { archive, manifestDigest } = loadableImage(source, contents, signal);
+  const { manifestDigest } = loadableImage(source, contents, signal);
   const find = async () => (await engine.findImage(image, signal)) ?? (await engine.findImage(manifestDigest, signal));
   const loaded = await find();
   if (loaded !== undefined) return loaded.id;
 
+  const fetched =
+    layers.store === undefined
+      ? await loadAsArchive(loader, source, contents, signal)
+      : await layers.store.receive({ source, contents, signal, onProgress });
+  const counts = { layers: contents.layers.length, fetchedLayers: fetched.length, fetchedBytes: totalSize(fetched) };
+  log.info({ image, ...counts }, 'fetched image');
+  const found = await find();
+  if (found === undefined) throw distributionError('image-not-loaded', { image });
+  return found.id;
+}
+
+/** Passes an image to an engine that accepts only archives, and returns the layers that it had to read. */
+async function loadAsArchive(
+  { archives, layers, log, onProgress }: LayerLoader,
+  source: ImageSource,
+  contents: ImageContents,
+  signal: AbortSignal,
+): Promise<readonly BlobInfo[]> {
+  const { archive } = loadableImage(source, contents, signal);
   let sourceFailure: { readonly error: unknown } | undefined;
   async function* archiveWithout(existing: ReadonlySet<string>, totalBytes: number): AsyncGenerator<Buffer> {
     let copiedBytes = 0;
@@ -85,28 +113,27 @@ export async function loadLayers(
       throw error;
     }
   }
-  const load = async (existing: ReadonlySet<string>): Promise<void> => {
+  const load = async (existing: ReadonlySet<string>): Promise<readonly BlobInfo[]> => {
     const fetched = contents.layers.filter(({ digest }) => !existing.has(digest));
-    const fetchedBytes = fetched.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     // An engine reports a broken archive in its own words, which hide the cause.
-    await archives.loadImages(archiveWithout(existing, fetchedBytes), signal).catch((error: unknown) => {
+    await archives.loadImages(archiveWithout(existing, totalSize(fetched)), signal).catch((error: unknown) => {
       throw sourceFailure?.error ?? error;
     });
-    log.info({ image, layers: contents.layers.length, fetchedLayers: fetched.length, fetchedBytes }, 'fetched image');
+    return fetched;
   };
   const diffIds = contents.layers.map(({ digest }) => digest);
   const existing = await layers.existingLayers(diffIds, signal);
   try {
-    await load(existing);
+    return await load(existing);
   } catch (error) {
     if (signal.aborted || sourceFailure !== undefined || existing.size === 0 || isDiskFull(error)) throw error;
     // The engine may have removed a layer in the meantime.
-    log.warn({ image, reason: messageOf(error) }, 'failed to load the missing layers of an image; fetching all layers');
-    await load(new Set());
+    log.warn(
+      { image: contents.id, reason: messageOf(error) },
+      'failed to load the missing layers of an image; fetching all layers',
+    );
+    return await load(new Set());
   }
-  const found = await find();
-  if (found === undefined) throw distributionError('image-not-loaded', { image });
-  return found.id;
 }
 
 function isDiskFull(error: unknown): boolean {

@@ -4,7 +4,6 @@ import { type Digest, isDigest, shortId } from './digest.ts';
 import type { ImageConfig } from './documents/image-config.ts';
 import { hostPlatform, type Platform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
 import { imageError } from './errors.ts';
-import { DEFAULT_LAYER_LIMITS } from './layers/limits.ts';
 import { BuildStore } from './operations/build-store.ts';
 import { commitImage } from './operations/commit.ts';
 import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
@@ -24,9 +23,10 @@ import {
 } from './operations/present.ts';
 import { Puller } from './operations/pull.ts';
 import { Pusher, type PushRequest } from './operations/push.ts';
+import { ImageReceiver, type ReceiveRequest } from './operations/receive.ts';
 import { ImageReferences } from './operations/references.ts';
 import { type Removal, type RemoveResult, removeImage } from './operations/remove.ts';
-import { saveImages } from './operations/save.ts';
+import { layerFiles, saveImages } from './operations/save.ts';
 import type { CommitOptions, ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
 import type { PullOptions } from './pull-options.ts';
 import { familiarName, parseReference, withDefaultTag } from './reference.ts';
@@ -34,17 +34,13 @@ import { parseCredentials } from './registry/credentials.ts';
 import { handleLogin, type LoginResponse } from './registry/login.ts';
 import { DEFAULT_TIMEOUTS, type HttpResponse, HttpTransport } from './registry/transport.ts';
 import type { NamedImage, ResolvedImage } from './resolved-image.ts';
+import type { SpooledFile } from './store/blobs.ts';
 import { ContentStore } from './store/content.ts';
+import { syncLayersPeriodically } from './store/unsynced-layers.ts';
 
 /** Opens the image store. Removes incomplete files left by a crash, and drops corrupt images with a warning. */
 export async function openImages(options: ImagesOptions): Promise<Images> {
-  const content = await ContentStore.open(
-    options.directory,
-    options.limits ?? DEFAULT_LAYER_LIMITS,
-    options.log,
-    options.sharedAs,
-  );
-  return new Images(content, options);
+  return new Images(await ContentStore.open(options), options);
 }
 
 /** The local image store. It accepts image names in their short form, and its errors use Docker's wording. */
@@ -55,6 +51,7 @@ export class Images {
   readonly #transport: HttpTransport;
   readonly #puller: Puller;
   readonly #pusher: Pusher;
+  readonly #receiver: ImageReceiver;
   readonly #host: Platform = hostPlatform();
 
   constructor(content: ContentStore, options: ImagesOptions) {
@@ -65,6 +62,7 @@ export class Images {
     const registry = { settings: options.registries, transport: this.#transport, clock: options.clock };
     this.#puller = new Puller(content, registry);
     this.#pusher = new Pusher(content, registry);
+    this.#receiver = new ImageReceiver(content, options.clock);
   }
 
   async resolve(reference: string): Promise<ResolvedImage | undefined> {
@@ -335,6 +333,23 @@ export class Images {
   /** Exports the image with this ID without some of its layers. It emits no event, because no user requested it. */
   saveLayers(id: string, isOmitted: (diffId: string) => boolean, signal: AbortSignal): AsyncIterable<Buffer> {
     return saveImages(this.#content, [id], signal, isOmitted);
+  }
+
+  /** Yields the verified files of an image's uncompressed layers, for another store on this host to link. */
+  layerFiles(id: string, isOmitted: (diffId: string) => boolean, signal: AbortSignal): AsyncIterable<SpooledFile> {
+    return layerFiles(this.#content, id, signal, isOmitted);
+  }
+
+  /** Adds an image without names. It reads only the layers that this store lacks, and resolves with those. */
+  async receive(request: ReceiveRequest): ReturnType<ImageReceiver['receive']> {
+    const received = await this.#receiver.receive(request);
+    this.#emit('load', request.contents.id, request.contents.id);
+    return received;
+  }
+
+  /** Syncs the files of new layers in the background until `signal` aborts. It never rejects. */
+  syncLayersPeriodically(signal: AbortSignal): Promise<void> {
+    return syncLayersPeriodically(this.#content, this.#options, signal);
   }
 
   /** Checks credentials against a registry. `document` is the request body of `POST /auth`. */

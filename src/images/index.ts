@@ -2,7 +2,7 @@
  * The image store and the registry client: pull, push, load, import, commit, tag, list and remove. `dockerfile/` parses Dockerfiles
  * for the embedded engine's builder and for the client.
  *
- * - Every image in the metadata is complete on disk, even after a crash. All other files are removed at startup.
+ * - Every image in the metadata is complete after a crash or a power failure. All other files are removed at startup.
  * - Content is addressed by digest, and every digest is verified before use. Each layer is unpacked once into its own
  *   immutable directory, which all images with that layer share.
  * - No layer entry can escape its directory (`layers/rewrite.ts`). As in Docker, layers keep devices, setuid bits and
@@ -61,7 +61,16 @@ export { familiarName, parseReference, withDefaultTag } from './reference.ts';
 export { selectRegistryAuth } from './registry/credentials.ts';
 export { proxyFromEnvironment, type RegistrySettings } from './registry/settings.ts';
 export { findFilledPaths } from './replicas/filled-paths.ts';
-export { describeImage, type ImageSource, loadableImage, platformOf, readContents } from './replicas/image-source.ts';
+export {
+  type BlobInfo,
+  describeImage,
+  type ImageContents,
+  type ImageSource,
+  loadableImage,
+  platformOf,
+  readContents,
+  totalSize,
+} from './replicas/image-source.ts';
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';
 export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';

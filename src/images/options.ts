@@ -1,25 +1,16 @@
-import type { Clock } from '../base/index.ts';
 import type { ContainerId } from '../model/index.ts';
 import type { RunConfig } from './documents/image-config.ts';
-import type { LayerLimits } from './layers/limits.ts';
 import type { LoadProgress } from './operations/load.ts';
 import type { RegistrySettings } from './registry/settings.ts';
 import type { Timeouts } from './registry/transport.ts';
-import type { ImageLogger } from './store/content.ts';
+import type { ContentOptions } from './store/content.ts';
 
-export interface ImagesOptions {
-  /** The store's directory. It is created if missing, and only its owner can access it. */
-  readonly directory: string;
-  /** A unique name for this daemon among those that share the directory. Absent if the directory is not shared. */
-  readonly sharedAs?: string;
+export interface ImagesOptions extends ContentOptions {
   readonly registries: RegistrySettings;
-  readonly clock: Clock;
-  readonly log: ImageLogger;
   /** Reports whether a container is running. The image of a running container cannot be removed, even with force. */
   readonly isRunning: (container: ContainerId) => boolean;
   /** Receives image events for `docker events`. */
   readonly onEvent?: (event: ImageEvent) => void;
-  readonly limits?: LayerLimits;
   readonly timeouts?: Timeouts;
 }
 

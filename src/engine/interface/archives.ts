@@ -1,3 +1,5 @@
+import type { Images } from '../../images/index.ts';
+
 /** Transfers images between engines as tar archives, in the format of `docker save` and `docker load`. */
 export interface ImageArchives {
   /** Streams the image with the given name or ID. Throws before the first chunk if the image does not exist. */
@@ -12,6 +14,8 @@ export interface ImageLayers {
   existingLayers(diffIds: readonly string[], signal: AbortSignal): Promise<ReadonlySet<string>>;
   /** Like `saveImage`, but the archive may lack the layers for which `isOmitted` returns true. */
   saveLayers(id: string, isOmitted: (diffId: string) => boolean, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The embedded engine's store, which exchanges layers as files. That saves the copies and the hashing of an archive. */
+  readonly store?: Pick<Images, 'receive' | 'layerFiles'>;
 }
 
 /** Returns `sha256:<hex>` if the reference is a full image ID (with or without the prefix), otherwise `undefined`. */

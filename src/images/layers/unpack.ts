@@ -19,6 +19,8 @@ const READ_BYTES = 256 * 1024;
 export interface UnpackOptions {
   readonly limits: LayerLimits;
   readonly signal: AbortSignal;
+  /** The digest of the archive, if the caller has verified it. It is also the diff ID of an uncompressed archive. */
+  readonly verifiedDigest?: Digest | undefined;
   /** Called with the compressed bytes read so far. */
   readonly onBytes?: (sizeBytes: number) => void;
 }
@@ -43,12 +45,16 @@ export async function unpackLayer(archive: string, directory: string, options: U
   const hash = createHash('sha256');
   const info: LayerInfo = { entries: 0, sizeBytes: 0, isOpaque: false };
   let compression: Compression = 'none';
+  const knownDiffId = () => (compression === 'none' ? options.verifiedDigest : undefined);
+  const addToHash = (chunk: Buffer) => {
+    if (knownDiffId() === undefined) hash.update(chunk);
+  };
   const tar = startTar(directory, options.signal);
   const piped = pipeline(
     createReadStream(archive, { highWaterMark: READ_BYTES }),
     (source: AsyncIterable<Buffer>) => reportProgress(source, options.onBytes),
     (source: AsyncIterable<Buffer>) => decompress(source, (found) => (compression = found)),
-    (source: AsyncIterable<Buffer>) => hashAndCheckRatio(source, hash, compressedBytes, options.limits),
+    (source: AsyncIterable<Buffer>) => hashAndCheckRatio(source, addToHash, compressedBytes, options.limits),
     (source: AsyncIterable<Buffer>) => rewriteLayer(source, options.limits, info),
     tar.stdin,
     { signal: options.signal },
@@ -58,7 +64,7 @@ export async function unpackLayer(archive: string, directory: string, options: U
   if (pipeResult.status === 'rejected' && pipeResult.reason instanceof RucheError) throw pipeResult.reason;
   if (exitResult.status === 'rejected') throw exitResult.reason;
   if (pipeResult.status === 'rejected') throw invalidArchive(messageOf(pipeResult.reason), pipeResult.reason);
-  return { ...info, compression, diffId: `sha256:${hash.digest('hex')}` as Digest };
+  return { ...info, compression, diffId: knownDiffId() ?? (`sha256:${hash.digest('hex')}` as Digest) };
 }
 
 async function* reportProgress(
@@ -75,7 +81,7 @@ async function* reportProgress(
 
 async function* hashAndCheckRatio(
   source: AsyncIterable<Buffer>,
-  hash: { update(bytes: Buffer): unknown },
+  addToHash: (chunk: Buffer) => void,
   compressedBytes: number,
   limits: LayerLimits,
 ): AsyncGenerator<Buffer> {
@@ -85,7 +91,7 @@ async function* hashAndCheckRatio(
     if (sizeBytes > limits.ratioThresholdBytes && sizeBytes > compressedBytes * limits.maxRatio) {
       throw imageError('image-layer-too-large', { what: 'bytes per compressed byte', limit: limits.maxRatio });
     }
-    hash.update(chunk);
+    addToHash(chunk);
     yield chunk;
   }
 }

@@ -1,7 +1,7 @@
-import { createReadStream } from 'node:fs';
 import { computeDigest, type Digest } from '../digest.ts';
 import { encodeImageConfig, type ImageConfig } from '../documents/image-config.ts';
 import type { Reference } from '../reference.ts';
+import { hashFile, readChunks } from '../store/blobs.ts';
 import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { requireImage, withNamedImage } from './find.ts';
@@ -35,9 +35,15 @@ export class BuildStore implements Disposable {
     return this.#content.state.layers.has(diffId);
   }
 
-  /** Copies and unpacks a layer archive, and returns its diff ID. Throws if that is not `expected`. */
-  addLayer(path: string, signal: AbortSignal, expected?: Digest): Promise<Digest> {
-    return this.addLayerStream(createReadStream(path), signal, expected);
+  /**
+   * Stores and unpacks a layer archive, and returns its diff ID. Throws if that is not `expected`. The store shares the file if it can,
+   * so the caller may move or delete it afterward, but must not write to it.
+   */
+  async addLayer(path: string, signal: AbortSignal, expected?: Digest): Promise<Digest> {
+    const file = await hashFile(path, signal);
+    this.#lease.pin(file.digest);
+    if (await this.#content.blobs.link(file)) return await this.#unpack(file.digest, signal, expected);
+    return await this.addLayerStream(readChunks(path, signal), signal, expected);
   }
 
   /** Like `addLayer`. The source is read to its end before the layer is unpacked. */
@@ -46,8 +52,11 @@ export class BuildStore implements Disposable {
     const file = await blobs.spool(source, { signal });
     this.#lease.pin(file.digest);
     await blobs.commit(file.path, file.digest, file.sizeBytes);
-    const options = { lease: this.#lease, signal, onBytes: () => undefined };
-    return await this.#content.ensureLayer({ blob: file.digest, diffId: expected }, options);
+    return await this.#unpack(file.digest, signal, expected);
+  }
+
+  #unpack(blob: Digest, signal: AbortSignal, diffId: Digest | undefined): Promise<Digest> {
+    return this.#content.ensureLayer({ blob, diffId }, { lease: this.#lease, signal, onBytes: () => undefined });
   }
 
   /** Returns the directories of unpacked layers, topmost first. */
@@ -61,16 +70,8 @@ export class BuildStore implements Disposable {
     const bytes = typeof image === 'string' ? undefined : encodeImageConfig(image);
     const id = bytes === undefined ? (image as Digest) : computeDigest(bytes);
     this.#lease.pin(id);
-    const change: Parameters<ContentStore['addImage']>[1] = (state) => withNamedImage(state, id, names, taggedAt);
-    // An image that is already stored needs no flush of the file system.
-    let isStored = false;
-    await content.metadata.update((state) => {
-      isStored = state.images.has(id);
-      return isStored ? change(state) : state;
-    });
-    if (isStored) return id;
     if (bytes !== undefined) await content.blobs.put(bytes);
-    await content.addImage(id, change);
+    await content.addImage(id, (state) => withNamedImage(state, id, names, taggedAt));
     return id;
   }
 

@@ -5,7 +5,6 @@ import { buildArchive, dockerSaveArchive, member } from '../../../test/support/i
 import { neverAborted, singleChunk, type TestStore, testStore } from '../../../test/support/images/store.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { Images } from '../images.ts';
-import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
 import { ContentStore } from '../store/content.ts';
 import { ImageReferences } from './references.ts';
 import { removeImage } from './remove.ts';
@@ -120,7 +119,7 @@ describe('remove', () => {
 
   test("reports the size of the deleted files, so that concurrent additions do not skew a prune's total", async () => {
     const small = await importNamed('small:1');
-    const content = await ContentStore.open(store.directory, DEFAULT_LAYER_LIMITS, silentLogger);
+    const content = await ContentStore.open({ directory: store.directory, clock: store.clock, log: silentLogger });
     const { removals, sizeBytes } = await removeImage(content, new ImageReferences(() => false), 'small:1', true);
     expect(removals).toContainEqual({ Deleted: small });
     expect(sizeBytes).toBe('small:1'.length);

@@ -1,9 +1,8 @@
-import { createReadStream } from 'node:fs';
 import type { Digest } from '../digest.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { decompress } from '../layers/decompress.ts';
 import { canonicalName, type Reference } from '../reference.ts';
-import { verifyBlob } from '../store/blobs.ts';
+import type { SpooledFile } from '../store/blobs.ts';
 import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { type ArchiveBlob, type ArchiveImage, writeArchive } from './archive-writer.ts';
@@ -47,6 +46,23 @@ export async function* saveImages(
   }
 }
 
+/** Yields the verified files of an image's uncompressed layers. Each exists at least until the next one is requested. */
+export async function* layerFiles(
+  content: ContentStore,
+  imageRef: string,
+  signal: AbortSignal,
+  isOmitted: (diffId: string) => boolean,
+): AsyncGenerator<SpooledFile> {
+  const lease = content.lease();
+  try {
+    const diffIds = collectImages(content, [imageRef], lease).flatMap(({ id }) => content.config(id).diffIds);
+    const uncompressed = diffIds.filter((diffId) => content.layer(diffId).blob === diffId);
+    for (const diffId of uncompressed) if (!isOmitted(diffId)) yield await content.blobs.verifiedFile(diffId, signal);
+  } finally {
+    lease.release();
+  }
+}
+
 /** Resolves and pins all images synchronously, so that a later removal cannot delete blobs that the archive needs. */
 function collectImages(content: ContentStore, imageRefs: readonly string[], lease: Lease): SavedImage[] {
   const images = new Map<Digest, Reference[]>();
@@ -83,7 +99,6 @@ async function layerBlob(content: ContentStore, diffId: Digest, signal: AbortSig
 }
 
 function storedBlob(content: ContentStore, digest: Digest, mediaType: string, signal: AbortSignal): ArchiveBlob {
-  const path = content.blobs.pathOf(digest);
-  const read = () => verifyBlob(createReadStream(path, { signal }), digest);
+  const read = () => content.blobs.stream(digest, signal);
   return { digest, sizeBytes: content.blobs.sizeOf(digest) ?? 0, mediaType, read };
 }

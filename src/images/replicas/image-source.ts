@@ -8,6 +8,7 @@ import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { platformName } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
 import { type ArchiveImage, encodeManifest, writeArchive } from '../operations/archive-writer.ts';
+import type { SpooledFile } from '../store/blobs.ts';
 
 /** The platform is text from an image, and it is stored in the cluster state and shown to users. */
 const PLATFORM_NAME = /^[\w.-]{1,32}\/[\w.-]{0,32}(\/[\w.-]{1,32})?$/;
@@ -28,6 +29,8 @@ export interface ImageSizes {
 export interface ImageSource {
   sizes(signal: AbortSignal): Promise<ImageSizes>;
   read(digest: Digest, signal: AbortSignal): AsyncIterable<Buffer>;
+  /** Returns the file of a blob, which the source has verified. Only a store on this host has this method. */
+  verifiedFile?(digest: Digest, signal: AbortSignal): Promise<SpooledFile>;
 }
 
 /** An image whose configuration matches its ID. */
@@ -46,7 +49,12 @@ export function platformOf(config: ImageConfig): string {
 }
 
 export function describeImage({ id, platform, layers }: Omit<ImageContents, 'config'>): ImageDescription {
-  return { ID: id, Platform: platform, SizeBytes: layers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
+  return { ID: id, Platform: platform, SizeBytes: totalSize(layers) };
+}
+
+/** Returns the sum of the blobs' sizes, in bytes. */
+export function totalSize(blobs: readonly BlobInfo[]): number {
+  return blobs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
 /** Reads and verifies the configuration of the image `id`, which then vouches for the digests of the layers. */

@@ -1,26 +1,32 @@
-import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { RucheError } from '../../base/index.ts';
+import { type Clock, RucheError } from '../../base/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { imageError, invalidArchive } from '../errors.ts';
 import { decompress } from '../layers/decompress.ts';
 import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
-import { BlobStore, type SpooledFile, verifyBlob } from '../store/blobs.ts';
+import { BlobStore, type SpooledFile } from '../store/blobs.ts';
 import { emptyDirectory } from '../store/files.ts';
 import { createMemoryLock } from '../store/keyed-lock.ts';
 import { Lease, Pins } from '../store/lease.ts';
 import { readTar } from '../tar/reader.ts';
-import { type BlobInfo, type ImageContents, type ImageSource, platformOf, readContents } from './image-source.ts';
+import {
+  type BlobInfo,
+  type ImageContents,
+  type ImageSource,
+  platformOf,
+  readContents,
+  totalSize,
+} from './image-source.ts';
 
-const READ_CHUNK_BYTES = 256 * 1024;
 /** The free space is checked again after this many bytes of a blob. */
 const SPACE_CHECK_BYTES = 8 * 1024 * 1024;
 
 export interface ReplicaStoreOptions {
   readonly directory: string;
+  readonly clock: Pick<Clock, 'now'>;
   /** Reports whether the file system has space to spare. It may also hold the Raft log, which must never run out. */
   readonly hasSpace: () => Promise<boolean>;
   /** Called after a blob was found damaged and was deleted. */
@@ -32,6 +38,7 @@ export interface ReplicaStoreOptions {
  *
  * The store is separate from the engine's, so that it works with every engine and platform, and `docker image prune`
  * cannot delete a copy. It holds configurations and uncompressed layers under their digests, and it never unpacks them.
+ * The embedded engine shares the files of layers with it through hard links, so either store can delete its own name for one.
  * It has no index: an image is present if its configuration and all of the layers that it lists are.
  */
 export class ReplicaStore {
@@ -51,7 +58,7 @@ export class ReplicaStore {
   static async open(options: ReplicaStoreOptions): Promise<ReplicaStore> {
     const temporary = join(options.directory, 'tmp');
     await emptyDirectory(temporary);
-    return new ReplicaStore(options, await BlobStore.open(options.directory, temporary));
+    return new ReplicaStore(options, await BlobStore.open(options.directory, temporary, { clock: options.clock }));
   }
 
   get isEmpty(): boolean {
@@ -93,7 +100,7 @@ export class ReplicaStore {
   }
 
   /** Returns a source that reads one image from this store, and rejects with `image-unknown` if it is not complete. */
-  source(id: string): ImageSource {
+  source(id: string): Required<ImageSource> {
     return {
       sizes: async () => {
         const image = await this.find(id);
@@ -102,6 +109,7 @@ export class ReplicaStore {
         return { configBytes: this.#blobs.sizeOf(image.id) ?? 0, layerBytes };
       },
       read: (digest, signal) => this.#read(digest, signal),
+      verifiedFile: (digest, signal) => this.#verifiedFile(digest, signal),
     };
   }
 
@@ -117,7 +125,7 @@ export class ReplicaStore {
       for (const digest of [id, ...layers.map((layer) => layer.digest)]) lease.pin(digest);
       await this.addConfig(config);
       const missing = layers.filter(({ digest }) => !this.hasBlob(digest));
-      const totalBytes = missing.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      const totalBytes = totalSize(missing);
       let copiedBytes = 0;
       async function* read(digest: Digest): AsyncGenerator<Buffer> {
         for await (const chunk of source.read(digest, signal)) {
@@ -139,11 +147,13 @@ export class ReplicaStore {
    * its files identify them.
    *
    * @param save Streams the archive. It may leave out the layers for which `isPresent` returns true.
+   * @param localFiles Yields verified files of the image's layers on this host. They are linked instead of being read from the archive.
    */
   async addArchive(
     id: Digest,
     save: (isPresent: (diffId: string) => boolean) => AsyncIterable<Buffer>,
     signal: AbortSignal,
+    localFiles?: (isPresent: (diffId: string) => boolean) => AsyncIterable<SpooledFile>,
   ): Promise<void> {
     const files = new Map<Digest, SpooledFile>();
     await this.#withLease(async (lease) => {
@@ -151,6 +161,11 @@ export class ReplicaStore {
         if (isDigest(digest)) lease.pin(digest);
         return this.hasBlob(digest);
       };
+      for await (const file of localFiles?.(isPresent) ?? []) {
+        // A link takes no space now, but it keeps the space in use when the engine removes the image.
+        await this.#requireSpace();
+        await this.#blobs.link(file);
+      }
       try {
         for await (const { header, body } of readTar(save(isPresent))) {
           // Docker 25 and later name the files after their digests, which saves writing the known ones.
@@ -241,21 +256,33 @@ export class ReplicaStore {
     }
   }
 
-  /** A damaged blob is deleted, so that the image is incomplete and is copied again. */
   async *#read(digest: Digest, signal?: AbortSignal): AsyncGenerator<Buffer> {
     if (!this.hasBlob(digest)) throw imageError('image-unknown', { name: digest });
     try {
-      const file = createReadStream(this.#blobs.pathOf(digest), { highWaterMark: READ_CHUNK_BYTES, signal });
-      yield* verifyBlob(file, digest);
+      yield* this.#blobs.stream(digest, signal);
     } catch (error) {
-      const isCorrupt = error instanceof RucheError && error.code === 'image-blob-damaged';
-      if (!isCorrupt && errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EIO') throw error;
-      if (this.hasBlob(digest)) {
-        await this.#remove([digest]);
-        this.#options.onDamaged(digest);
-      }
-      throw imageError('image-copy-damaged', { digest, cause: error });
+      throw await this.#handleReadError(digest, error);
     }
+  }
+
+  async #verifiedFile(digest: Digest, signal: AbortSignal): Promise<SpooledFile> {
+    if (!this.hasBlob(digest)) throw imageError('image-unknown', { name: digest });
+    try {
+      return await this.#blobs.verifiedFile(digest, signal);
+    } catch (error) {
+      throw await this.#handleReadError(digest, error);
+    }
+  }
+
+  /** Deletes a damaged blob, so that the image is incomplete and is copied again. Returns the error to throw. */
+  async #handleReadError(digest: Digest, error: unknown): Promise<unknown> {
+    const isCorrupt = error instanceof RucheError && error.code === 'image-blob-damaged';
+    if (!isCorrupt && errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EIO') return error;
+    if (this.hasBlob(digest)) {
+      await this.#remove([digest]);
+      this.#options.onDamaged(digest);
+    }
+    return imageError('image-copy-damaged', { digest, cause: error });
   }
 
   #remove(digests: readonly Digest[]): Promise<void> {

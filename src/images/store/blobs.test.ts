@@ -7,7 +7,7 @@ import { BlobStore } from './blobs.ts';
 test('keeps a blob that is added again while its removal is in progress', async () => {
   const root = await mkdtemp(join(tmpdir(), 'ruche-blobs-'));
   onTestFinished(() => rm(root, { recursive: true }));
-  const store = await BlobStore.open(root, root, false);
+  const store = await BlobStore.open(root, root);
   const digests = await Promise.all(Array.from({ length: 50 }, (_, index) => store.put(Buffer.of(index))));
   const removal = store.remove(digests);
   expect(store.list()).toEqual([]);

@@ -1,13 +1,30 @@
 import { createHash } from 'node:crypto';
-import { statSync } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { createReadStream, statSync } from 'node:fs';
+import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert, formatBytes, Semaphore } from '../../base/index.ts';
-import { syncDirectory } from '../../os/index.ts';
+import { assert, type Clock, formatBytes, type Instant, Semaphore } from '../../base/index.ts';
+import { errorCode, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 import { explainDiskFull } from './files.ts';
+
+/** Blobs are read sequentially, so large reads reduce the number of system calls. */
+const READ_BYTES = 256 * 1024;
+/**
+ * A blob is not hashed again for this long after it was verified, which covers the steps of one release. The limit exists because a disk
+ * can corrupt a file without changing its modification time.
+ */
+export const VERIFIED_FOR_MS = 600_000;
+/** The errors of link(2) after which a caller can still copy the file, or find out why it is gone. */
+const LINK_FAILURES = ['EXDEV', 'EPERM', 'EMLINK', 'ENOTSUP', 'ENOENT'];
+
+export interface BlobStoreOptions {
+  /** True if other processes also add blobs. */
+  readonly isShared?: boolean;
+  /** Without a clock, every read of a blob verifies it. */
+  readonly clock?: Pick<Clock, 'now'>;
+}
 
 export interface IngestOptions {
   readonly signal: AbortSignal;
@@ -23,25 +40,26 @@ export class BlobStore {
   readonly directory: string;
   readonly #temporary: string;
   readonly #sizes = new Map<Digest, number>();
-  readonly #isShared: boolean;
+  readonly #options: BlobStoreOptions;
+  /** When this process last verified each blob, and the modification time that its file had then. */
+  readonly #verifications = new Map<Digest, { readonly at: Instant; readonly modifiedAtMs: number }>();
   /** Keeps a removal from deleting the file of a blob that was added again. */
   readonly #fileChanges = new Semaphore(1);
   #nextTemporaryId = 0;
 
-  private constructor(directory: string, temporary: string, isShared: boolean) {
+  private constructor(directory: string, temporary: string, options: BlobStoreOptions) {
     this.directory = directory;
     this.#temporary = temporary;
-    this.#isShared = isShared;
+    this.#options = options;
   }
 
   /**
    * Opens the store under `root`.
    *
    * @param temporary An empty directory on the same file system, used only by this process.
-   * @param isShared True if other processes also add blobs.
    */
-  static async open(root: string, temporary: string, isShared = false): Promise<BlobStore> {
-    const store = new BlobStore(join(root, 'blobs', 'sha256'), temporary, isShared);
+  static async open(root: string, temporary: string, options: BlobStoreOptions = {}): Promise<BlobStore> {
+    const store = new BlobStore(join(root, 'blobs', 'sha256'), temporary, options);
     await mkdir(store.directory, { recursive: true, mode: 0o700 });
     for (const name of await readdir(store.directory)) {
       const digest = `sha256:${name}`;
@@ -52,7 +70,7 @@ export class BlobStore {
 
   /** Returns the blob's size in bytes, or undefined if it is not in the store. */
   sizeOf(digest: Digest): number | undefined {
-    return this.#sizes.get(digest) ?? (this.#isShared ? this.#statBlob(digest) : undefined);
+    return this.#sizes.get(digest) ?? (this.#options.isShared ? this.#statBlob(digest) : undefined);
   }
 
   /** Checks the disk for a blob that another process has added. */
@@ -81,6 +99,61 @@ export class BlobStore {
     if (size === undefined) throw invalidDocument(digest, 'it is not in the store');
     if (size > maxBytes) throw invalidDocument(digest, `it is larger than ${formatBytes(maxBytes)}`);
     return await readFile(this.pathOf(digest));
+  }
+
+  /** Reports whether a blob's content has matched its digest within `VERIFIED_FOR_MS`, and has not been written to since. */
+  async isVerified(digest: Digest): Promise<boolean> {
+    const verification = this.#verifications.get(digest);
+    const now = this.#options.clock?.now();
+    if (verification === undefined || now === undefined || now - verification.at >= VERIFIED_FOR_MS) return false;
+    const file = await stat(this.pathOf(digest)).catch(undefinedIfNotFound);
+    return file?.mtimeMs === verification.modifiedAtMs && file.size === this.#sizes.get(digest);
+  }
+
+  /**
+   * Yields the chunks of a blob, and verifies them unless that has happened recently.
+   *
+   * @throws {RucheError} `image-blob-damaged` after the last chunk, if the content no longer has its digest.
+   */
+  async *stream(digest: Digest, signal?: AbortSignal): AsyncGenerator<Buffer> {
+    const path = this.pathOf(digest);
+    if (await this.isVerified(digest)) return yield* readChunks(path, signal);
+    const { mtimeMs } = await stat(path);
+    yield* verifyBlob(readChunks(path, signal), digest);
+    this.#recordVerification(digest, mtimeMs);
+  }
+
+  /**
+   * Returns the file of a blob, for another store to link.
+   *
+   * @throws {RucheError} `image-blob-damaged` if the content no longer has its digest.
+   */
+  async verifiedFile(digest: Digest, signal: AbortSignal): Promise<SpooledFile> {
+    const path = this.pathOf(digest);
+    if (!(await this.isVerified(digest))) for await (const _chunk of this.stream(digest, signal));
+    return { path, digest, sizeBytes: (await stat(path)).size };
+  }
+
+  /**
+   * Adds a verified file as a hard link, so that its content is neither read nor stored again. Nothing may write to the file afterward.
+   *
+   * @returns False if the file cannot be linked, for example because it is on another file system. The caller must then copy it.
+   */
+  async link({ path, digest, sizeBytes }: SpooledFile): Promise<boolean> {
+    const temporary = this.temporaryPath();
+    try {
+      await link(path, temporary);
+    } catch (error) {
+      if (LINK_FAILURES.includes(String(errorCode(error)))) return false;
+      throw explainDiskFull(error, this.directory);
+    }
+    await this.commit(temporary, digest, sizeBytes);
+    return true;
+  }
+
+  #recordVerification(digest: Digest, modifiedAtMs: number): void {
+    const at = this.#options.clock?.now();
+    if (at !== undefined && this.#sizes.has(digest)) this.#verifications.set(digest, { at, modifiedAtMs });
   }
 
   async put(bytes: Uint8Array): Promise<Digest> {
@@ -120,19 +193,26 @@ export class BlobStore {
   /** Moves a complete temporary file into the store. The caller must have verified the digest. */
   async commit(path: string, digest: Digest, sizeBytes: number): Promise<void> {
     if (this.sizeOf(digest) !== undefined) return await rm(path, { force: true });
-    await this.#cleanUpOnError(path, async () => {
+    const { mtimeMs } = await this.#cleanUpOnError(path, async () => {
+      const stats = await stat(path);
       const handle = await open(path, 'r+');
       await handle.sync().finally(() => handle.close());
       await this.#fileChanges.run(() => rename(path, this.pathOf(digest)));
+      // A rename does nothing if both names are links to the same file.
+      await rm(path, { force: true });
       await syncDirectory(this.directory);
+      return stats;
     });
     this.#sizes.set(digest, sizeBytes);
+    this.#recordVerification(digest, mtimeMs);
   }
 
   /** Deletes blobs. Lookups miss them as soon as this is called, and a later commit waits until the files are gone. */
   async remove(digests: readonly Digest[]): Promise<void> {
-    for (const digest of digests)
+    for (const digest of digests) {
       assert(this.#sizes.delete(digest), 'cannot remove a blob that is not in the store', { digest });
+      this.#verifications.delete(digest);
+    }
     await this.#fileChanges.run(async () => {
       for (const digest of digests) await rm(this.pathOf(digest), { force: true });
     });
@@ -146,6 +226,21 @@ export class BlobStore {
       throw explainDiskFull(error, this.directory);
     }
   }
+}
+
+export function readChunks(path: string, signal: AbortSignal | undefined): AsyncIterable<Buffer> {
+  return createReadStream(path, { highWaterMark: READ_BYTES, signal });
+}
+
+/** Reads a file to compute its digest. */
+export async function hashFile(path: string, signal: AbortSignal): Promise<SpooledFile> {
+  const hash = createHash('sha256');
+  let sizeBytes = 0;
+  for await (const chunk of readChunks(path, signal)) {
+    hash.update(chunk);
+    sizeBytes += chunk.length;
+  }
+  return { path, sizeBytes, digest: `sha256:${hash.digest('hex')}` as Digest };
 }
 
 /**
@@ -162,6 +257,7 @@ export async function* verifyBlob(source: AsyncIterable<Buffer>, digest: Digest)
   if (hash.digest('hex') !== digestHex(digest)) throw imageError('image-blob-damaged', { digest });
 }
 
+/** A file whose digest is known. */
 export interface SpooledFile {
   readonly path: string;
   readonly sizeBytes: number;

@@ -1,24 +1,37 @@
 import { readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, rename, stat } from 'node:fs/promises';
-import { join } from 'node:path';
-import { assert, messageOf, type RucheError, Semaphore } from '../../base/index.ts';
-import { removeTree } from '../../os/index.ts';
+import { dirname, join } from 'node:path';
+import { assert, type Clock, messageOf, type RucheError, Semaphore } from '../../base/index.ts';
+import { readBoot, removeTree, syncDirectory } from '../../os/index.ts';
 import type { Digest } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { imageError } from '../errors.ts';
-import type { LayerLimits } from '../layers/limits.ts';
+import { DEFAULT_LAYER_LIMITS, type LayerLimits } from '../layers/limits.ts';
 import { type UnpackedLayer, unpackLayer } from '../layers/unpack.ts';
 import { BlobStore } from './blobs.ts';
-import { emptyDirectory, explainDiskFull, syncFilesystem } from './files.ts';
+import { emptyDirectory, explainDiskFull } from './files.ts';
 import { createFileLock, type KeyedLock, noopLock } from './keyed-lock.ts';
 import { Lease, Pins } from './lease.ts';
 import { type LayerRecord, Metadata, type StoreState } from './metadata.ts';
 import { SingleFlight } from './single-flight.ts';
+import { restoreUnsyncedLayers } from './unsynced-layers.ts';
 
 /** The subset of the daemon's structured logger that the image store uses. */
 export interface ImageLogger {
   info(fields: object, event: string): void;
   warn(fields: object, event: string): void;
+}
+
+export interface ContentOptions {
+  /** The store's directory. It is created if missing, and only its owner can access it. */
+  readonly directory: string;
+  /** A unique name for this daemon among those that share the directory. Absent if the directory is not shared. */
+  readonly sharedAs?: string;
+  /** See `readBoot`. Daemons that share a store must agree on the boot, so they cannot use it. */
+  readonly bootIdFile?: string;
+  readonly clock: Clock;
+  readonly log: ImageLogger;
+  readonly limits?: LayerLimits;
 }
 
 /** The stored blob from which a layer is unpacked. */
@@ -44,8 +57,8 @@ export interface EnsureOptions {
 /**
  * Stores blobs, unpacked layers and image metadata.
  *
- * Everything that the metadata references is complete on disk. Anything else is deleted at the next startup or garbage
- * collection, unless a lease pins it.
+ * Every blob that the metadata references is complete on disk, and an unpacked layer can be restored from its blob. Anything else is
+ * deleted at the next startup or garbage collection, unless a lease pins it.
  *
  * Several daemons on one host may share a store. Each sees the others' additions immediately, and a layer is unpacked
  * only once. No daemon knows what the others use, so a shared store is never garbage collected and can only be deleted
@@ -55,7 +68,8 @@ export class ContentStore {
   readonly root: string;
   readonly blobs: BlobStore;
   readonly metadata: Metadata;
-  readonly #limits: LayerLimits;
+  readonly limits: LayerLimits;
+  readonly bootId: string;
   readonly #configs = new Map<Digest, ImageConfig>();
   /** Coordinates with other processes that share the store. */
   readonly locks: KeyedLock;
@@ -64,17 +78,19 @@ export class ContentStore {
   /** A collection ends only when the files that an earlier one has found are gone too. */
   readonly #collections = new Semaphore(1);
 
-  private constructor(deps: Pick<ContentStore, 'root' | 'blobs' | 'metadata' | 'locks'>, limits: LayerLimits) {
+  private constructor(deps: Pick<ContentStore, 'root' | 'blobs' | 'metadata' | 'locks' | 'limits' | 'bootId'>) {
     this.root = deps.root;
     this.blobs = deps.blobs;
     this.metadata = deps.metadata;
     this.locks = deps.locks;
     this.#unpacking = new SingleFlight(deps.locks);
-    this.#limits = limits;
+    this.limits = deps.limits;
+    this.bootId = deps.bootId;
   }
 
-  /** Opens or creates the store. To share it with other daemons, pass a unique name for this daemon as `sharedAs`. */
-  static async open(root: string, limits: LayerLimits, log: ImageLogger, sharedAs?: string): Promise<ContentStore> {
+  /** Opens or creates the store. */
+  static async open(options: ContentOptions): Promise<ContentStore> {
+    const { directory: root, sharedAs, clock, log, limits = DEFAULT_LAYER_LIMITS } = options;
     if (/[:,\\]/.test(root))
       throw imageError('image-store-unreadable', {
         path: root,
@@ -89,8 +105,11 @@ export class ContentStore {
     await emptyDirectory(temporary);
     const locks = sharedAs === undefined ? noopLock : createFileLock(join(root, 'locks'));
     const metadata = await Metadata.open(join(root, 'images.json'), locks);
-    const blobs = await BlobStore.open(root, temporary, sharedAs !== undefined);
-    const content = new ContentStore({ root, blobs, metadata, locks }, limits);
+    const blobs = await BlobStore.open(root, temporary, { isShared: sharedAs !== undefined, clock });
+    for (const path of [dirname(blobs.directory), root, dirname(root)]) await syncDirectory(path);
+    const { id: bootId } = await readBoot(options.bootIdFile);
+    const content = new ContentStore({ root, blobs, metadata, locks, limits, bootId });
+    await locks.withLock('restore', undefined, () => restoreUnsyncedLayers(content, log));
     // Skip the cleanup, because files that look orphaned may belong to another daemon's work in progress.
     if (content.isShared) return content;
     await content.#loadImages(log);
@@ -162,7 +181,6 @@ export class ContentStore {
   /** Adds an image whose blobs and layers are already stored and leased. Resolves when the image is durable. */
   async addImage(id: Digest, change: (state: StoreState) => StoreState): Promise<void> {
     const config = parseImageConfig(await this.blobs.read(id, MAX_CONFIG_BYTES));
-    await syncFilesystem(this.root);
     await this.metadata.update((state) => {
       for (const diffId of config.diffIds)
         assert(state.layers.has(diffId), 'layers must be stored before their image', { id, diffId });
@@ -204,7 +222,8 @@ export class ContentStore {
     if (source.diffId !== undefined && this.state.layers.has(source.diffId)) return source.diffId;
     const directory = this.blobs.temporaryPath();
     try {
-      const options = { limits: this.#limits, signal, onBytes: report };
+      const verifiedDigest = (await this.blobs.isVerified(source.blob)) ? source.blob : undefined;
+      const options = { limits: this.limits, verifiedDigest, signal, onBytes: report };
       const unpacked = await unpackLayer(this.blobs.pathOf(source.blob), directory, options);
       if (source.diffId === undefined || source.diffId === unpacked.diffId)
         await this.#commitLayer(directory, source, unpacked);
@@ -235,6 +254,7 @@ export class ContentStore {
         blob: source.blob,
         compression,
         ...(caveatPaths && { caveatPaths }),
+        unsyncedInBoot: this.bootId,
       };
       return { ...state, nextLayer: state.nextLayer + 1, layers: new Map([...state.layers, [diffId, record]]) };
     });

@@ -1,10 +1,14 @@
 import { mkdir } from 'node:fs/promises';
-import { errorCode, execOutput, removeTree } from '../../os/index.ts';
+import { dirname } from 'node:path';
+import { errorCode, execOutput, removeTree, syncDirectory, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { imageError } from '../errors.ts';
 
-/** Flushes the whole file system that contains `directory`. An fsync for each file of an image would take minutes. */
-export async function syncFilesystem(directory: string): Promise<void> {
-  await execOutput('sync', ['-f', directory]);
+/** Syncs the files and directories of one tree. Other entries, such as symlinks, have no content outside their directory and inode. */
+export async function syncTree(directory: string, signal: AbortSignal): Promise<void> {
+  const regularEntries = ['(', '-type', 'f', '-o', '-type', 'd', ')'];
+  const options = { cwd: directory, env: TOOL_ENVIRONMENT, processGroup: true, signal };
+  await execOutput('find', ['.', ...regularEntries, '-exec', 'sync', '{}', '+'], options);
+  await syncDirectory(dirname(directory));
 }
 
 /** Recreates a directory as empty and accessible only to its owner. */

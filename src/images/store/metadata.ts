@@ -25,6 +25,8 @@ export interface LayerRecord {
   readonly compression: Compression;
   /** See `LayerInfo`. A layer that version 0.5 has unpacked has none. */
   readonly caveatPaths?: readonly string[];
+  /** The ID of the boot in which the layer was unpacked, until its files have been synced. See `unsynced-layers.ts`. */
+  readonly unsyncedInBoot?: string;
 }
 
 export interface ImageRecord {
@@ -168,6 +170,7 @@ function decodeLayer(value: unknown): LayerRecord {
     blob: digest(layer.blob),
     compression: decodeCompression(text(layer.compression)),
     ...(Array.isArray(layer.caveatPaths) && { caveatPaths: layer.caveatPaths.map(text) }),
+    ...(layer.unsyncedInBoot !== undefined && { unsyncedInBoot: text(layer.unsyncedInBoot) }),
   };
 }
 

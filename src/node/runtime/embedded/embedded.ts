@@ -43,7 +43,7 @@ export async function openEmbedded(
   const opened: { engine?: EmbeddedEngine } = {};
   const images = await openImages({
     ...(sharedImages === ''
-      ? { directory: join(stateDirectory, 'images') }
+      ? { directory: join(stateDirectory, 'images'), bootIdFile: configuration.bootIdFile }
       : { directory: sharedImages, sharedAs: ownerName(stateDirectory) }),
     registries: registrySettings(configuration),
     clock,
@@ -88,6 +88,8 @@ export async function openEmbedded(
     context.reclaimSpace,
   );
   const { network, containers, configNetworks } = await networking.promise;
+  const closing = new AbortController();
+  const syncingLayers = images.syncLayersPeriodically(closing.signal);
   return {
     engine,
     archives: imageArchives(images),
@@ -95,6 +97,7 @@ export async function openEmbedded(
     layers: {
       existingLayers: async (diffIds) => new Set(diffIds.filter((diffId) => images.hasLayer(diffId))),
       saveLayers: (id, isOmitted, signal) => images.saveLayers(id, isOmitted, signal),
+      store: images,
     },
     verifyLogin: async (authConfig, signal) => void (await images.login(authConfig, signal)),
     storage: {
@@ -135,6 +138,8 @@ export async function openEmbedded(
     useAttachments: (port) => containers.useAttachments(port),
     onNoSwarm: () => containers.onNoSwarm(),
     close: async () => {
+      closing.abort();
+      await syncingLayers;
       await builder.close();
       // Network commands run through the engine's launcher.
       await containers.close();
