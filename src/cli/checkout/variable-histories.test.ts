@@ -53,7 +53,7 @@ async function environmentOf(service: string): Promise<Record<string, string>> {
   return Object.fromEntries(Env.map((assignment: string) => assignment.split('=')));
 }
 
-async function deploy({ dotenv, preview, environments, sources }: Deployment, history: string): Promise<void> {
+async function deploy({ dotenv, shell, preview, environments, sources }: Deployment, history: string): Promise<void> {
   if (dotenv === undefined) rmSync(join(directory, '.env'), { force: true });
   else writeFileSync(join(directory, '.env'), dotenv);
   const project = ['-f', join(directory, 'compose.yaml')];
@@ -64,7 +64,9 @@ async function deploy({ dotenv, preview, environments, sources }: Deployment, hi
   expect(Object.fromEntries(listedSources), history).toEqual(sources);
 
   if (preview !== undefined) await api.root('POST', `${STACKS}/site/previews`, { Enabled: true });
-  const target = preview === undefined ? [] : ['--preview', preview];
+  // A preview sees only the variables of the shell that are passed to it.
+  const passed = Object.keys(shell).flatMap((name) => ['--pass-env', name]);
+  const target = preview === undefined ? [] : ['--preview', preview, ...passed];
   await ruche('deploy', ...project, ...target, '--pull', 'never', '--detach', '--yes');
   const stack = preview === undefined ? 'site' : previewStackName('site', preview);
   await finish(stack);
