@@ -52,7 +52,7 @@ export const NODE_COMMANDS = [
 const HELP_ARGUMENTS = ['', 'help', '-h', '--help'];
 
 /** These commands run from src/cli/daemon-main.ts, so that a daemon does not keep the other commands in memory. */
-export const DAEMON_COMMANDS = ['daemon', 'start'];
+export const DAEMON_COMMANDS = ['daemon'];
 
 /**
  * The libraries that most daemons never use, or use only briefly. Each is compiled separately and loaded on first use.

@@ -1,10 +1,8 @@
 import type { Command } from 'commander';
-import { type FlagValues, type ReadyReport, readConfiguration, runDaemon } from '../daemon/index.ts';
+import { type FlagValues, readConfiguration, runDaemon } from '../daemon/index.ts';
 import { prepareIngressForShutdown, stopEmbeddedContainers } from '../node/index.ts';
 import { systemClock } from '../os/index.ts';
 import { tearDown } from '../provision/index.ts';
-import { shellAlias } from './executable.ts';
-import { writeOutput } from './output.ts';
 import { version } from './version.ts';
 
 /** Flags that override a configuration key. Their values are validated like those in the configuration file. */
@@ -49,17 +47,9 @@ const flags = {
   logLevel: { flag: '--log-level', argument: '<level>', help: 'Log level: error, warn, info or debug' },
 } as const;
 
-/** Registers `ruche daemon` and its interactive variant, `ruche start`. */
 export function registerDaemon(program: Command): void {
   withFlags(program.command('daemon').description('Run the daemon in the foreground')).action((_, command: Command) =>
-    start(command, {}),
-  );
-  withFlags(
-    program
-      .command('start')
-      .description('Run the daemon interactively: print how to connect, and log only warnings and errors'),
-  ).action((_, command: Command) =>
-    start(command, { logLevel: 'warn', onReady: (report) => writeOutput(formatStartupMessage(report)) }),
+    start(command),
   );
   // The packages run this command when they are removed.
   program
@@ -82,68 +72,17 @@ function withFlags(command: Command): Command {
   return command;
 }
 
-interface StartOptions {
-  /** Overrides the configured log level, unless `--log-level` is given. */
-  readonly logLevel?: string;
-  readonly onReady?: (report: ReadyReport) => void;
-}
-
-async function start(command: Command, { logLevel, onReady }: StartOptions): Promise<void> {
+async function start(command: Command): Promise<void> {
   const file: string | undefined = command.getOptionValue('config');
   const overrides: Record<string, unknown> = {};
-  if (logLevel !== undefined) overrides.logLevel = { flag: flags.logLevel.flag, value: logLevel };
   for (const [key, { flag }] of Object.entries(flags)) {
     const value: unknown = command.getOptionValue(optionName(flag));
     if (value !== undefined) overrides[key] = { flag, value };
   }
-  await runDaemon(await readConfiguration(file, overrides as FlagValues), { version, onReady });
+  await runDaemon(await readConfiguration(file, overrides as FlagValues), { version });
 }
 
 /** Returns the camel-case name under which commander stores a flag's value. */
 function optionName(flag: string): string {
   return flag.slice(2).replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
-}
-
-function formatStartupMessage({ socket, membership }: ReadyReport): string {
-  const alias = shellAlias();
-  return [
-    '',
-    'Ruche is running. Point the docker CLI at it:',
-    '',
-    `  export DOCKER_HOST=unix://${socket}`,
-    '',
-    'Or make the setting permanent:',
-    '',
-    `  docker context create ruche --docker host=unix://${socket}`,
-    '  docker context use ruche',
-    '',
-    nextStep(membership),
-    '',
-    ...(alias === undefined
-      ? []
-      : [
-          'To run other commands, such as `ruche doctor` and `ruche image pack`, define this alias:',
-          '',
-          `  ${alias}`,
-          '',
-        ]),
-    'Press Ctrl-C to stop the daemon. Containers keep running and are recovered on the next start. To stop them too, run `docker swarm leave --force` first.',
-    '',
-    '',
-  ].join('\n');
-}
-
-function nextStep(membership: ReadyReport['membership']): string {
-  switch (membership.kind) {
-    case 'inactive':
-      return 'Next, run: docker swarm init';
-    case 'active':
-      return 'This node has rejoined its swarm. Next, run: docker node ls';
-    case 'pending':
-      return 'This node is leaving its swarm. To check its status, run: docker info';
-    case 'locked':
-      return "This node's swarm is locked. To unlock it, run: docker swarm unlock";
-    case 'error':
-      return `This node cannot rejoin its swarm: ${membership.error}`;
-  }
 }

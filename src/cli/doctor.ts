@@ -36,10 +36,8 @@ export function registerDoctor(program: Command): void {
 }
 
 /** Registers `ruche network doctor`, which exits with status 1 if it finds a problem. */
-export function registerNetwork(program: Command): void {
-  program
-    .command('network')
-    .description('Troubleshoot networking on this node')
+export function registerNetworkDoctor(network: Command): void {
+  network
     .command('doctor')
     .description(
       'Diagnose connectivity problems between tasks, nodes and external hosts, and suggest fixes (requires root)',

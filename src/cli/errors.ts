@@ -16,6 +16,15 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ cause }: { cause: unknown }) => `the project in this directory cannot be read: ${messageOf(cause)}`,
   },
+  'object-unknown': {
+    kind: 'notFound',
+    message: ({ kind, name }: { kind: string; name: string }) =>
+      `there is no ${kind} named ${name}; to list them, run: ruche ${kind} ls`,
+  },
+  'dashboard-disabled': {
+    kind: 'invalid',
+    message: () => 'the dashboard is off; to turn it on, run: ruche endpoint enable',
+  },
   'recipe-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>

@@ -3,12 +3,10 @@ import type { Command } from 'commander';
 /** The examples in `--help` and in docs/reference/cli.md, by the full name of the command. */
 export const examples: Readonly<Record<string, readonly string[]>> = {
   ruche: [
-    'ruche init',
-    'ruche deploy',
-    'ruche ps',
-    'ruche exec web',
-    'ruche port-forward db 15432:5432',
-    'ruche explain -H ssh://admin@manager1 web',
+    'ruche cluster create root@192.0.2.1 root@192.0.2.2 root@192.0.2.3',
+    'cd shop && ruche deploy',
+    'ruche logs -f web',
+    'ruche status',
   ],
   'ruche env ls': ['ruche env ls', 'ruche env ls -p shop-staging --show-values'],
   'ruche env set': [
@@ -19,7 +17,6 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche env rm': ['ruche env rm MODE'],
   'ruche env import': ['ruche env import production.env'],
   'ruche daemon': ['ruche daemon --config /etc/ruche/ruche.json'],
-  'ruche start': ['ruche start --engine docker'],
   'ruche cluster create': [
     'ruche cluster create root@192.0.2.1 root@192.0.2.2 root@192.0.2.3',
     'ruche cluster create --advertise eth1 --name staging admin@server1:2222',
@@ -63,6 +60,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche stack previews enable shop-staging --domain previews.example.net --allow secret:test_license',
   ],
   'ruche stack previews disable': ['ruche stack previews disable shop-staging'],
+  'ruche secret create': [
+    'ruche secret create api_key key.txt',
+    'openssl rand -hex 32 | ruche secret create session_key -',
+  ],
+  'ruche config create': ['ruche config create site nginx.conf'],
+  'ruche network create': ['ruche network create proxy'],
   'ruche secret rotate': [
     'ruche secret rotate shop_api_key new-key.txt',
     'openssl rand -hex 32 | ruche secret rotate shop_session_key -',

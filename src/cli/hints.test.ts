@@ -4,13 +4,17 @@ import { createClientProgram, createProgram } from './program.ts';
 
 test.each([
   ['service ls', 'docker service ls'],
-  ['network ls', 'docker network ls'],
-  ['secret create key $file', "docker secret create key '$file'"],
+  ['network inspect a', 'docker network inspect a'],
+  ['secret inspect $name', "docker secret inspect '$name'"],
   ['node inspect --context=prod node2', 'docker --context prod node inspect node2'],
   ['node promote node2', 'ruche node update --role manager NODE'],
   ['info --socket /run/a.sock', 'docker -H unix:///run/a.sock info'],
   ['start web', 'ruche scale SERVICE=1'],
   ['port web 80', 'ruche ps'],
+  ['backup restore', 'ruche cluster restore'],
+  ['failover db', 'ruche volume move SERVICE NODE'],
+  ['preview ls', 'ruche stack ls'],
+  ['stack previews ls', 'ruche stack ls'],
   ['up -d', 'ruche deploy'],
 ])('"%s" points to: %s', (line, command) => {
   for (const program of [createProgram(), createClientProgram()])
@@ -25,8 +29,6 @@ test.each([
   'logs service',
   'services',
   '--help',
-  'start',
-  'start --config a',
   '',
 ])('"%s" gets no hint', (line) => {
   expect(hintFor(createProgram(), line.split(' '))).toBeUndefined();

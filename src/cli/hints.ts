@@ -1,18 +1,54 @@
-/** Advice for the commands that users know from Docker and Compose, but that `ruche` does not have. It never runs them. */
+/** Advice for the commands that users guess, or know from Docker and Compose, but that `ruche` does not have. It never runs them. */
 import type { Command } from 'commander';
 import { formatShellArgument } from '../base/index.ts';
 
 const dockerCommands = [
   /^(attach|container|context|cp|events|info|inspect|kill|plugin|pull|push|service|swarm|system|tag) /,
   /^node (inspect|ps) /,
-  /^network (connect|create|disconnect|inspect|list|ls|prune|remove|rm) /,
-  /^(config|secret) (create|inspect|list|ls|remove|rm) /,
+  /^network (connect|disconnect|inspect|prune) /,
+  /^(config|secret) inspect /,
   /^image (build|history|inspect|load|prune|pull|push|save|tag) /,
   /^volume (create|prune) /,
   /^stack (config|services) /,
 ];
 
+const RESTORE = 'To bring data back, run: ruche restore\nAfter the loss of all servers, run: ruche cluster restore';
+const FAILOVER =
+  'A standby takes over by itself. To follow it, run: ruche status\nTo switch by hand, run: ruche volume move SERVICE NODE';
+const LIST_PREVIEWS = 'To list the previews with their stacks, run: ruche stack ls';
+const PREVIEWS = [
+  'To deploy a preview, run: ruche deploy --preview NAME',
+  'To remove one, run: ruche stack rm --preview NAME',
+  LIST_PREVIEWS,
+].join('\n');
+const SNAPSHOTS = 'To list or take snapshots, run: ruche volume snapshot';
+const LIST_STACKS = 'To list the stacks, run: ruche stack ls';
+
 const equivalents = new Map([
+  ['start', 'To run the daemon, run: ruche daemon\nTo start the tasks of a service, run: ruche scale SERVICE=1'],
+  ['backup restore', RESTORE],
+  ['stack restore', RESTORE],
+  ['recover', RESTORE],
+  ['failover', FAILOVER],
+  ['volume failover', FAILOVER],
+  ['standby', FAILOVER],
+  ['preview', PREVIEWS],
+  ['previews', PREVIEWS],
+  ['stack preview', PREVIEWS],
+  ['stack previews ls', LIST_PREVIEWS],
+  ['snapshot', SNAPSHOTS],
+  ['snapshots', SNAPSHOTS],
+  ['app', LIST_STACKS],
+  ['apps', LIST_STACKS],
+  ['install', 'To install Ruche on your servers, run: ruche cluster create HOST...'],
+  ['upgrade', 'To upgrade Ruche on your servers, run: ruche cluster upgrade'],
+  ['cluster status', 'To see the health of the cluster, run: ruche status'],
+  ['secret set', 'To store a password for a project, run: ruche env set NAME'],
+  ['open', 'To open the dashboard, run: ruche dashboard'],
+  ['ui', 'To open the dashboard, run: ruche dashboard'],
+  ['ssh', 'To open a shell in a service, run: ruche exec SERVICE'],
+  ['shell', 'To open a shell in a service, run: ruche exec SERVICE'],
+  ['drain', 'To move the tasks off a node, run: ruche node update --availability drain NODE'],
   ['up', 'To deploy a project, run: ruche deploy'],
   ['compose', 'To deploy a project, run: ruche deploy'],
   ['stack deploy', 'To deploy a project, run: ruche deploy'],
@@ -20,7 +56,7 @@ const equivalents = new Map([
   ['down', 'To remove a stack and keep its volumes, run: ruche stack rm'],
   ['stop', 'To stop the tasks of a service, run: ruche scale SERVICE=0'],
   ['rollback', 'To return to an earlier revision, run: ruche stack rollback'],
-  ['ls', 'To list the stacks, run: ruche stack ls'],
+  ['ls', LIST_STACKS],
   ['stack ps', 'To list the tasks of a stack, run: ruche ps --stack STACK'],
   ['images', 'To list the images that the cluster stores, run: ruche image ls'],
   ['stats', 'To see the usage of CPU and memory, run: ruche top'],
@@ -41,18 +77,25 @@ const equivalents = new Map([
 
 /** Returns what to run instead of a command line, if it has a well-known command that `program` lacks. */
 export function hintFor(program: Command, words: readonly string[]): string | undefined {
-  const [first = '', second = ''] = words;
-  // Without an argument, this command starts the daemon.
-  if (first === 'start' && /^\w/.test(second))
-    return "'start' runs the daemon\nTo start the tasks of a service, run: ruche scale SERVICE=1";
-  const noun = program.commands.find((command) => command.name() === first);
-  if (noun?.commands.some((command) => command.name() === second)) return undefined;
-  const name = noun === undefined ? first : `${first} ${second}`;
+  const name = unknownCommand(program, words);
+  if (name === undefined) return undefined;
   const isDockerCommand = dockerCommands.some((pattern) => pattern.test(`${name} `));
   const advice = [equivalents.get(name), isDockerCommand && `The docker CLI has it: ${dockerLine(words)}`].filter(
     Boolean,
   );
   return advice.length === 0 ? undefined : [`unknown command '${name}'`, ...advice].join('\n');
+}
+
+/** Returns the words up to the first one that names no command, or `undefined` if they lead to a command. */
+function unknownCommand(program: Command, words: readonly string[]): string | undefined {
+  let command = program;
+  for (const [index, word] of words.entries()) {
+    if (command.commands.length === 0) break;
+    const child = command.commands.find((candidate) => candidate.name() === word);
+    if (child === undefined) return words.slice(0, index + 1).join(' ');
+    command = child;
+  }
+  return undefined;
 }
 
 /** The docker CLI takes the option that selects a daemon before its command. */

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { restoreOffline } from './backup.ts';
 import { registerDialStdio } from './connection.ts';
 import { registerDaemon } from './daemon.ts';
-import { registerDoctor, registerNetwork } from './doctor.ts';
+import { registerDoctor, registerNetworkDoctor } from './doctor.ts';
 import { cliError } from './errors.ts';
 import { registerLab } from './lab.ts';
 import { registerMigrate } from './migrate.ts';
@@ -14,7 +14,7 @@ export const nodeCommands = {
   registerDoctor,
   registerLab,
   registerMigrate,
-  registerNetwork,
+  registerNetworkDoctor,
   restoreOffline,
 };
 
@@ -22,22 +22,22 @@ export type NodeCommands = typeof nodeCommands;
 
 /** Hidden commands that say where to run the real ones. */
 export const nodeCommandPlaceholders: NodeCommands = {
-  registerDaemon: (program) => addPlaceholders(program, 'daemon', 'start', 'teardown', 'stop-containers'),
+  registerDaemon: (program) => addPlaceholders(program, 'daemon', 'teardown', 'stop-containers'),
   registerDialStdio: (program) => addPlaceholders(program, 'dial-stdio'),
   registerDoctor: (program) => addPlaceholders(program, 'doctor'),
   registerLab: (program) => addPlaceholders(program, 'lab'),
   registerMigrate: (program) => addPlaceholders(program, 'migrate'),
-  registerNetwork: (program) => addPlaceholders(program, 'network'),
+  registerNetworkDoctor: (network) => addPlaceholders(network, 'doctor'),
   restoreOffline: () => Promise.reject(cliError('command-needs-node', { name: 'cluster restore --offline' })),
 };
 
-function addPlaceholders(program: Command, ...names: readonly string[]): void {
+function addPlaceholders(parent: Command, ...names: readonly string[]): void {
   for (const name of names)
-    program
+    parent
       .command(`${name} [arguments...]`, { hidden: true })
       .helpOption(false)
       .allowUnknownOption()
       .action(() => {
-        throw cliError('command-needs-node', { name });
+        throw cliError('command-needs-node', { name: parent.parent ? `${parent.name()} ${name}` : name });
       });
 }

@@ -7,7 +7,9 @@ import { windowsProjectPath } from './project-files.ts';
 test('the client package has every command, or says where to run it', async () => {
   const namesOf = ({ commands }: Command) => commands.map((command) => command.name());
   expect(namesOf(createClientProgram())).toEqual(namesOf(createProgram()));
-  expect(createClientProgram().helpInformation()).not.toMatch(/^ {2}(daemon|lab) /m);
+  const client = createClientProgram();
+  const visible = client.createHelp().visibleCommands(client);
+  expect(visible.filter((command) => /^(daemon|lab)$/.test(command.name()))).toEqual([]);
   const result = createClientProgram().parseAsync(['lab', 'up', '--managers', '1'], { from: 'user' });
   await expect(result).rejects.toThrow('"ruche lab" is not part of the client package');
 });

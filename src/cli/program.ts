@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { registerDashboard } from './access/dashboard.ts';
 import { registerEndpoint, registerSso } from './access/endpoint.ts';
 import { registerLogin } from './access/login.ts';
 import { registerToken, registerUser } from './access/users.ts';
@@ -12,6 +13,7 @@ import { registerEnv } from './env.ts';
 import { addExamples } from './examples.ts';
 import { registerExec } from './exec.ts';
 import { registerExplain } from './explain.ts';
+import { registerHelp } from './help.ts';
 import { registerHistory } from './history.ts';
 import { registerImage } from './image.ts';
 import { registerIngress } from './ingress.ts';
@@ -29,10 +31,11 @@ import { registerRestore } from './restore.ts';
 import { registerRollout } from './rollout.ts';
 import { createRoot } from './root.ts';
 import { registerRun } from './run.ts';
-import { registerRotation } from './secret.ts';
+import { registerSecretsAndConfigs } from './secret.ts';
 import { registerPs } from './service/ps.ts';
 import { registerRestart } from './service/restart.ts';
 import { registerScale } from './service/scale.ts';
+import { registerNetworks } from './shared-objects.ts';
 import { registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
@@ -72,7 +75,8 @@ function buildProgram(node: NodeCommands): Command {
 
   program.commandsGroup('Manage applications:');
   registerEnv(program);
-  registerRotation(program);
+  registerSecretsAndConfigs(program);
+  node.registerNetworkDoctor(registerNetworks(program));
   registerPortForward(program);
   registerImage(program);
   registerRegistry(program);
@@ -83,12 +87,12 @@ function buildProgram(node: NodeCommands): Command {
   registerRecipe(program);
 
   program.commandsGroup('Monitor and troubleshoot:');
+  registerDashboard(program);
   registerTop(program);
   registerHistory(program);
   registerWhatIf(program);
   registerNotify(program);
   node.registerDoctor(program);
-  node.registerNetwork(program);
 
   program.commandsGroup('Control access:');
   registerEndpoint(program);
@@ -114,7 +118,7 @@ function buildProgram(node: NodeCommands): Command {
     .action(() => {
       writeOutput(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
     });
-  program.helpCommand(true);
+  registerHelp(program);
 
   acceptShortNames(program);
   addExamples(program);

@@ -9,7 +9,7 @@ import { version } from './version.ts';
 /** Returns the `ruche` command without subcommands. */
 export function createRoot(): Command {
   return new Command('ruche')
-    .description('A container orchestrator that is compatible with Docker Swarm mode')
+    .description('Ruche runs Compose projects on your servers, even when one of them fails')
     .version(version, '-v, --version', 'Print the version')
     .option('-p, --project-name <name>', 'Name of the project, which is also the name of its stack', projectName)
     .on('option:project-name', (name: string) => {

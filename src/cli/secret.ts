@@ -5,20 +5,21 @@ import { v1 } from '../contract/index.ts';
 import type { PayloadKind } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
-import { readFileOrStdin } from './input-files.ts';
 import { detachOnInterrupt } from './interrupt.ts';
 import { paint, print, printable, writeError } from './output.ts';
 import { followRollout } from './rollout.ts';
 import { readRollout } from './service/wait.ts';
+import { readPayload, registerPayloadCommands } from './shared-objects.ts';
 
 interface RotateFlags extends ConnectionOptions {
   readonly detach?: true;
 }
 
-/** Registers `ruche secret rotate` and `ruche config rotate`. */
-export function registerRotation(program: Command): void {
+/** Registers `ruche secret` and `ruche config`. */
+export function registerSecretsAndConfigs(program: Command): void {
   for (const kind of ['secret', 'config'] as const) {
-    const parent = program.command(kind).description(`Rotate a ${kind}`);
+    const parent = program.command(kind).description(`Create, list, rotate and remove ${kind}s`);
+    registerPayloadCommands(parent, kind);
     if (kind === 'config') parent.addHelpText('after', '\nTo check a Compose file, run: ruche deploy --offline');
     withConnection(parent.command('rotate'))
       .description(
@@ -33,8 +34,7 @@ export function registerRotation(program: Command): void {
 
 async function rotate(kind: PayloadKind, name: string, file: string, flags: RotateFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  if (file === '-' && process.stdin.isTTY) writeError('Enter the new content, and end it with Ctrl-D.\n');
-  const content = await readFileOrStdin(file);
+  const content = await readPayload(file);
   const body = { Data: content.toString('base64') };
   const result = await fetchApi(daemon, v1(`POST /${kind}s/{id}/rotate`, { id: name, body })).catch(
     (cause: unknown) => {

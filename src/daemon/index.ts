@@ -7,5 +7,5 @@ export { type Configuration, type FlagValues, readConfiguration, readSettings } 
 export { daemonError } from './errors.ts';
 export { createLog } from './log.ts';
 export { restoreOnHost } from './restore.ts';
-export { type ReadyReport, type RunOptions, runDaemon } from './run.ts';
+export { type RunOptions, runDaemon } from './run.ts';
 export { systemEnvironment } from './system.ts';

@@ -2,14 +2,7 @@ import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
-import {
-  type ApiListener,
-  checkListener,
-  createApi,
-  type EngineInfoPort,
-  type SwarmMembership,
-  socketGroupId,
-} from '../api/index.ts';
+import { type ApiListener, checkListener, createApi, type EngineInfoPort, socketGroupId } from '../api/index.ts';
 import { runCredentialHelper } from '../distribution/index.ts';
 import { AuditLog } from '../history/index.ts';
 import {
@@ -47,15 +40,6 @@ import { systemEnvironment } from './system.ts';
 
 export interface RunOptions {
   readonly version: string;
-  /** Called once the daemon is serving requests. */
-  readonly onReady?: ((report: ReadyReport) => void) | undefined;
-}
-
-/** Describes a daemon that has finished starting. */
-export interface ReadyReport {
-  /** The path of the API socket. */
-  readonly socket: string;
-  readonly membership: SwarmMembership;
 }
 
 /** Runs the daemon until it receives SIGTERM or SIGINT. Containers keep running after it exits. */
@@ -78,7 +62,7 @@ export async function runDaemon(configuration: Configuration, options: RunOption
 
 async function start(
   requested: Configuration,
-  { version, onReady }: RunOptions,
+  { version }: RunOptions,
   log: Log,
   shutdown: Shutdown,
 ): Promise<{ swarm: SwarmNode; volumes: NodeVolumes }> {
@@ -188,7 +172,6 @@ async function start(
     );
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   notifyReady(log);
-  onReady?.({ socket: configuration.socket, membership: swarm.membership() });
   return { swarm, volumes };
 }
 

@@ -68,7 +68,7 @@ export function planImport(source: Inventory, target: Target, options: ImportOpt
     for (const { SecretName } of service.spec.TaskTemplate?.ContainerSpec?.Secrets ?? [])
       if (!target.secrets.has(SecretName) && !source.secrets.some(({ Name, Data }) => Name === SecretName && Data))
         problems.push(
-          `The export does not have the value of the secret ${SecretName}. Create it with "docker secret create".`,
+          `The export does not have the value of the secret ${SecretName}. Create it with "ruche secret create".`,
         );
   }
   return {

@@ -169,7 +169,7 @@ describe('the bundle', () => {
 
   test('has a program for each command that the client lacks', () => {
     const placeholders = new Command();
-    const { restoreOffline: _action, ...registrations } = nodeCommandPlaceholders;
+    const { restoreOffline: _action, registerNetworkDoctor: _subcommand, ...registrations } = nodeCommandPlaceholders;
     for (const register of Object.values(registrations)) register(placeholders);
     const listed = [...NODE_COMMANDS, ...DAEMON_COMMANDS, ...QUICK_COMMANDS];
     expect(listed).toEqual(expect.arrayContaining(placeholders.commands.map((command) => command.name())));

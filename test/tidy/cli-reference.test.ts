@@ -2,13 +2,14 @@ import { Command, type Option } from 'commander';
 import { expect, test } from 'vitest';
 import { withConnection } from '../../src/cli/connection.ts';
 import { examples } from '../../src/cli/examples.ts';
+import { overview } from '../../src/cli/help.ts';
 import { createProgram } from '../../src/cli/program.ts';
 
 const INTRODUCTION = `# The \`ruche\` command
 
 <!-- Generated from src/cli. To update it, run: npm run unit -- test/tidy/cli-reference.test.ts --update -->
 
-\`ruche\` runs the daemon, and it deploys and operates applications. For a command that only the \`docker\` CLI has, it prints
+\`ruche\` sets up a cluster, and deploys and operates applications. For a command that only the \`docker\` CLI has, it prints
 that command. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.`;
 
 const CONVENTIONS = `## Conventions
@@ -52,14 +53,32 @@ test('docs/reference/cli.md matches the command definitions', async () => {
   await expect(`${blocks.join('\n\n')}\n`).toMatchFileSnapshot('../../docs/reference/cli.md');
 });
 
-test('the help lists every command under a topic', () => {
-  const help = createProgram().helpInformation();
-  const firstScreen = help.split('\n').slice(0, 24).join('\n');
-  expect(firstScreen).toMatch(/^Everyday commands:\n( {2}\w.{0,77}\n){10}\n/m);
+function helpOf(...words: string[]): Promise<string> {
+  const program = createProgram().exitOverride();
+  let text = '';
+  program.configureOutput({ writeOut: (part) => (text += part) });
+  const run = program.parseAsync(words, { from: 'user' });
+  return expect(run)
+    .rejects.toMatchObject({ code: 'commander.helpDisplayed' })
+    .then(() => text);
+}
+
+test('the help fits on one screen, and names only commands that exist', async () => {
+  const lines = (await helpOf('--help')).split('\n');
+  expect(lines.length).toBeLessThan(45);
+  expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  const names = leafCommands(createProgram()).map((command) => `${fullName(command)} `);
+  const listed = Object.values(overview).flatMap((commands) => Object.keys(commands));
+  expect(listed.filter((name) => !names.some((other) => other.startsWith(`ruche ${name} `)))).toEqual([]);
+});
+
+test('the full help lists every command under a topic', async () => {
+  const help = await helpOf('help', '--all');
+  expect(help).toMatch(/^ {2}join-token /m);
   expect(help).not.toMatch(/^Commands:/m);
 });
 
-/** Returns the heading under which `ruche --help` lists a command or its parent. */
+/** Returns the heading under which `ruche help --all` lists a command or its parent. */
 function topicOf(command: Command): string {
   return command.parent?.parent ? topicOf(command.parent) : command.helpGroup().replace(/:$/, '');
 }

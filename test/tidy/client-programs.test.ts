@@ -8,6 +8,7 @@ const STARTS_PROGRAM = /(?<![.\w])(spawn|exec|execOutput|streamProgram|runComman
 
 /** Before you add a file, read "The client's machine" in docs/design/access-control.md. Use `runGit` for Git. */
 const REVIEWED = {
+  'cli/access/dashboard.ts': "the system's browser, with an HTTPS link",
   'cli/build/builder.ts': 'docker, without any input from the project',
   'cli/build/docker.ts': 'docker build, with GIT_RESTRICTIONS and with each value joined to its option',
   'cli/git.ts': "git, without the repository's settings",

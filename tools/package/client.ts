@@ -17,7 +17,7 @@ ruche status
 ruche deploy
 \`\`\`
 
-In a pipeline, set \`RUCHE_URL\`, \`RUCHE_TOKEN\` and \`RUCHE_FINGERPRINT\` instead of logging in. \`ruche --help\` lists all commands.
+In a pipeline, set \`RUCHE_URL\`, \`RUCHE_TOKEN\` and \`RUCHE_FINGERPRINT\` instead of logging in. \`ruche help --all\` lists all commands.
 `;
 
 export interface Client {

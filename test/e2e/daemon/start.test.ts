@@ -7,27 +7,19 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../support/command.ts';
 
-test('ruche start prints connection instructions, notifies systemd, logs nothing on success, and exits on Ctrl-C', async () => {
+test('the daemon notifies systemd, logs no warning on success, and exits on Ctrl-C', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-start-'));
   const pathTo = (name: string) => join(directory, name);
   const flags = ['--state', pathTo('state'), '--run', pathTo('run'), '--socket', pathTo('run/ruche.sock')];
   const notify = `#!/bin/sh\ntest -S ${pathTo('run/ruche.sock')} && echo "$@" > "$NOTIFY_SOCKET"\n`;
   await writeFile(pathTo('systemd-notify'), notify, { mode: 0o755 });
   const env = { ...process.env, NOTIFY_SOCKET: pathTo('notified'), PATH: `${directory}:${process.env.PATH}` };
-  const started = spawn(process.execPath, ['dist/ruche.mjs', 'start', ...flags], { env });
+  const started = spawn(process.execPath, ['dist/ruche.mjs', 'daemon', '--log-level', 'warn', ...flags], { env });
   const exited = once(started, 'close');
-  let stdout = '';
-  started.stdout.on('data', (text) => {
-    stdout += String(text);
-  });
   let stderr = '';
   started.stderr.on('data', (text) => {
     stderr += String(text);
   });
-  await waitFor('the daemon reports that it is running', async () => stdout.includes('Ctrl-C'));
-  expect(stdout).toContain(`\n  export DOCKER_HOST=unix://${pathTo('run/ruche.sock')}\n`);
-  expect(stdout).toContain(`\n  docker context create ruche --docker host=unix://${pathTo('run/ruche.sock')}\n`);
-  expect(stdout).toContain('\nNext, run: docker swarm init\n');
   await waitFor(
     'systemd is notified',
     async () => existsSync(pathTo('notified')) && readFileSync(pathTo('notified'), 'utf8') === '--ready\n',

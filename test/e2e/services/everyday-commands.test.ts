@@ -9,6 +9,13 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 
 const BUNDLE = resolve('dist/ruche.mjs');
 const serve = (script: string) => `[sh, -c, 'trap "exit 0" TERM; ${script}; sleep 9999 & wait']`;
+const EXTERNAL_PROJECT = `name: blog
+services:
+  web: {image: busybox, command: ${serve('true')}, secrets: [shared], configs: [shared], networks: [shared]}
+secrets: {shared: {external: true}}
+configs: {shared: {external: true}}
+networks: {shared: {external: true}}
+`;
 const PROJECT = `
 name: shop
 services:
@@ -153,6 +160,36 @@ test('lists have commands of their own, and an unknown command does nothing', as
   expect(await failure('backup lss')).toContain("unknown command 'lss'");
   expect(await failure('service rm shop_web')).toContain('docker service rm shop_web');
   expect(await readdir(directory)).toEqual(['compose.yaml']);
+});
+
+test('creates, lists and removes what a project marks as external', async () => {
+  const external = await mkdtemp(join(directory, 'external-'));
+  await writeFile(join(external, 'external.yaml'), EXTERNAL_PROJECT);
+  expect(await failure('deploy --yes -f external.yaml', external)).toMatch(/ruche \w+ create/);
+  const creations = {
+    secret: 'create shared external.yaml',
+    config: 'create shared external.yaml',
+    network: 'create shared',
+  };
+  for (const [kind, creation] of Object.entries(creations)) {
+    await ruche(`${kind} ${creation}`, external);
+    expect(await ruche(`${kind} ls`)).toMatch(/^shared +\d{4}-/m);
+  }
+  await ruche('deploy --yes -f external.yaml', external);
+  expect(await ruche('exec blog_web cat /run/secrets/shared', '/')).toBe(EXTERNAL_PROJECT);
+  for (const kind of Object.keys(creations)) expect(await failure(`${kind} rm shared`)).toContain('in use');
+  await ruche('stack rm --yes blog');
+  for (const kind of Object.keys(creations)) {
+    await ruche(`${kind} rm shared`);
+    expect(await failure(`${kind} rm shared`)).toContain(`ruche ${kind} ls`);
+  }
+});
+
+test('prints the link to the dashboard, or says how to turn it on', async () => {
+  await ruche('endpoint disable');
+  expect(await failure('dashboard')).toContain('ruche endpoint enable');
+  await ruche('endpoint enable');
+  expect(await ruche('dashboard')).toMatch(/^https:\/\/[\w.]+:2378\/ui\/\n$/);
 });
 
 test("a removal without a name asks before it takes the project's stack", async () => {

@@ -410,7 +410,7 @@ const conflict = (reason: string) => controlError('stack-conflict', { reason });
 
 function missingExternal(kind: string, name: string) {
   return invalidStack(
-    `the external ${kind} ${name} does not exist, or you lack the privilege ${kind}:${name}; create it with "docker ${kind} create", or ask an administrator`,
+    `the external ${kind} ${name} does not exist, or you lack the privilege ${kind}:${name}; create it with "ruche ${kind} create", or ask an administrator`,
   );
 }
 
