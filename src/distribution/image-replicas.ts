@@ -23,7 +23,7 @@ import { managerSource } from './manager-source.ts';
 export const UNUSED_COPY_GRACE_MS = 60_000;
 
 const MAX_CONCURRENT_EXPORTS = 2;
-/** Each copy has one blob in transit, and `imageBlob` allows eight per connection. */
+/** Each copy has one blob in transit, and `imageChunks` allows eight per connection. */
 const MAX_CONCURRENT_COPIES = 3;
 
 export interface ImageReplicasOptions {

@@ -27,6 +27,7 @@ export {
   clusterMethods,
   imageArchive,
   imageBlob,
+  imageChunks,
   imageDescribe,
   imageExists,
   imageFetch,

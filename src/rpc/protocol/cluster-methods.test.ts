@@ -31,6 +31,7 @@ test('each method has the expected channel and allowed callers', () => {
     'api.viewer bulk: worker manager',
     'image.sizes bulk: worker manager',
     'image.blob bulk: worker manager',
+    'image.chunks bulk: worker manager',
     'registry.credentials control: worker manager',
     'image.archive bulk: worker manager',
     'image.describe control: manager',

@@ -94,6 +94,9 @@ export const imageBlob = streamMethod({
   limits: { windowBytes: MIB, messageBytes: MIB, queueBytes: MIB },
 });
 
+/** Like `imageBlob`, but the manager may compress each message. See `distribution/adaptive-compression.ts`. Version 0.5 lacks it. */
+export const imageChunks: typeof imageBlob = { ...imageBlob, name: 'image.chunks' };
+
 /** Returns the cluster's credentials for the registry of a task on the calling node, as an X-Registry-Auth value. */
 export const registryCredentials = callMethod({
   name: 'registry.credentials',
@@ -442,6 +445,7 @@ export const clusterMethods: readonly Method[] = [
   apiViewer,
   imageSizes,
   imageBlob,
+  imageChunks,
   registryCredentials,
   imageArchive,
   imageDescribe,
