@@ -246,7 +246,12 @@ export {
   type Scenario,
   type ServiceOutcome,
 } from './services/forecast/index.ts';
-export { describeResolutionFailure, type ImageQuery, type ImageResolver } from './services/images/index.ts';
+export {
+  describeResolutionFailure,
+  type ImageQuery,
+  type ImageResolver,
+  upcomingTemplates,
+} from './services/images/index.ts';
 export { payloadsOf } from './services/rotated/index.ts';
 export {
   type AwaitedChange,

@@ -22,7 +22,7 @@ import {
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
-import { type ImageResolver, imageJobs } from './services/images/index.ts';
+import { type ImageResolver, imageJobs, imagePrefetchJob } from './services/images/index.ts';
 import {
   type ExamineNode,
   failureLogJob,
@@ -112,6 +112,7 @@ function volumeJobs({
     standbySyncJob(standby),
     standbyImageJob(standby),
     standbyComparisonJob(standby),
+    imagePrefetchJob((...request) => standby.prepare(...request)),
     retirementJob(retire),
     previewRemovalJob(previews),
   ];

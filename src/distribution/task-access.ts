@@ -1,4 +1,4 @@
-import { activeOperations, templatesOfMove, templatesOfStandby } from '../control/index.ts';
+import { activeOperations, templatesOfMove, templatesOfStandby, upcomingTemplates } from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
 import type { NodeId, TaskTemplate } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -7,7 +7,8 @@ export type TaskSource = Pick<Manager, 'readBarrier'> & { view(): View };
 
 /**
  * Reports whether a node has a task with a matching template. A worker gets only what its own tasks need. They include
- * the tasks that are about to move there with their volumes, and those for which it is the standby.
+ * the tasks that are about to move there with their volumes, those for which it is the standby, and those with which a
+ * rolling update is about to replace its tasks.
  *
  * It checks again after a read barrier, because a manager that is ahead of this one may have assigned the task.
  */
@@ -23,6 +24,7 @@ export async function hasTaskWith(
       const template = view.template(ServiceID, Internal.SpecVersion);
       if (template !== undefined && matches(template)) return true;
     }
+    if (upcomingTemplates(view, nodeId).some(matches)) return true;
     if (templatesOfStandby(view, nodeId).some(matches)) return true;
     return activeOperations(view)
       .filter(({ Spec }) => Spec.Source.Kind === 'node')

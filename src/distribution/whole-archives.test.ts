@@ -44,6 +44,7 @@ async function fetch(loadImages?: (archive: AsyncIterable<Uint8Array>) => Promis
       ({
         count: () => 0,
         find: () => [],
+        get: () => undefined,
         tasksOfNode: () => (hasTask ? [{ ServiceID: 's', Internal: { SpecVersion: 1 } } as Task] : []),
         template: () => ({ Spec: { ContainerSpec: { Image: image } } }) as TaskTemplate,
       }) as unknown as View,
