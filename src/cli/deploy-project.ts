@@ -63,6 +63,7 @@ interface LoadedStack extends PackedStack {
   readonly existingVolumes: ReadonlySet<string>;
   readonly outsideFiles: readonly OutsideFile[];
   readonly checkout: Checkout;
+  readonly isNamedByDirectory: boolean;
 }
 
 /** Prints what a project would become on a cluster. */
@@ -79,7 +80,7 @@ export async function readStack(
   keys: readonly string[] = [],
   cluster = emptyCluster,
 ): Promise<LoadedStack> {
-  const { request, checkout, filesRead, sandbox } = await openCheckout(flags, cluster.readDeployed);
+  const { request, checkout, filesRead, sandbox, isNamedByDirectory } = await openCheckout(flags, cluster.readDeployed);
   // This warning cannot wait for the plan, because it may explain why the project does not load.
   const hiddenVariables = sandbox?.describeHiddenVariables(request);
   if (hiddenVariables !== undefined) printNote(printable(hiddenVariables));
@@ -108,7 +109,7 @@ export async function readStack(
   for (const path of namedFiles(flags)) filesRead.delete(path);
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
-  return { ...packed, existingVolumes, outsideFiles, checkout };
+  return { ...packed, existingVolumes, outsideFiles, checkout, isNamedByDirectory };
 }
 
 /**
@@ -151,7 +152,7 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     skipsBuilds: flags.build === false,
     sendsRegistryLogins: flags.withRegistryAuth === true,
   };
-  return { request, checkout, filesRead, sandbox };
+  return { request, checkout, filesRead, sandbox, isNamedByDirectory: location.isNamedByDirectory };
 }
 
 /** Returns the absolute paths of the files that the user has named in options. The Compose files come first. */

@@ -17,6 +17,7 @@ import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
 import { offerIngress } from './stack/ingress-offer.ts';
+import { describeNamesake } from './stack/name-hint.ts';
 import { printExpiry } from './stack/previews.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
@@ -164,6 +165,9 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     await fillPreview(daemon, preview, built.stack, requestOf, flags);
   }
   const body = await requestOf(built.stack);
+  const mayBeClone =
+    project.isNamedByDirectory && !stack.isPartial && preview === undefined && checkout.deployed.Record === undefined;
+  const nameWarnings = mayBeClone ? await describeNamesake(daemon, project.stack) : [];
   const notesFor = (plan: Plan) => {
     // Until a revision has succeeded, a note may explain why.
     const known = plan.Current === undefined ? [] : knownNotes;
@@ -175,6 +179,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
       questions: [...questions, ...untracked.questions],
       omittedWarnings,
       warnings: [
+        ...nameWarnings,
         ...warnings,
         ...untracked.warnings,
         ...localData.warnings,

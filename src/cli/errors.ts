@@ -42,7 +42,7 @@ export const cliError = defineErrors({
   'stack-without-services': {
     kind: 'notFound',
     message: ({ stack }: { stack: string }) =>
-      `the stack ${stack} has no services on this cluster; deploy it, or pass --stack with a name from: ruche stack ls`,
+      `the stack ${stack} has no services on this cluster; deploy it, or put its name under "name:" in the Compose file, or pass --stack with a name from: ruche stack ls`,
   },
   'service-not-ready': {
     kind: 'unavailable',

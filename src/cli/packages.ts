@@ -1,4 +1,6 @@
 // Chooses the packages for servers. The installer of the client sets the two variables, in the command that it writes.
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import type { DaemonAddress } from '../client/index.ts';
 import { isOlder, latestVersion, Packages, runningVersion } from '../provision/index.ts';
 import { cliError } from './errors.ts';
@@ -16,6 +18,12 @@ function releaseSite({ packages }: PackageFlags): string | undefined {
   return packages === undefined ? process.env.RUCHE_RELEASE_URL?.replace(/\/$/, '') || undefined : undefined;
 }
 
+/** Returns the packages that were built with this program, so that it works from any directory, or else those in the working directory. */
+function localPackages(): string {
+  const besideProgram = join(dirname(realpathSync(process.argv[1] ?? '.')), 'packages');
+  return resolve([besideProgram, 'dist/packages'].find((directory) => existsSync(directory)) ?? '.');
+}
+
 /**
  * Opens the packages that `--packages` names, or else a signed release on the download site, or else those of a checkout.
  *
@@ -25,7 +33,7 @@ function releaseSite({ packages }: PackageFlags): string | undefined {
 export async function openPackages(flags: PackageFlags, cluster?: DaemonAddress): Promise<Packages> {
   if (flags.packagesKey) await requireReadable('file', flags.packagesKey);
   const site = releaseSite(flags);
-  if (site === undefined) return await Packages.open(flags.packages, flags.packagesKey);
+  if (site === undefined) return await Packages.open(flags.packages ?? localPackages(), flags.packagesKey);
   const keyFile = flags.packagesKey ?? process.env.RUCHE_RELEASE_KEY;
   if (!keyFile) throw cliError('release-key-missing');
   const version = (cluster && (await runningVersion(cluster))) ?? clientVersion;

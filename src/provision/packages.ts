@@ -1,7 +1,6 @@
 import { hash } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { messageOf } from '../base/index.ts';
 import { provisionError } from './errors.ts';
 import { verifySignature } from './signature.ts';
@@ -9,7 +8,6 @@ import { verifySignature } from './signature.ts';
 const DOWNLOAD_TIMEOUT_MS = 30 * 60_000;
 const INDEX_TIMEOUT_MS = 10_000;
 const VERSION = /^\d+\.\d+\.\d+(-[a-z\d.]+)?$/;
-const BUILD_OUTPUT = 'dist/packages';
 
 /** The packages of one version, as `npm run package` writes them. */
 export class Packages {
@@ -31,10 +29,7 @@ export class Packages {
    * @param keyFile The SSH or OpenPGP key that must have signed that file. Without it, the source is trusted.
    * @throws {RucheError} `packages-unusable` or `signature-unverified`.
    */
-  static async open(
-    source = resolve(existsSync(BUILD_OUTPUT) ? BUILD_OUTPUT : '.'),
-    keyFile?: string,
-  ): Promise<Packages> {
+  static async open(source: string, keyFile?: string): Promise<Packages> {
     const checksums = await read(source, 'SHA256SUMS');
     const readSignature = (extension: string) =>
       read(source, `SHA256SUMS.${extension}`).catch((cause: unknown) => {

@@ -42,7 +42,10 @@ test.each([
     server.close();
     await rm(directory, { recursive: true });
   });
-  const checkout = await Checkout.open({ name: 'shop', directory, composeFile: directory }, NOTHING_DEPLOYED);
+  const checkout = await Checkout.open(
+    { name: 'shop', directory, composeFile: directory, isNamedByDirectory: false },
+    NOTHING_DEPLOYED,
+  );
   await expect(buildStack(socket, stackOf({ web: { build: '.' } }), checkout, {})).rejects.toThrow(error);
 });
 

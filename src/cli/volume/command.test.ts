@@ -4,11 +4,11 @@ import { serveJson } from '../../../test/support/json-server.ts';
 import { registerVolume } from './command.ts';
 
 /** Runs `ruche volume` against a daemon that sends `body` for every request. Returns the requests and the output. */
-async function runVolume(body: object, ...words: readonly string[]) {
+async function runVolume(body: object | ((url: string) => object), ...words: readonly string[]) {
   const requests: string[] = [];
-  const socket = await serveJson(({ method, url }) => {
+  const socket = await serveJson(({ method, url = '' }) => {
     requests.push(`${method} ${url}`);
-    return body;
+    return typeof body === 'function' ? body(url) : body;
   });
   onTestFinished(() => void vi.restoreAllMocks());
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
@@ -23,6 +23,18 @@ test('a detached move submits its plan, prints its ID and does not wait', async 
   const { requests, output } = await runVolume(plan, 'move', 'db', 'b', '--detach');
   expect(requests).toEqual(['POST /ruche/v1/volume-operations/move', 'POST /ruche/v1/volume-operations/move']);
   expect(output).toContain('Started move m1.');
+});
+
+test('a list has the recorded volumes of a node that is down, and exits with 2', async () => {
+  const record = (Name: string, Hostname: string) => ({ Name, Hostname, Replicas: ['db.1'] });
+  const records = [record('data', 'node2'), record('/srv/files', 'node2'), record('cache', 'node1')];
+  const listing = { Volumes: [], Missing: [{ Hostname: 'node2', Reason: 'the node is not ready' }] };
+  onTestFinished(() => {
+    process.exitCode = undefined;
+  });
+  const { output } = await runVolume((url: string) => (url.includes('volume-records') ? records : listing), 'ls');
+  expect(output).toMatch(/^NAME.*\ndata +node2 \(no response\) +- +db.1 +- +-\n$/);
+  expect(process.exitCode).toBe(2);
 });
 
 test('a detached backup does not wait', async () => {

@@ -28,11 +28,6 @@ export const volumeCliError = defineErrors({
     kind: 'internal',
     message: ({ path, reason }: { path: string; reason: string }) => `${path}: ${reason}; nothing was changed`,
   },
-  'volume-list-incomplete': {
-    kind: 'unavailable',
-    message: ({ lines }: { lines: readonly string[] }) =>
-      `the volumes of these nodes are missing:\n  ${lines.join('\n  ')}`,
-  },
 });
 
 export const usageError = (reason: string) => volumeCliError('volume-usage', { reason });

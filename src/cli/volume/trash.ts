@@ -4,8 +4,8 @@ import { lastStatesOf, type TrashedStackInfo, v1 } from '../../contract/index.ts
 import type { BackupSnapshot } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
-import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
-import { volumeCliError } from './errors.ts';
+import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
+import { reportMissingNodes } from './list.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId } from './output.ts';
 
@@ -25,15 +25,14 @@ export async function fetchTrashedStacks(daemon: DaemonAddress): Promise<Trashed
   }
 }
 
-/** Prints the trash. It then fails if a node is missing, so that a script never takes a part for the whole. */
+/** Prints the trash, and exits with 2 if a node has not responded. */
 export async function listTrash(flags: ConnectionOptions & ListFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const [trash, Stacks] = await Promise.all([fetchTrash(daemon), fetchTrashedStacks(daemon)]);
   if (flags.json) printJson({ ...trash, Stacks });
   else if (flags.quiet) printPlain(...new Set(trash.Snapshots.map(({ Volume = '' }) => Volume)));
   else printTrash(trash.Snapshots, Stacks);
-  const lines = trash.Missing.map(({ Hostname, Reason }) => printable(`${Hostname}: ${Reason}`));
-  if (lines.length > 0) throw volumeCliError('volume-list-incomplete', { lines });
+  reportMissingNodes(trash.Missing);
 }
 
 function printTrash(copies: readonly BackupSnapshot[], stacks: readonly TrashedStackInfo[]): void {

@@ -13,6 +13,21 @@ const errorOf = (project: ComposeCase) => problemsIn(() => load(project)).map(fo
 const lines = (count: number, line: (index: number) => string) =>
   Array.from({ length: count }, (_, index) => line(index)).join('\n');
 
+describe('labels of Ruche', () => {
+  test('can be in either place', () => {
+    const swapped =
+      'labels: [ruche.http.web.host=a.test, own=a]\ndeploy: {labels: {ruche.probe.readiness: "tcp://:80", own: b}}';
+    const { labels, deploy } = load(serviceCase(swapped)).model.services.app ?? {};
+    expect(labels).toEqual({ 'ruche.probe.readiness': 'tcp://:80', own: 'a' });
+    expect(deploy?.labels).toEqual({ 'ruche.http.web.host': 'a.test', own: 'b' });
+  });
+
+  test('cannot be in both', () => {
+    const both = 'labels: {ruche.lb: random}\ndeploy: {labels: {ruche.lb: local}}';
+    expect(errorOf(serviceCase(both))).toMatch(/labels.ruche.lb.*remove one of them/);
+  });
+});
+
 describe('values', () => {
   test('substitutes variables once, and only in values', () => {
     expect(modelOf('interpolation').services.app).toMatchObject({

@@ -8,6 +8,7 @@ import { checkConsistency } from './consistency.ts';
 import { parseDotenv } from './dotenv.ts';
 import { readField } from './fields.ts';
 import { interpolateTree } from './interpolate.ts';
+import { withLabelsInScope } from './label-scopes.ts';
 import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
@@ -85,7 +86,7 @@ function readProject(
   { reader, paths, directory, name, scope }: ReturnType<typeof openProject>,
   request: ProjectRequest,
 ): Project {
-  const source = withDefaultContexts(combineFiles(reader, paths, scope), directory);
+  const source = withLabelsInScope(withDefaultContexts(combineFiles(reader, paths, scope), directory));
   const file = readField(fileField, source);
   const model = resolveModel({ reader, scope, source, file, name, profiles: request.profiles ?? [] });
   checkClientInputs(model, source, request);
@@ -94,7 +95,14 @@ function readProject(
   const writtenPaths = mounts
     .filter(({ type, read_only }) => type === 'bind' && !read_only)
     .map((mount) => mount.source ?? '');
-  return { model, directory, source, writtenPaths, variableUsage: reader.variableUsage, notes: reader.notes };
+  return {
+    model,
+    directory,
+    source,
+    writtenPaths,
+    variableUsage: reader.variableUsage,
+    notes: reader.notes,
+  };
 }
 
 /**
@@ -123,6 +131,8 @@ export interface ProjectLocation {
   readonly directory: string;
   /** The absolute path of the first Compose file. */
   readonly composeFile: string;
+  /** Whether neither the files nor the user have chosen a name. */
+  readonly isNamedByDirectory: boolean;
 }
 
 /**
@@ -131,8 +141,8 @@ export interface ProjectLocation {
  * @throws As `loadProject` does.
  */
 export function locateProject(request: ProjectRequest): ProjectLocation {
-  const { name, directory, paths } = openProject(request);
-  return { name, directory, composeFile: paths[0] ?? directory };
+  const { name, directory, paths, isNamedByDirectory } = openProject(request);
+  return { name, directory, isNamedByDirectory, composeFile: paths[0] ?? directory };
 }
 
 interface ProjectIdentity {
@@ -201,10 +211,10 @@ function openProject(request: ProjectRequest) {
     request.replacedLines,
   );
   const { paths, directory, variables } = findInputs(reader, request);
-  const name = projectName(reader, request, paths, reader.scope(directory, variables));
+  const { name, isNamedByDirectory } = projectName(reader, request, paths, reader.scope(directory, variables));
   const nameVariable = ['COMPOSE_PROJECT_NAME', trustedVariable(name, { kind: 'project' })] as const;
   const scope = reader.scope(directory, reader.observe([...variables, nameVariable]));
-  return { reader, paths, directory, name, scope };
+  return { reader, paths, directory, name, isNamedByDirectory, scope };
 }
 
 /** An environment file can name the Compose files, and the directory of those can have another environment file. */
@@ -256,7 +266,7 @@ function findDefaultFiles(reader: Reader, start: string): readonly string[] {
   }
 }
 
-function projectName(reader: Reader, request: ProjectRequest, paths: readonly string[], scope: Scope): string {
+function projectName(reader: Reader, request: ProjectRequest, paths: readonly string[], scope: Scope) {
   const written = paths
     .flatMap((path) => {
       const documents = reader.documents(path);
@@ -267,8 +277,9 @@ function projectName(reader: Reader, request: ProjectRequest, paths: readonly st
   // A name that the user gives is not changed, because `docker stack deploy` also allows capitals and dots.
   const given = request.name ?? (ObservedVariables.peek(scope.variables, 'COMPOSE_PROJECT_NAME')?.value || undefined);
   const fromFile = () => normalizeName((written && textOf(interpolateTree(written, scope))) ?? '');
-  const name = given ?? (fromFile() || normalizeName(baseName(scope.directory)));
-  if (STACK_NAME.test(name)) return name;
+  const chosen = given ?? (fromFile() || undefined);
+  const name = chosen ?? normalizeName(baseName(scope.directory));
+  if (STACK_NAME.test(name)) return { name, isNamedByDirectory: chosen === undefined };
   const at = given === undefined && written !== undefined ? written.at : reader.locationOf(paths[0] ?? '/');
   return fail(at, `invalid stack name ${quote(name)}; choose up to 63 letters, digits, "_" and "-" with --name`);
 }

@@ -2,7 +2,7 @@
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { commandsOn } from '../../support/backups.ts';
 import { run } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -75,6 +75,15 @@ test("commands know the stack in the project's directory, and only there", async
   expect(await failure('logs', '/')).toContain('name a service');
   expect(await failure('scale web=2', '/')).toContain('Did you mean shop_web?');
   expect(await failure('ps --stack blog')).toContain('no services');
+});
+
+test('a clone in a directory with another name gets a hint', async () => {
+  const clone = await mkdtemp(join(tmpdir(), 'ruche-clone-'));
+  onTestFinished(() => rm(clone, { recursive: true }));
+  await writeFile(join(clone, 'compose.yaml'), PROJECT.replace('name: shop', '').replace('8080', '8081'));
+  expect(await ruche('deploy --dry-run', clone)).toContain('add "name: shop" to the Compose file');
+  expect(await ruche('deploy --dry-run -p staging', clone)).not.toContain('name: shop');
+  expect(await failure('ps', clone)).toContain('"name:"');
 });
 
 test('ps and logs accept the options of Compose', async () => {
