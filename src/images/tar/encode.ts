@@ -13,6 +13,7 @@ const TYPE_FLAGS: Readonly<Record<TarKind, string>> = {
 };
 
 const MAX_NAME_BYTES = 100;
+const DIGIT_ZERO = 0x30;
 /** The largest values that fit in 8-byte and 12-byte octal fields. */
 const MAX_OCTAL_8 = 0o7777777;
 const MAX_OCTAL_12 = 0o77777777777;
@@ -81,7 +82,8 @@ function ustarTime({ modifiedAt }: TarHeader): number {
 }
 
 function encodeUstar(header: TarHeader, type: string): Buffer {
-  const block = Buffer.alloc(BLOCK_BYTES);
+  // A build encodes several headers for each file. A block from Node's pool costs far less to allocate and to collect.
+  const block = Buffer.allocUnsafe(BLOCK_BYTES).fill(0);
   block.write(header.name.slice(0, MAX_NAME_BYTES), 0, 'latin1');
   writeOctal(block, 100, 8, header.mode);
   writeOctal(block, 108, 8, Math.min(header.uid, MAX_OCTAL_8));
@@ -94,16 +96,20 @@ function encodeUstar(header: TarHeader, type: string): Buffer {
   writeOctal(block, 329, 8, header.deviceMajor);
   writeOctal(block, 337, 8, header.deviceMinor);
   block.fill(0x20, 148, 156);
-  const checksum = block.reduce((sum, byte) => sum + byte, 0);
-  block.write(`${checksum.toString(8).padStart(6, '0')}\0 `, 148, 'latin1');
+  let checksum = 0;
+  for (let at = 0; at < BLOCK_BYTES; at++) checksum += block[at] ?? 0;
+  // The field has six digits, a null byte and a space.
+  writeOctal(block, 148, 7, checksum);
+  block[154] = 0;
   return block;
 }
 
+/** Fills all but the last byte of a field with octal digits. */
 function writeOctal(block: Buffer, start: number, length: number, value: number): void {
-  const digits = value.toString(8).padStart(length - 1, '0');
-  assert(Number.isInteger(value) && digits.length < length, 'the number does not fit in its tar field', {
-    value,
-    length,
-  });
-  block.write(digits, start, 'latin1');
+  let rest = value;
+  for (let at = start + length - 2; at >= start; at--) {
+    block[at] = DIGIT_ZERO + (rest % 8);
+    rest = Math.floor(rest / 8);
+  }
+  assert(Number.isInteger(value) && rest === 0, 'the number does not fit in its tar field', { value, length });
 }
