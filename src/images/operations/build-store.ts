@@ -1,7 +1,7 @@
 import { computeDigest, type Digest } from '../digest.ts';
 import { encodeImageConfig, type ImageConfig } from '../documents/image-config.ts';
 import type { Reference } from '../reference.ts';
-import { hashFile, readChunks } from '../store/blobs.ts';
+import { readChunks, type SpooledFile } from '../store/blobs.ts';
 import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { requireImage, withNamedImage } from './find.ts';
@@ -39,11 +39,10 @@ export class BuildStore implements Disposable {
    * Stores and unpacks a layer archive, and returns its diff ID. Throws if that is not `expected`. The store shares the file if it can,
    * so the caller may move or delete it afterward, but must not write to it.
    */
-  async addLayer(path: string, signal: AbortSignal, expected?: Digest): Promise<Digest> {
-    const file = await hashFile(path, signal);
+  async addLayer(file: SpooledFile, signal: AbortSignal, expected?: Digest): Promise<Digest> {
     this.#lease.pin(file.digest);
     if (await this.#content.blobs.link(file)) return await this.#unpack(file.digest, signal, expected);
-    return await this.addLayerStream(readChunks(path, signal), signal, expected);
+    return await this.addLayerStream(readChunks(file.path, signal), signal, expected);
   }
 
   /** Like `addLayer`. The source is read to its end before the layer is unpacked. */

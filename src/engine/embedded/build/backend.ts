@@ -1,12 +1,20 @@
 import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { wallTime } from '../../../base/index.ts';
-import { contentOf, type Digest, parseReference, type StepMount, selectRegistryAuth } from '../../../images/index.ts';
+import {
+  contentOf,
+  type Digest,
+  hashFile,
+  parseReference,
+  type SpooledFile,
+  type StepMount,
+  selectRegistryAuth,
+} from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { readTar } from '../../../images/tar/index.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
-import { checksumOf, readsContext, writeCopyLayer } from './copy-step.ts';
+import { readsContext, writeCopyLayer } from './copy-step.ts';
 import type { BuildBackend, MakeLayer, PreparedStep, SourceLayers, StepResult } from './interpreter.ts';
 import type { Snapshot } from './plan.ts';
 import { MOUNT_ENTRY, type PreparedFiles, writeRunLayer } from './run-step.ts';
@@ -100,30 +108,29 @@ export class Backend implements BuildBackend {
   }
 
   async #prepareFiles(layers: readonly Digest[], step: CopyStep, sources: SourceLayers): Promise<PreparedFiles> {
-    const { cache, signal } = this.#build;
+    const { cache } = this.#build;
     const sourceLayers = step.from === undefined ? undefined : sources.get(step.from);
     const write = async () => {
-      const path = await writeCopyLayer(this.#build, this.#context, layers, step, sourceLayers);
-      this.#prepared.push(path);
-      return path;
+      const layer = await writeCopyLayer(this.#build, this.#context, layers, step, sourceLayers);
+      this.#prepared.push(layer.archive.path);
+      return layer;
     };
     // The same inputs always have the same checksum, so an unchanged build reads no files. Only a URL can change by itself.
     const inputs = ['checksum', layers, step, readsContext(step) ? this.#context.key : sourceLayers];
     const mayChange = step.sources.some((source) => source.kind === 'url' && source.checksum === undefined);
     const known = mayChange ? undefined : await cache.read<Digest>(inputs);
-    if (known !== undefined) return { checksum: known, archive: write };
-    const path = await write();
-    const checksum = await checksumOf(path, signal);
+    if (known !== undefined) return { checksum: known, archive: async () => (await write()).archive };
+    const { checksum, archive } = await write();
     if (!mayChange) await cache.write(inputs, checksum);
-    return { checksum, archive: async () => path };
+    return { checksum, archive: async () => archive };
   }
 
   /** Adds a layer to the image store and to the cache, unless it is empty. */
-  async #addLayer(archive: string): Promise<Digest | undefined> {
+  async #addLayer(archive: SpooledFile): Promise<Digest | undefined> {
     const { store, cache, signal } = this.#build;
-    if (await isEmpty(archive)) return undefined;
+    if (await isEmpty(archive.path)) return undefined;
     const diffId = await store.addLayer(archive, signal);
-    await cache.keepLayer(diffId, archive);
+    await cache.keepLayer(diffId, archive.path);
     return diffId;
   }
 
@@ -135,7 +142,7 @@ export class Backend implements BuildBackend {
     if (store.useLayer(diffId)) return true;
     if (archive === undefined) return false;
     try {
-      await store.addLayer(archive, signal, diffId);
+      await store.addLayer(await hashFile(archive, signal), signal, diffId);
       return true;
     } catch (cause) {
       signal.throwIfAborted();

@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readdir, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Semaphore, wallTime } from '../../../base/index.ts';
 import type { Images } from '../../../images/index.ts';
@@ -36,6 +36,8 @@ const MAX_CONCURRENT_BUILDS = 8;
 const MAX_QUIET_OUTPUT_CHARACTERS = 64 * 1024;
 /** The part of the cache that one context may fill. A larger one would push out the layers, which save more time. */
 const MAX_CONTEXT_SHARE = 0.25;
+/** Ends the name of a finished build's directory while it is being removed. */
+const FINISHED_SUFFIX = '.finished';
 const CACHE_ID = 'build-cache';
 const chunkQuerySchema = struct({ Digests: list(text) });
 
@@ -66,6 +68,8 @@ export class Builder {
   readonly #mountLocks = new Map<string, Semaphore>();
   readonly #closing = new AbortController();
   readonly #requests = new Set<Promise<void>>();
+  /** The removals of the directories of successful builds. They never reject. */
+  readonly #removals = new Set<Promise<void>>();
   readonly #reclaimSpace: ReclaimSpace;
   readonly #retries: SpaceRetries;
   #running = 0;
@@ -85,6 +89,7 @@ export class Builder {
     this.#stateDirectory = dirname(directory);
     // A node outside a swarm has nothing else to delete than the cache.
     this.#reclaimSpace = async (path, freeBytes) => {
+      await Promise.all(this.#removals);
       await reclaimSpace(path, freeBytes);
       if ((await measureDisk(path)).freeBytes < freeBytes) await this.evictCache();
     };
@@ -115,7 +120,7 @@ export class Builder {
     try {
       await removeTree(secretsRoot(this.#context));
       for (const id of (await ignoreMissing(readdir(this.#work))) ?? []) {
-        await this.#cache.clear();
+        if (!id.endsWith(FINISHED_SUFFIX)) await this.#cache.clear();
         await removeTree(join(this.#work, id));
       }
     } catch (cause) {
@@ -123,7 +128,7 @@ export class Builder {
     }
   }
 
-  /** Builds and tags an image. It settles after the build's processes, network and temporary files are gone. */
+  /** Builds and tags an image. It settles after the build's processes and network are gone, and a failed build's files too. */
   async build(request: BuildRequest): Promise<void> {
     const options = parseBuildOptions(request.query);
     const id = Buffer.from(this.#context.random.bytes(32)).toString('hex');
@@ -135,7 +140,7 @@ export class Builder {
     const emit = options.isQuiet ? hold : request.emit;
     const done = this.#slots.run(async () => {
       await this.#lock.run(async () => this.#running++);
-      let image: Digest;
+      let image: Digest | undefined;
       try {
         image = await this.#run(id, options, { ...request, emit, signal });
       } catch (cause) {
@@ -143,7 +148,7 @@ export class Builder {
         if (heldOutput !== '') request.emit({ stream: heldOutput });
         throw cause;
       } finally {
-        await this.#cleanUp(id);
+        await this.#cleanUp(id, image !== undefined);
       }
       emit({ aux: { ID: image } });
       // The Python SDK finds the ID in these lines.
@@ -201,6 +206,7 @@ export class Builder {
   async close(): Promise<void> {
     this.#closing.abort(engineError('engine-closed'));
     await Promise.allSettled(this.#requests);
+    await Promise.all(this.#removals);
   }
 
   async #run(id: string, options: BuildOptions, request: BuildRequest): Promise<Digest> {
@@ -284,17 +290,35 @@ export class Builder {
     return size;
   }
 
-  async #cleanUp(id: string): Promise<void> {
+  async #cleanUp(id: string, hasSucceeded: boolean): Promise<void> {
     try {
       // The image store has the unpacked copies of the evicted layers.
       if (await this.#cache.trim(this.#limits.cacheBytes, join(this.#work, id))) await this.#images.collectGarbage();
     } catch (cause) {
       this.#context.log.warn({ cause }, 'failed to limit the size of the build cache');
     }
-    await removeTree(join(this.#work, id)).catch((cause: unknown) =>
-      this.#context.log.warn({ build: id, cause }, 'failed to clean up build'),
-    );
+    const directory = join(this.#work, id);
+    await (hasSucceeded ? this.#removeInBackground(directory) : this.#remove(directory));
     this.#running--;
     if (this.#running === 0) this.#mountLocks.clear();
+  }
+
+  /** Deleting the thousands of files of a context can take seconds, for which a release need not wait. */
+  async #removeInBackground(directory: string): Promise<void> {
+    const finished = directory + FINISHED_SUFFIX;
+    try {
+      await rename(directory, finished);
+    } catch {
+      // A rename can need disk space, which a removal does not.
+      return await this.#remove(directory);
+    }
+    const removal = this.#remove(finished).finally(() => this.#removals.delete(removal));
+    this.#removals.add(removal);
+  }
+
+  #remove(directory: string): Promise<void> {
+    return removeTree(directory).catch((cause: unknown) =>
+      this.#context.log.warn({ directory, cause }, 'failed to clean up build'),
+    );
   }
 }

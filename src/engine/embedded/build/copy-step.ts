@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { chmod, mkdir, mkdtemp, rm, symlink, utimes, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import type { Digest } from '../../../images/index.ts';
+import type { Digest, SpooledFile } from '../../../images/index.ts';
 import { encodeHeader, readTar } from '../../../images/tar/index.ts';
 import type { JailMount } from '../../../os/index.ts';
 import type { CopyOperation, CopySource } from '../archive/helper/protocol.ts';
@@ -12,20 +12,27 @@ import { toRawName } from '../rootfs/descriptors.ts';
 import { resolveUser } from '../spec/user.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
+import { writeLayerArchive } from './layer-archive.ts';
 import type { CopyStep, StepSource, UrlSource } from './steps.ts';
 
 const READ_BYTES = 256 * 1024;
 /** BuildKit's name for a download whose URL has no path. */
 const UNNAMED_FILE = '__unnamed__';
 
-/** Writes the layer archive of a step to a temporary file, and returns its path. The archive helper reads all files in a jail. */
+export interface CopyLayer {
+  readonly archive: SpooledFile;
+  /** A digest of the names, metadata and content in the archive. As in Docker's cache, times do not count. */
+  readonly checksum: Digest;
+}
+
+/** Writes the layer archive of a step to a temporary file. The archive helper reads all files in a jail. */
 export async function writeCopyLayer(
   build: Build,
   context: BuildContext,
   layers: readonly Digest[],
   step: CopyStep,
   sourceLayers: readonly Digest[] | undefined,
-): Promise<string> {
+): Promise<CopyLayer> {
   const { store, signal } = build;
   const directory = await mkdtemp(join(build.directory, 'copy-'));
   const files = join(directory, 'files');
@@ -56,28 +63,23 @@ export async function writeCopyLayer(
     jail: { mounts, extraCapabilities: mayUnpack ? ['setuid', 'setgid', 'kill'] : [] },
     cwd: directory,
   };
-  async function* archive(): AsyncGenerator<Buffer> {
+  async function* chunks(): AsyncGenerator<Buffer> {
     for await (const output of runArchiveHelper(image, operation, { signal }))
       if (output.kind === 'data') yield output.bytes;
   }
-  const path = join(directory, 'layer.tar');
-  await writeFile(path, archive());
+  const hash = createHash('sha256');
+  const archive = await writeLayerArchive(join(directory, 'layer.tar'), chunks(), async (written) => {
+    for await (const { header, body } of readTar(written)) {
+      hash.update(encodeHeader({ ...header, modifiedAt: '0' }));
+      for await (const chunk of body()) hash.update(chunk);
+    }
+  });
   await rm(files, { recursive: true });
-  return path;
+  return { archive, checksum: `sha256:${hash.digest('hex')}` as Digest };
 }
 
 export function readsContext({ from, sources }: CopyStep): boolean {
   return from === undefined && sources.some((source) => 'path' in source);
-}
-
-/** Returns a digest of the names, metadata and content in an archive. As in Docker's cache, times do not count. */
-export async function checksumOf(archive: string, signal: AbortSignal): Promise<Digest> {
-  const hash = createHash('sha256');
-  for await (const { header, body } of readTar(createReadStream(archive, { signal, highWaterMark: READ_BYTES }))) {
-    hash.update(encodeHeader({ ...header, modifiedAt: '0' }));
-    for await (const chunk of body()) hash.update(chunk);
-  }
-  return `sha256:${hash.digest('hex')}` as Digest;
 }
 
 /** Returns a read-only mount of layers at /`name`. Short symlinks keep its options within the kernel's limit. */

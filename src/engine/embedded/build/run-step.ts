@@ -8,6 +8,7 @@ import {
   type Digest,
   type Ownership,
   proxyEnvironment,
+  type SpooledFile,
   type StepMount,
 } from '../../../images/index.ts';
 import { removeTree } from '../../../os/index.ts';
@@ -23,6 +24,7 @@ import { attachContainer } from '../exec/attach.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { Build } from './build.ts';
 import { unpackArchive } from './context.ts';
+import { writeLayerArchive } from './layer-archive.ts';
 import { SecretMask } from './secret-mask.ts';
 import { secretsRoot } from './secrets.ts';
 import { type RunStep, SCRIPT_PATH } from './steps.ts';
@@ -39,8 +41,8 @@ export const MOUNT_ENTRY = '/source';
 export interface PreparedFiles {
   /** Covers everything but their times. */
   readonly checksum: Digest;
-  /** Returns the path of a temporary archive with the files. */
-  readonly archive: () => Promise<string>;
+  /** Returns a temporary archive with the files. */
+  readonly archive: () => Promise<SpooledFile>;
 }
 
 /** What a step has until its container is removed. */
@@ -52,7 +54,7 @@ interface Workspace {
 }
 
 /**
- * Runs a `RUN` step in a container on top of `layers`. Writes its layer archive to a temporary file, and returns the path.
+ * Runs a `RUN` step in a container on top of `layers`. Writes its layer archive to a temporary file.
  *
  * @throws {RucheError} `build-command-failed` if the command's exit status is not 0, or the error of a failed start.
  */
@@ -61,7 +63,7 @@ export async function writeRunLayer(
   layers: readonly Digest[],
   step: RunStep,
   contents: Workspace['contents'],
-): Promise<string> {
+): Promise<SpooledFile> {
   await using cleanup = new AsyncDisposableStack();
   const directory = await mkdtemp(join(build.directory, 'run-'));
   const secretsDirectory = join(secretsRoot(build.engine), basename(build.directory));
@@ -79,7 +81,7 @@ async function runInContainer(
   layers: readonly Digest[],
   step: RunStep,
   workspace: Workspace,
-): Promise<string> {
+): Promise<SpooledFile> {
   const { engine, signal } = build;
   const container = await createStepContainer(build, layers, step, await stepMounts(build, step, workspace));
   try {
@@ -91,9 +93,8 @@ async function runInContainer(
     if (exitCode !== 0 && state.kind === 'exited' && state.oomKilled)
       throw buildError('build-out-of-memory', { stepBytes: memoryLimitOf(build), nodeBytes: build.limits.memoryBytes });
     if (exitCode !== 0) throw buildError('build-command-failed', { command: step.command.join(' '), exitCode });
-    const archive = join(workspace.directory, 'layer.tar');
-    await writeFile(archive, readChanges(engine, container, 'layer', signal, mountPoints));
-    return archive;
+    const changes = readChanges(engine, container, 'layer', signal, mountPoints);
+    return await writeLayerArchive(join(workspace.directory, 'layer.tar'), changes);
   } finally {
     engine.accounts.delete(container.record.image.id);
     await removeContainer(engine, container, AbortSignal.timeout(REMOVAL_TIMEOUT_MS));
@@ -176,7 +177,7 @@ async function provideMount(
   const create = async () => {
     const directory = join(workspace.directory, name);
     workspace.cleanup.defer(() => removeTree(directory));
-    if (content !== undefined) await unpackArchive(await content.archive(), directory, signal);
+    if (content !== undefined) await unpackArchive((await content.archive()).path, directory, signal);
     else if (mount.kind === 'cache') {
       await mkdir(join(directory, MOUNT_ENTRY), { recursive: true });
       await setOwnership(join(directory, MOUNT_ENTRY), mount);
