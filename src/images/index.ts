@@ -74,6 +74,6 @@ export {
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';
 export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';
-export { hashFile, type SpooledFile } from './store/blobs.ts';
+export { hashFile, readChunks, type SpooledFile } from './store/blobs.ts';
 export { createMemoryLock } from './store/keyed-lock.ts';
 export { SingleFlight } from './store/single-flight.ts';

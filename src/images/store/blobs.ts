@@ -9,8 +9,8 @@ import { invalidDocument } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 import { explainDiskFull } from './files.ts';
 
-/** Blobs are read sequentially, so large reads reduce the number of system calls. */
-const READ_BYTES = 256 * 1024;
+/** Each chunk passes through several threads, and waits for a CPU each time on a busy host. It must also fit in one RPC message. */
+const READ_BYTES = 512 * 1024;
 /**
  * A blob is not hashed again for this long after it was verified, which covers the steps of one release. The limit exists because a disk
  * can corrupt a file without changing its modification time.

@@ -1,9 +1,8 @@
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
 import { chmod, mkdir, open, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
 import { formatBytes, RucheError } from '../../../base/index.ts';
-import { buildError } from '../../../images/index.ts';
+import { buildError, readChunks } from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { PathPatterns } from '../../../images/tar/index.ts';
 import { removeTree } from '../../../os/index.ts';
@@ -114,7 +113,9 @@ export async function unpackArchive(
     jail: { mounts: [{ kind: 'bind', source: root, target: '/context', readOnly: false }] },
   };
   const operation = { kind: 'write', path: '/', noOverwriteDirNonDir: true, ...(owner && { owner }) } as const;
-  await Array.fromAsync(runArchiveHelper(target, operation, { input: decompress(createReadStream(archive)), signal }));
+  await Array.fromAsync(
+    runArchiveHelper(target, operation, { input: decompress(readChunks(archive, signal)), signal }),
+  );
 }
 
 async function readInside(root: string, path: string): Promise<string | undefined> {
