@@ -132,6 +132,20 @@ for (const engine of ['embedded', 'docker'] as const)
       await ok('operator', 'docker service rm shop_web');
     });
 
+    test('all nodes of a rolling update fetch its image before their turn', slow, async () => {
+      const first = await save('early:1', versionLayer('early one'));
+      await ok('node1', 'ruche image upload image.tar');
+      await ok('node1', `${CREATE} --name early --mode global early:1`);
+      for (const host of swarm.hosts) await runs('early', host, first);
+      const second = await save('early:2', versionLayer('early two'));
+      await ok('node1', 'ruche image upload image.tar');
+      await ok('node1', 'docker service update -dq --no-resolve-image --update-delay 1h --image early:2 early');
+      for (const host of swarm.hosts) await expect.poll(() => lastFetch(host), POLL).toContain(second);
+      const running = await Promise.all(swarm.hosts.map((host) => imagesOf('early', host)));
+      expect(running.filter((image) => image === first).length).toBeGreaterThanOrEqual(swarm.hosts.length - 1);
+      await ok('node1', 'docker service rm early; ruche image rm early:1; ruche image rm early:2');
+    });
+
     test(
       'an upload replaces an image neither for other stacks nor for a privileged service',
       engineIndependent(engine),
