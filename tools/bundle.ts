@@ -62,6 +62,7 @@ export const OPTIONAL_LIBRARIES = [
   '@peculiar/x509',
   'acme-client',
   'croner',
+  'dns-packet',
   'dockerfile-ast',
   'jose',
   'openid-client',

@@ -42,6 +42,7 @@ export type {
   SwarmMembership,
   TunnelsPort,
 } from './ports.ts';
+export { dnsChallengeMethod } from './v1/ingress/dns-challenge.ts';
 export { examinationMethod } from './v1/stacks/examination.ts';
 export { restoreStack } from './v1/stacks/trash.ts';
 export { readFindings } from './v1/status/routes.ts';

@@ -6,6 +6,7 @@ import type { ContainerInspect, ContainerLogBatch, ContainerLogOptions, TaskLogs
 import type { AuditLog, History } from '../history/index.ts';
 import type {
   Cluster,
+  DnsChallenge,
   DnsProvider,
   ManagerProbe,
   NetworkId,
@@ -327,6 +328,7 @@ export interface ApiPorts {
   readonly usage: UsagePort;
   /** Without it, a release is not compared with the one before it. */
   readonly examiner?: ExaminerPort;
+  readonly nameServer?: { publishChallengeLocally(challenge: DnsChallenge): Promise<void> };
   /** Resolves an image tag to a pin without writing anything. It works only on a manager. */
   readonly images?: ImageResolver;
   /** Returns undefined outside a swarm. */

@@ -20,6 +20,7 @@ import { engineRoutes } from './engine-routes.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
 import { historyTransferRoute } from './v1/history/routes.ts';
+import { dnsChallengeRoutes } from './v1/ingress/dns-challenge.ts';
 import { nodeLogRoutes } from './v1/logs/routes.ts';
 import { v1Routes } from './v1/routes.ts';
 import { examinationRoutes } from './v1/stacks/examination.ts';
@@ -41,6 +42,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: End
     ...logRoutes(ports),
     ...nodeLogRoutes(ports),
     ...examinationRoutes(ports),
+    ...dnsChallengeRoutes(ports),
     ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),
     ...pluginRoutes,

@@ -160,7 +160,10 @@ export function registerCluster(
     .action(add);
   withConnection(node.command('rm <node>'))
     .description('Drain a node and take it out of the cluster')
-    .option('-f, --force', 'Remove the node even if it is unreachable or its tasks use volumes')
+    .option(
+      '-f, --force',
+      'Remove the node even if it is unreachable, its tasks use volumes or a DNS zone is delegated to it',
+    )
     .option(
       '--move-to <node>',
       'First move the services that have local volumes to this node, with their data (default: to their standbys)',

@@ -112,6 +112,15 @@ export const cliError = defineErrors({
     kind: 'unavailable',
     message: ({ lines }: { lines: readonly string[] }) => lines.join('\n'),
   },
+  'dns-zone-failing': {
+    kind: 'unavailable',
+    message: ({ reasons }: { reasons: readonly string[] }) =>
+      ['the zone is enabled, but not all of its name servers run:', ...reasons].join('\n  '),
+  },
+  'dns-zone-missing': {
+    kind: 'invalid',
+    message: () => '--dns-servers needs a zone: add --dns-zone ZONE',
+  },
   'floating-address-failing': {
     kind: 'unavailable',
     message: ({ reasons }: { reasons: readonly string[] }) =>

@@ -17,6 +17,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { type AcmeFlags, updateAcmeAccount } from './ingress-acme.ts';
+import { describeZone, nameServerIds, waitForNameServers } from './ingress-zone.ts';
 import { readTextFile } from './input-files.ts';
 import { alignColumns, formatUtcTime, paint, printable, printResult, writeError, writeOutput } from './output.ts';
 
@@ -39,6 +40,8 @@ interface EnableFlags extends AcmeFlags {
   readonly httpPort?: string;
   readonly httpsPort?: string;
   readonly floatingAddress?: string | false;
+  readonly dnsZone?: string | false;
+  readonly dnsServers?: string;
   readonly trustedProxies?: string | false;
   readonly proxyProtocol?: boolean;
   readonly defaultTls?: string;
@@ -61,6 +64,9 @@ export function registerIngress(program: Command): void {
     .option('--https-port <port>', 'Port for HTTPS (at first: 443)')
     .option('--floating-address <address>', 'Keep this unused IPv4 address on one working ingress node')
     .option('--no-floating-address', 'Use no floating address, as at first')
+    .option('--dns-zone <zone>', 'Answer DNS queries for this subdomain with the addresses of the healthy proxies')
+    .option('--no-dns-zone', 'Serve no DNS zone, as at first')
+    .option('--dns-servers <nodes>', 'Comma-separated name servers of the zone (at first: three ingress nodes)')
     .option('--trusted-proxies <ranges>', "Comma-separated load balancers that may report a client's address")
     .option('--no-trusted-proxies', 'Trust no load balancer')
     .option('--proxy-protocol', 'Require the PROXY protocol from trusted proxies')
@@ -135,12 +141,16 @@ const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'
  */
 export async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<IngressStatus> {
   const before = await readStatus(daemon);
+  const hasZone = flags.dnsZone === undefined ? before.DNSZone !== undefined : flags.dnsZone !== false;
+  if (flags.dnsServers !== undefined && !hasZone) throw cliError('dns-zone-missing');
   const labels = {
     enabled: true,
     'node-label': flags.nodeLabel,
     'http-port': flags.httpPort,
     'https-port': flags.httpsPort,
     'floating-address': flags.floatingAddress,
+    'dns-zone': flags.dnsZone,
+    'dns-servers': flags.dnsServers === undefined ? undefined : await nameServerIds(daemon, flags.dnsServers),
     'trusted-proxies': flags.trustedProxies,
     'proxy-protocol': flags.proxyProtocol,
     'default-tls': flags.defaultTls,
@@ -169,6 +179,11 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
       `${describeCertificateSource(status)}\n`,
   );
   for (const warning of settingWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
+  if (flags.dnsZone === false)
+    writeOutput(
+      "If you have delegated a zone, remove its records at your DNS provider, so that no later owner of the nodes' addresses can answer for it.\n",
+    );
+  if (status.DNSZone !== undefined) await waitForNameServers(daemon);
   if (status.FloatingAddress === undefined) return;
   await waitForHolder(daemon);
   const { FloatingURL } = await fetchApi(daemon, v1('GET /endpoint'));
@@ -315,12 +330,14 @@ async function waitForProxies(daemon: DaemonAddress): Promise<IngressStatus> {
   }
 }
 
-function isHealthy({ Enabled, Problem, Nodes, Routes, FloatingAddress, DefaultCertificate }: IngressStatus): boolean {
+function isHealthy(status: IngressStatus): boolean {
+  const { Enabled, Problem, Nodes, Routes, FloatingAddress, DNSZone, DefaultCertificate } = status;
   if (!Enabled) return Routes.length === 0;
   return (
     Problem === undefined &&
     DefaultCertificate?.Problem === undefined &&
     (FloatingAddress?.Problems ?? []).length === 0 &&
+    (DNSZone?.Problems ?? []).length === 0 &&
     Nodes.every(({ State, HealthProblem }) => State === 'running' && HealthProblem === undefined) &&
     Routes.every(
       ({ Tasks, Withheld, Maintenance, RedirectTo }) => Tasks > 0 || Withheld || Maintenance || RedirectTo,
@@ -377,6 +394,7 @@ function formatIngressStatus(status: IngressStatus): string {
   if (Problem !== undefined) notes.push([Problem]);
   const running = Nodes.filter(({ State }) => State === 'running').length;
   const problems = certificateProblems(Routes);
+  const zone = status.DNSZone && describeZone(status.DNSZone);
   return [
     section('Ingress', `enabled on ports ${HTTPPort} and ${HTTPSPort}`, notes),
     section(
@@ -384,6 +402,15 @@ function formatIngressStatus(status: IngressStatus): string {
       `${running} of ${Nodes.length} running${NodeLabel === undefined ? '' : `, selected by the label ${NodeLabel}`}`,
       Nodes.map((node) => [node.Name, node.Addr, node.State, node.Problem ?? node.HealthProblem ?? '']),
     ),
+    ...(zone
+      ? [
+          section(
+            'DNS zone',
+            zone.summary,
+            zone.lines.map((line) => [line]),
+          ),
+        ]
+      : []),
     routes,
     ...(problems.length > 0 ? [section('Certificates', 'some need attention', problems)] : []),
   ].join('\n\n');

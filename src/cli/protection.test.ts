@@ -32,7 +32,7 @@ test.each<[string, Partial<ClusterSetup>]>([
   ['Add a third server', { nodes: nodesOf('manager', 'worker') }],
   ['ruche node update --role manager server2 server3', { nodes: nodesOf('manager', 'worker', 'worker', 'worker') }],
   ['If server1 fails, down.', { resilience: risksOf('down') }],
-  ['--floating-address', { ingress: { Enabled: true, TrustedProxies: [] } }],
+  ['--dns-zone', { ingress: { Enabled: true, TrustedProxies: [] } }],
   ['Nothing is backed up.', { hasRepository: false }],
   ['have the label ruche.backup.schedule, and run: ruche backup now', { volumes: [volume] }],
   ['These volumes have no backup: shop_db.', { volumes: [volume] }],

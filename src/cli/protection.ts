@@ -13,7 +13,7 @@ const NO_REPOSITORY_STATUS = 409;
 export interface ClusterSetup {
   readonly nodes: readonly Node[];
   readonly resilience: Pick<Resilience, 'Nodes'>;
-  readonly ingress: Pick<IngressStatus, 'Enabled' | 'FloatingAddress' | 'TrustedProxies'>;
+  readonly ingress: Pick<IngressStatus, 'Enabled' | 'FloatingAddress' | 'DNSZone' | 'TrustedProxies'>;
   readonly volumes: ClusterVolumes['Volumes'];
   readonly hasRepository: boolean;
 }
@@ -81,12 +81,15 @@ function serviceGaps({ resilience: { Nodes } }: ClusterSetup): Gap[] {
 
 /** Trusted proxies mean that a load balancer chooses the node. */
 function entryGaps({ nodes, ingress }: ClusterSetup): Gap[] {
-  const hasFailover = ingress.FloatingAddress !== undefined || ingress.TrustedProxies.length > 0;
+  const hasFailover =
+    ingress.FloatingAddress !== undefined || ingress.DNSZone !== undefined || ingress.TrustedProxies.length > 0;
+  const [zoneProblem] = ingress.DNSZone?.Problems ?? [];
+  if (zoneProblem !== undefined) return [{ problem: `${zoneProblem}.`, fix: 'For details, run: ruche ingress status' }];
   if (!ingress.Enabled || nodes.length === 1 || hasFailover) return [];
   return [
     {
       problem: 'Your sites are unreachable if the server in their DNS records fails.',
-      fix: 'Use a load balancer, or run: ruche ingress enable --floating-address ADDRESS',
+      fix: 'Use a load balancer, or run: ruche ingress enable --dns-zone SUBDOMAIN',
     },
   ];
 }

@@ -414,6 +414,28 @@ const acmeSettingsSchema = Type.Object(
   },
 );
 
+const dnsZoneStatus = named('DNSZoneStatus', {
+  Name: text(),
+  Delegation: oneOf('correct', 'missing', 'wrong', 'unknown'),
+  Records: list(
+    Type.Object({ Name: text(), Type: oneOf('NS', 'A', 'AAAA'), Value: text() }),
+    'The records that the parent zone needs.',
+  ),
+  Nodes: list(
+    Type.Object({
+      ID: text(),
+      Name: text(),
+      Addresses: list(text()),
+      State: oneOf('healthy', 'unhealthy', 'drained'),
+      NameServer: optional(oneOf('running', 'starting', 'failing', 'down')),
+      Delegated: flag('Whether the parent zone names the node. If that is unknown, it is true for all name servers.'),
+    }),
+    'The nodes whose addresses are in the answers while they are healthy.',
+  ),
+  Problems: list(text()),
+});
+export type DnsZoneStatus = Type.Static<typeof dnsZoneStatus>;
+
 const ingressStatusSchema = named('IngressStatus', {
   Enabled: flag(),
   HTTPPort: integer(),
@@ -434,6 +456,7 @@ const ingressStatusSchema = named('IngressStatus', {
       Problems: list(text()),
     }),
   ),
+  DNSZone: optional(dnsZoneStatus),
   Problem: optional(text('Why no node serves the routes.')),
   Network: optional(
     Type.Object({

@@ -20,6 +20,7 @@ export {
   type ClusterStatus,
   type ClusterUsage,
   clusterUsageSchema,
+  type DnsZoneStatus,
   type DomainForecast,
   type DrainEffect,
   type Explanation,

@@ -111,7 +111,7 @@ export const controlError = defineErrors({
   'wildcard-needs-dns': {
     kind: 'invalid',
     message: ({ host }: { host: string }) =>
-      `ACME cannot validate the wildcard ${host} without a DNS provider: set ruche.http.tls to secret:NAME or internal, or name a provider with "ruche ingress enable --dns-provider"`,
+      `ACME cannot validate the wildcard ${host} without a DNS provider: set ruche.http.tls to secret:NAME or internal, or use "ruche ingress enable" with --dns-zone or --dns-provider`,
   },
   'route-secret-in-use': {
     kind: 'invalid',
@@ -147,6 +147,11 @@ export const controlError = defineErrors({
     kind: 'conflict',
     message: ({ port, service }: { port: number; service: string }) =>
       `the HTTP ingress needs port ${port}, which service ${service} publishes: remove that port from the service, or choose other ports with --http-port and --https-port`,
+  },
+  'dns-port-conflict': {
+    kind: 'conflict',
+    message: ({ service }: { service: string }) =>
+      `service ${service} and the name servers of the ingress cannot both use port 53: publish another port, or use no --dns-zone`,
   },
   'ingress-in-use': {
     kind: 'invalid',

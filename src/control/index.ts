@@ -180,6 +180,7 @@ export {
   canPassChallenges,
   certificateRenewal,
   checkProxyPortsFree,
+  checkZoneUnused,
   type DesiredCertificate,
   describeOverruled,
   desiredCertificate,

@@ -140,6 +140,7 @@ async function start(
     clusterRestore: clusterRestorePort(swarm, context),
     usage: swarm,
     examiner: swarm,
+    nameServer: swarm,
     acme: acmePort(configuration),
     images: swarm.imageResolver,
     imageCopies: () => swarm.imageCopies(),

@@ -25,7 +25,7 @@ export const ingressError = defineErrors({
       "Debian's build omits some of the providers in its help, such as cloudflare. For those, install version 4 from " +
       'https://github.com/go-acme/lego/releases as /usr/local/bin/lego on every manager',
   },
-  'haproxy-user-missing': {
+  'ingress-user-missing': {
     kind: 'unavailable',
     message: ({ user }: { user: string }) =>
       `the user ${user} does not exist: run "useradd --system ${user}" on the node`,
@@ -42,6 +42,15 @@ export const ingressError = defineErrors({
   'floating-address-unusable': {
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) => reason,
+  },
+  'dns-address-unusable': {
+    kind: 'unavailable',
+    message: ({ address }: { address: string }) =>
+      `no interface of the node has the address ${address}: add it there, or correct the node's label ruche.public-address`,
+  },
+  'gdnsd-failed': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `gdnsd failed to start: ${reason}`,
   },
   'ingress-program-exited': {
     kind: 'unavailable',

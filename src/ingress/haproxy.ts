@@ -22,6 +22,7 @@ import {
 import { paths, renderCertificateCheck } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import { type Processes, parseProcesses, sendCommand } from './runtime-api.ts';
+import { findSystemUser, type SystemUser, unprivileged } from './system-user.ts';
 
 /** The system user that the packages of HAProxy create. */
 const USER = 'haproxy';
@@ -64,10 +65,8 @@ async function readMaster(directory: string): Promise<ProcessIdentity | undefine
   return text === undefined ? undefined : (JSON.parse(text) as ProcessIdentity);
 }
 
-interface Installation {
+interface Installation extends SystemUser {
   readonly program: string;
-  readonly uid: number;
-  readonly gid: number;
 }
 
 /**
@@ -269,10 +268,8 @@ export class Haproxy {
   }
 
   async #commandLine(options: readonly string[]): Promise<[string, string[]]> {
-    const { program, uid, gid } = await this.#findInstallation();
-    const user = [`--reuid=${uid}`, `--regid=${gid}`, '--clear-groups', '--no-new-privs'];
-    const capabilities = ['inh-caps', 'ambient-caps', 'bounding-set'].map((set) => `--${set}=-all,+net_bind_service`);
-    return withoutOomProtection('setpriv', [...user, ...capabilities, program, '-f', paths.configuration, ...options]);
+    const { program, ...user } = await this.#findInstallation();
+    return withoutOomProtection('setpriv', [...unprivileged(user), program, '-f', paths.configuration, ...options]);
   }
 
   async #findInstallation(): Promise<Installation> {
@@ -283,10 +280,7 @@ export class Haproxy {
 
 async function findInstallation(path = findProgram('haproxy')): Promise<Installation> {
   const program = await requireProgram('haproxy', { ...localProgramHost(), find: () => path });
-  const { stdout: account } = await exec('getent', ['passwd', USER], { timeoutMs: LOAD_TIMEOUT_MS });
-  const [, , uid = 0, gid = 0] = account.split(':').map(Number);
-  if (!(uid > 0 && gid > 0)) throw ingressError('haproxy-user-missing', { user: USER });
-  return { program, uid, gid };
+  return { program, ...(await findSystemUser(USER)) };
 }
 
 async function requireFreePorts(ports: readonly number[]): Promise<void> {

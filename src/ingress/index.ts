@@ -6,9 +6,10 @@
  * - `haproxy.ts` starts, reloads and stops HAProxy. `servers.ts` and `certificates.ts` change it while it runs.
  * - `access-log.ts` reads the requests that HAProxy has served.
  * - `failover/` keeps the health URL up to date, and runs keepalived for the floating address.
+ * - `zone/` runs gdnsd on the name servers of the DNS zone, and checks the delegation.
  */
 
-export { createAccountKey } from './acme/acme.ts';
+export { createAccountKey, type PublishChallenge } from './acme/acme.ts';
 export { certificateIssuer } from './acme/issuer.ts';
 export { checkDnsProvider } from './acme/lego.ts';
 export { Failover } from './failover/failover.ts';

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { Backoff, type Clock, messageOf, RucheError, Semaphore, sanitizeLine } from '../base/index.ts';
 import {
   type CertificateUpdate,
+  type DnsChallenge,
   equalCanonical,
   MAX_OMISSIONS,
   MAX_PROXY_MESSAGE,
@@ -42,6 +43,7 @@ import { RouteSelection } from './route-selection.ts';
 import { infoField } from './runtime-api.ts';
 import { WorkerServers } from './servers.ts';
 import { type ServiceTraffic, TrafficCounters } from './traffic.ts';
+import { planZone } from './zone/plan.ts';
 
 /** The interval at which an idle proxy is checked. */
 const CHECK_INTERVAL_MS = 1_000;
@@ -179,7 +181,7 @@ export class IngressProxy {
   /**
    * Resolves when HAProxy has the routes of earlier updates, sends no more requests to the tasks that they have removed,
    * and their requests in progress have ended or are in `report`. A proxy that cannot start or reload does not delay it.
-   * A node that was drained also hands the floating address over first.
+   * A node that was drained also hands the floating address over first, and waits until resolvers have dropped it.
    */
   async applied(): Promise<void> {
     await this.#loop.applied();
@@ -205,6 +207,11 @@ export class IngressProxy {
       const requests = this.#histories.read(backend.name, servers, now);
       return { serviceId: backend.serviceId, route: backend.route.Name, requests };
     });
+  }
+
+  /** Makes this node's name server respond to a DNS-01 challenge. Rejects if it runs none. */
+  publishChallenge(challenge: DnsChallenge): Promise<void> {
+    return this.#failover.publishChallenge(challenge);
   }
 
   /** Stops HAProxy and removes its files, including the private keys. */
@@ -317,7 +324,7 @@ export class IngressProxy {
     if (this.#input === undefined || this.#isClosed) return;
     const { records, nodeId } = this.#input;
     const checks = planRouteChecks(records, nodeId, plan, this.#host.sourceAddress);
-    await this.#failover.reconcile(planFailover(records, nodeId), checks);
+    await this.#failover.reconcile(planFailover(records, nodeId), checks, planZone(records, nodeId));
   }
 
   /** Finishes drains and applies certificates, which needs no reload. Returns whether more certificates are waiting. */
@@ -483,7 +490,7 @@ export class IngressProxy {
     const OmittedRoutes = omitted.slice(0, MAX_OMISSIONS).map((each) => ({ ...each, Reason: toLine(each.Reason) }));
     const problem = failure ?? (omitted.length > MAX_OMISSIONS ? TOO_MANY_OMISSIONS : undefined);
     const BusyTasks = this.#drains.busyTasks;
-    const { healthProblem, floating } = this.#failover.report;
+    const { healthProblem, floating, zone } = this.#failover.report;
     this.#setReport({
       Ports: this.#worker?.configuration.ports ?? [],
       ...(this.#settingsDigest !== undefined && { SettingsDigest: this.#settingsDigest }),
@@ -494,6 +501,7 @@ export class IngressProxy {
       ...this.#errorRates.report,
       ...(healthProblem !== undefined && { HealthProblem: toLine(healthProblem) }),
       ...(floating && { Floating: { ...floating, ...(floating.Problem && { Problem: toLine(floating.Problem) }) } }),
+      ...(zone && { Zone: { ...zone, ...(zone.Problem && { Problem: toLine(zone.Problem) }) } }),
     });
   }
 

@@ -185,16 +185,32 @@ export {
   INGRESS_CA_ID,
   type ServedCertificate,
 } from './ingress/certificate.ts';
+export {
+  DNS_PORT,
+  dnsZoneOf,
+  isInZone,
+  nameServerHost,
+  PUBLIC_ADDRESS_LABEL,
+  publicAddressesOf,
+  withNameServers,
+  ZONE_TTL_SECONDS,
+  ZONE_WITHDRAWAL_MS,
+  zoneMembers,
+  zoneReportOf,
+} from './ingress/dns-zone.ts';
 export { candidateNodes, checkFloatingAddress, MAX_CANDIDATES } from './ingress/floating-address.ts';
 export {
   accessLogType,
   type CertificateSource,
+  dnsZoneType,
   errorPageType,
   exactHostListType,
   floatingAddressType,
+  isPrivateName,
   isRouteHost,
   MAX_ROUTE_TIMEOUT_MS,
   PAGE_PLACEHOLDER,
+  publicAddressesType,
   secretNameOf,
 } from './ingress/label-types.ts';
 export { LETS_ENCRYPT_DIRECTORY } from './ingress/labels.ts';
@@ -221,8 +237,10 @@ export {
   MAX_OMITTED_ROUTES,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
+  MAX_ZONE_ADDRESSES,
   type OmittedRoutes,
   type ProxyReport,
+  type ZoneReport,
 } from './ingress/proxy-report.ts';
 export {
   exceedsErrorShare,
@@ -267,6 +285,8 @@ export {
 } from './ingress/serving.ts';
 export {
   ACME_CHALLENGE_PATH,
+  type DnsChallenge,
+  type DnsZone,
   type FloatingCandidate,
   HEALTH_PATH,
   isIngressNode,
@@ -275,6 +295,7 @@ export {
   proxySettingsKey,
   ROUTED_INGRESS_ADDRESSES,
   ROUTED_INGRESS_PREFIX_LENGTH,
+  type ZoneNode,
 } from './ingress/settings.ts';
 export type { ApiObject } from './json/api-form.ts';
 export { equalCanonical } from './json/canonical.ts';

@@ -83,6 +83,11 @@ const requirements = {
     isOptional: true,
     packages: { apt: 'keepalived' },
   },
+  gdnsd: {
+    purpose: 'without it, this node cannot be a name server of the ingress',
+    isOptional: true,
+    packages: { apt: 'gdnsd' },
+  },
   restic: {
     purpose: 'without it, this node cannot back up or restore volumes as a manager',
     isOptional: true,

@@ -1,7 +1,7 @@
 import { formatList, messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.ts';
-import { isTerminal, type Node } from '../model/index.ts';
+import { isTerminal, type Node, ZONE_WITHDRAWAL_MS } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
 import {
@@ -19,7 +19,7 @@ import { waitUntilClear } from './wait.ts';
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
 
 export interface RemoveOptions {
-  /** Removes the node even if its machine is unreachable or its tasks use volumes. */
+  /** Removes the node even if its machine is unreachable, its tasks use volumes or a DNS zone is delegated to it. */
   readonly force: boolean;
   /** The node that gets all data. Without it, data goes to its standby, and a node with other data is removed only by force. */
   readonly moveTo: string | undefined;
@@ -41,6 +41,7 @@ export async function removeNode(
   if ((await fetchApi<{ Swarm: Membership }>(cluster, '/info')).Swarm.NodeID === node.ID)
     throw machineError(name, 'you are connected through this manager; select another one with "ruche login" or --host');
   if (!force) await requireNoLastCopy(cluster, node);
+  if (!force && node.Status.State !== 'down') await requireNoDelegation(cluster, node);
   // With force, a standby that cannot take over must not prevent the removal. The drain still moves what it can.
   const usesStandbys = !force && node.Status.State !== 'down';
   const records = usesStandbys ? await recordsOn(cluster, node) : [];
@@ -75,13 +76,14 @@ export async function removeNode(
   session.report(name, 'removed');
 }
 
-/** Waits until the tasks of a drained node have stopped, and their standbys have got the last writes. */
+/** Waits until the tasks of a drained node have stopped, their standbys have got the last writes, and resolvers have dropped it. */
 export async function waitUntilDrained(
   cluster: DaemonAddress,
   node: Node,
   report: (message: string) => void,
 ): Promise<void> {
   const advice = 'check the cluster with: ruche status';
+  const drainedAt = performance.now();
   await waitUntilClear(
     { failure: `${nameOf(node)} was not drained`, advice, timeoutMs: DRAIN_TIMEOUT_MS, report },
     async () => {
@@ -90,8 +92,25 @@ export async function waitUntilDrained(
       const tasks = await liveTasks(cluster, node);
       const error = tasks.find(({ Status }) => Status.Err)?.Status.Err;
       if (error !== undefined) return `it still has tasks: ${error}`;
-      return tasks.length > 0 ? 'it still has tasks' : await describeDeparture(cluster, node);
+      if (tasks.length > 0) return 'it still has tasks';
+      const mayBeCached = performance.now() - drainedAt < ZONE_WITHDRAWAL_MS;
+      if (mayBeCached && (await findInZone(cluster, node))) return 'resolvers may still have its address';
+      return await describeDeparture(cluster, node);
     },
+  );
+}
+
+async function findInZone(cluster: DaemonAddress, node: Node) {
+  const { DNSZone } = await fetchApi(cluster, v1('GET /ingress'));
+  return DNSZone?.Nodes.find(({ ID }) => ID === node.ID);
+}
+
+/** The next owner of a removed server's address could answer for the zone, and get certificates for it. */
+async function requireNoDelegation(cluster: DaemonAddress, node: Node): Promise<void> {
+  if ((await findInZone(cluster, node))?.Delegated !== true) return;
+  throw machineError(
+    nameOf(node),
+    'the DNS zone of the ingress is delegated to it; choose other name servers with "ruche ingress enable --dns-servers" and change the records at your DNS provider, or use --force',
   );
 }
 

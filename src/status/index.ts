@@ -9,6 +9,7 @@ export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
 export { assessCluster, type StatusOptions, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';
 export { assessDataProtection } from './data-protection.ts';
+export { dnsZoneStatus, ENABLE_ZONE } from './dns-zone.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';
 export { undoneJobs } from './failovers.ts';
 export { findingsOf } from './findings.ts';
@@ -20,6 +21,7 @@ export {
   ingressStatus,
   routeNeedsTasks,
   routeStatuses,
+  singleServerWarnings,
   urlStatuses,
 } from './ingress.ts';
 export { certificateStatus } from './ingress-certificates.ts';

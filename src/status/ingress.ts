@@ -21,6 +21,8 @@ import {
   INGRESS,
   INGRESS_CA_ID,
   isIngressNode,
+  isInZone,
+  isPrivateName,
   isReady,
   labelValue,
   type Network,
@@ -34,6 +36,7 @@ import {
   serviceModeKind,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { dnsZoneStatus, ENABLE_ZONE } from './dns-zone.ts';
 import { floatingAddressStatus } from './floating-address.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
 import { describeAuthOutage, errorProblems, hasNoProxy, isUnwantedOutage } from './outages.ts';
@@ -60,6 +63,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
   const certificateOf = certificateLookup(view, environment.now);
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const FloatingAddress = floatingAddressStatus(view);
+  const DNSZone = dnsZoneStatus(view);
   const { DNSProvider, ExternalAccount } = view.get('acmeAccount', ACME_ACCOUNT_ID)?.Internal ?? {};
   const defaultHost = settings?.DefaultCertificate;
   const Routes = [...visible.list('service')]
@@ -79,6 +83,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
     ...(defaultHost !== undefined && { DefaultCertificate: defaultCertificateStatus(view, defaultHost) }),
     ...(AccessLog !== undefined && { AccessLog }),
     ...(FloatingAddress && { FloatingAddress }),
+    ...(DNSZone && { DNSZone }),
     ...(Problem !== undefined && { Problem }),
     ...(network && { Network: networkStatus(view, network) }),
     ...(ca && { CACertificate: ca.Spec.Certificate }),
@@ -97,7 +102,7 @@ function defaultCertificateStatus(view: View, Host: string): NonNullable<Ingress
 
 /** Returns what is wrong with the ingress, for `ruche status`. Nodes that are down are shown elsewhere. */
 export function ingressProblems(view: View, visible: View, environment: IngressEnvironment): ClusterProblem[] {
-  const { Enabled, Problem, Nodes, Routes, FloatingAddress, DefaultCertificate } = ingressStatus(
+  const { Enabled, Problem, Nodes, Routes, FloatingAddress, DNSZone, DefaultCertificate } = ingressStatus(
     view,
     visible,
     environment,
@@ -125,6 +130,7 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
         Message: `the HTTP proxy runs on ${formatList(nodes.map(({ Name }) => Name))}, but ${problem}`,
       });
   for (const Message of FloatingAddress?.Problems ?? []) warnings.push({ Key: 'ingress/floating-address', Message });
+  for (const Message of DNSZone?.Problems ?? []) warnings.push({ Key: 'ingress/dns-zone', Message });
   if (DefaultCertificate?.Problem)
     warnings.push({ Key: 'ingress/default-certificate', Message: DefaultCertificate.Problem });
   if (Routes.length > 0 && hasNoProxy(view))
@@ -334,10 +340,16 @@ export function urlStatuses(
     clusterProblem(ingressNetwork(view), nodes) ??
     (failing && `the HTTP proxy is failing on ${failing.Name}: ${failing.Problem}`) ??
     floatingAddressStatus(view)?.Problems[0];
+  const zone = dnsZoneStatus(view);
+  const zoneProblem = ({ Host }: RouteStatus) =>
+    zone?.Delegation === 'missing' && isInZone(Host, zone.Name)
+      ? `${zone.Name} is not delegated yet: see "ruche ingress status"`
+      : undefined;
   const URLProblems = routes.flatMap((route) => {
     const URL = urlOf(route, settings);
     const { State, Problem: reason } = route.Certificate ?? {};
-    const Message = proxyProblem ?? (route.Maintenance ? 'it shows the maintenance page' : route.Problem);
+    const Message =
+      proxyProblem ?? zoneProblem(route) ?? (route.Maintenance ? 'it shows the maintenance page' : route.Problem);
     if (Message !== undefined) return { URL, Message, Pending: false };
     if (reason === undefined) return [];
     return {
@@ -347,6 +359,24 @@ export function urlStatuses(
     };
   });
   return { URLs: routes.map((route) => urlOf(route, settings)), ...(URLProblems.length > 0 && { URLProblems }) };
+}
+
+/** With fewer nodes, the cluster cannot survive the loss of one anyway. */
+const MIN_TOLERANT_NODES = 3;
+
+/** Returns a warning if a cluster could survive a server, but nothing is known to lead visitors of these services to another one. */
+export function singleServerWarnings(view: View, services: Iterable<Service>): readonly string[] {
+  const settings = proxySettings(view.cluster()?.Spec);
+  if (settings === undefined || [...view.list('node')].length < MIN_TOLERANT_NODES) return [];
+  // Trusted proxies mean that a load balancer chooses the node.
+  const { ZoneName, FloatingAddress, TrustedProxies } = settings;
+  if (ZoneName !== undefined || FloatingAddress !== undefined || TrustedProxies.length > 0) return [];
+  const hosts = [...services].flatMap(claimedRoutes).flatMap(({ Hosts }) => Hosts);
+  const publicHosts = [...new Set(hosts)].filter((host) => !isPrivateName(host));
+  if (publicHosts.length === 0) return [];
+  return [
+    `visitors cannot reach ${formatList(publicHosts)} if the server in the DNS record fails. Unless you have a load balancer, run "${ENABLE_ZONE}"`,
+  ];
 }
 
 function urlOf({ Host, Path, Certificate }: RouteStatus, { HttpPort, HttpsPort }: ProxySettings): string {

@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import { expect, vi } from 'vitest';
 import { portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
 import { execRecordMethod } from '../../src/api/lookup/execs.ts';
+import { dnsChallengeMethod } from '../../src/api/v1/ingress/dns-challenge.ts';
 import { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
 import { examinationMethod } from '../../src/api/v1/stacks/examination.ts';
 import { jsonLineChunks } from '../../src/base/index.ts';
@@ -88,6 +89,8 @@ goldenMethod(
     },
   ],
 );
+
+goldenMethod('dns-challenge', dnsChallengeMethod, { name: 'apps.test', payload: 'a'.repeat(43) }, [true]);
 
 goldenMethod('history', excerptMethod, { after: '3', through: '9' }, [
   { Index: 9, Time: time, Gaps: [{ After: 0, Through: 2, From: time, Until: time }], Discarded: { nodes: time } },

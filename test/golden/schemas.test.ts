@@ -4,6 +4,7 @@ import { beforeAll } from 'vitest';
 import type { StateChange } from '../../src/agent/state/state.ts';
 import type { encryptionWaitMethod, portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
 import type { execRecordMethod } from '../../src/api/lookup/execs.ts';
+import type { dnsChallengeMethod } from '../../src/api/v1/ingress/dns-challenge.ts';
 import type { logListMethod, logScanMethod } from '../../src/api/v1/logs/node-client.ts';
 import type { examinationMethod } from '../../src/api/v1/stacks/examination.ts';
 import { assert } from '../../src/base/index.ts';
@@ -40,6 +41,7 @@ export interface NodeCallTypes {
   encryptionWait: Call<typeof encryptionWaitMethod>;
   portProbe: Call<typeof portProbeMethod>;
   examination: Call<typeof examinationMethod>;
+  dnsChallenge: Call<typeof dnsChallengeMethod>;
   history: Call<typeof excerptMethod>;
   /** The type of `subject` includes service specs, which an exec never has. */
   exec: {

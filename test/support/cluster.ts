@@ -23,6 +23,8 @@ export interface ClusterOptions {
   readonly isolateNetworks?: true;
   /** The numbers of the nodes that are behind NAT. Requires `isolateNetworks`. See `createRoutedNetwork`. */
   readonly behindNat?: readonly number[];
+  /** Replaces `createRoutedNetwork`, and returns its namespaces in the same order. Requires `isolateNetworks`. */
+  readonly createNetwork?: (hosts: number) => Promise<readonly NetworkNamespace[]>;
   /** Runs the last node on a Docker Engine. Requires `isolateNetworks`. */
   readonly hasDockerNode?: true;
   /** Additional tags for busybox on every node. */
@@ -74,9 +76,10 @@ export class Cluster {
     isolateNetworks,
     hasDockerNode,
     behindNat = [],
+    createNetwork = (hosts) => createRoutedNetwork(hosts, behindNat),
     images = [],
   }: ClusterOptions): Promise<Cluster> {
-    const networks = isolateNetworks === true ? await createRoutedNetwork(workers + 1, behindNat) : [];
+    const networks = isolateNetworks === true ? await createNetwork(workers + 1) : [];
     const daemons: Daemon[] = [];
     const dockerd = hasDockerNode === true ? await startDockerd('node', networks[workers]) : undefined;
     try {

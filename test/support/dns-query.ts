@@ -1,6 +1,6 @@
 import { succeed } from './command.ts';
 
-const TYPES = { A: 1, PTR: 12, MX: 15, TXT: 16, AAAA: 28, SRV: 33 } as const;
+const TYPES = { A: 1, PTR: 12, MX: 15, TXT: 16, AAAA: 28, SRV: 33, AXFR: 252 } as const;
 const CODES = ['NODATA', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED'];
 const HEADER_BYTES = 12;
 const POINTER = 0xc0;

@@ -40,6 +40,7 @@ export async function buildDeb(contents: Contents, { directory, stem, fast }: Ta
   if (contents.runc) writeRunc(contents.runc, join(directory, 'usr/lib/ruche'), '/usr/lib/ruche');
   writeFiles(directory, 0o644, {
     'lib/systemd/system/ruche.service': template('ruche.service', { PREFIX: '/usr' }),
+    'lib/systemd/system/gdnsd.service.d/ruche.conf': template('gdnsd.conf'),
     'usr/share/lintian/overrides/ruche': template('debian/lintian-overrides'),
     'usr/share/doc/ruche/copyright': template('debian/copyright'),
     'usr/share/doc/ruche/changelog.gz': gzip(
@@ -72,6 +73,7 @@ export async function buildTarball(contents: Contents, target: Target): Promise<
   if (contents.runc) writeRunc(contents.runc, join(top, 'files/lib/ruche'), '/usr/local/lib/ruche');
   writeFiles(top, 0o644, {
     'files/lib/systemd/system/ruche.service': template('ruche.service', { PREFIX: '/usr/local' }),
+    'files/lib/systemd/system/gdnsd.service.d/ruche.conf': template('gdnsd.conf'),
     'files/share/doc/ruche/LICENSE': readFileSync('LICENSE'),
   });
   writeFiles(top, 0o755, {

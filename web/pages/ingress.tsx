@@ -81,7 +81,7 @@ function Details({ status }: { status: IngressStatus }) {
         </Notice>
       )}
       {Problem && <Notice tone="bad">{sentence(Problem)}</Notice>}
-      {FloatingAddress?.Problems.map((problem) => (
+      {[...(FloatingAddress?.Problems ?? []), ...(status.DNSZone?.Problems ?? [])].map((problem) => (
         <Notice key={problem} tone="bad">
           {sentence(problem)}
         </Notice>

@@ -12,6 +12,7 @@ const issuer = certificateIssuer(Date);
 const root = await issuer.createCa();
 const { privateKey: accountKey } = await createAccountKey();
 const { signal } = new AbortController();
+const publish = () => expect.unreachable();
 
 /** Starts a CA whose only working resources are the directory and the nonces. */
 async function startCa(respond: RequestListener) {
@@ -34,7 +35,7 @@ test('reports a rate limit with its pause, and does not repeat the request', asy
     requests += 1;
     response.writeHead(429, { 'retry-after': '7200' }).end('{"detail":"too many orders"}');
   });
-  await expect(orderCertificate(order, tmpdir(), signal)).rejects.toMatchObject({
+  await expect(orderCertificate(order, tmpdir(), publish, signal)).rejects.toMatchObject({
     message: expect.stringContaining('too many orders'),
     retryAfterMs: 7_200_000,
   });
@@ -44,10 +45,10 @@ test('reports a rate limit with its pause, and does not repeat the request', asy
 test('ends a request that hangs when the signal aborts', async () => {
   const canceled = new AbortController();
   const order = await startCa(() => canceled.abort());
-  await expect(orderCertificate(order, tmpdir(), canceled.signal)).rejects.toThrow('canceled');
+  await expect(orderCertificate(order, tmpdir(), publish, canceled.signal)).rejects.toThrow('canceled');
 });
 
 test('rejects a server whose root is not trusted', async () => {
   const { trustedRoots: _, ...order } = await startCa((_request, response) => response.end());
-  await expect(orderCertificate(order, tmpdir(), signal)).rejects.toThrow('unable to verify');
+  await expect(orderCertificate(order, tmpdir(), publish, signal)).rejects.toThrow('unable to verify');
 });

@@ -8,6 +8,7 @@ import type { Authorization, Client } from 'acme-client';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { AcmeOrder } from '../../control/index.ts';
+import { type DnsChallenge, isInZone, type NodeId } from '../../model/index.ts';
 import { ingressError } from '../errors.ts';
 import { runLego } from './lego.ts';
 
@@ -15,6 +16,18 @@ const POLL_MS = 1_000;
 const REQUEST_TIMEOUT_MS = 30_000;
 const EXCHANGE_TIMEOUT_MS = 180_000;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
+
+/** Makes a name server of the ingress serve the response to a challenge. */
+export type PublishChallenge = (nodeId: NodeId, challenge: DnsChallenge, signal: AbortSignal) => Promise<void>;
+
+/** How an order proves the control of its host name. */
+interface Validation {
+  readonly type: 'http-01' | 'dns-01';
+  /** Publishes the response, unless the proxies already know it. */
+  readonly prepare?: (payload: string) => Promise<void>;
+  /** Says what to do about a failure, by the type of the CA's problem document. */
+  readonly advice: (problemType: string | undefined) => string;
+}
 
 /** The state of one order that its HTTP requests need. */
 interface Connection {
@@ -71,13 +84,20 @@ export async function createAccountKey(): Promise<{ readonly privateKey: string;
  * @throws {RucheError} `acme-validation-failed`, `acme-dns-failed`, `program-unusable`, or `acme-failed` with the property
  *   `retryAfterMs` if the CA requests a pause.
  */
-export async function orderCertificate(order: AcmeOrder, runDirectory: string, signal: AbortSignal): Promise<string> {
-  const { host, dnsProvider } = order;
-  const overHttp = () =>
+export async function orderCertificate(
+  order: AcmeOrder,
+  runDirectory: string,
+  publish: PublishChallenge,
+  signal: AbortSignal,
+): Promise<string> {
+  const { host, dnsProvider, zone } = order;
+  const orderWith = (validation: Validation) =>
     withClient(order, signal, async (client, deadline) => {
       await register(client, order);
-      return orderOverHttp(client, host, deadline);
+      return completeOrder(client, host, validation, deadline);
     });
+  const overHttp = () => orderWith({ type: 'http-01', advice: (problemType) => adviceFor(host, problemType) });
+  if (zone !== undefined) return orderWith(zoneValidation(host, zone, publish, signal));
   if (dnsProvider === undefined) return overHttp();
   let httpReason: string | undefined;
   try {
@@ -91,6 +111,34 @@ export async function orderCertificate(order: AcmeOrder, runDirectory: string, s
   const result = await runLego({ ...order, dnsProvider, accountUrl }, runDirectory, signal);
   if (result.kind === 'failed') throw ingressError('acme-dns-failed', { reason: result.reason, httpReason });
   return result.pem;
+}
+
+/** A name server that fails does not stop the order, because a dead server must not keep certificates from being renewed. */
+function zoneValidation(
+  host: string,
+  zone: NonNullable<AcmeOrder['zone']>,
+  publish: PublishChallenge,
+  signal: AbortSignal,
+): Validation {
+  const domain = host.slice('*.'.length);
+  const isOwn = isInZone(domain, zone.name);
+  const name = isOwn ? domain : zone.name;
+  let failures: string[] = [];
+  return {
+    type: 'dns-01',
+    async prepare(payload) {
+      const results = await Promise.allSettled(zone.servers.map((id) => publish(id, { name, payload }, signal)));
+      failures = results.flatMap((result) => (result.status === 'rejected' ? messageOf(result.reason) : []));
+      if (failures.length < results.length) return;
+      const reason = `no name server of ${zone.name} has accepted it: ${failures[0] ?? 'the zone has none'}`;
+      throw ingressError('acme-dns-failed', { reason, httpReason: undefined });
+    },
+    advice() {
+      if (failures.length > 0) return `a name server of ${zone.name} has not accepted the challenge: ${failures[0]}`;
+      if (isOwn) return `the CA could not validate ${host}: check the delegation with "ruche ingress status"`;
+      return `the CA could not validate ${host}: add a CNAME record from _acme-challenge.${domain} to _acme-challenge.${zone.name}`;
+    },
+  };
 }
 
 /** Runs an exchange with the CA under a deadline, and translates the library's errors. */
@@ -134,7 +182,12 @@ async function register(client: Client, { email }: AcmeOrder): Promise<string> {
   return client.getAccountUrl();
 }
 
-async function orderOverHttp(client: Client, host: string, signal: AbortSignal): Promise<string> {
+async function completeOrder(
+  client: Client,
+  host: string,
+  validation: Validation,
+  signal: AbortSignal,
+): Promise<string> {
   const created = await client.createOrder({ identifiers: [{ type: 'dns', value: host }] });
   const waitWhile = async (status: 'pending' | 'processing') => {
     for (;;) {
@@ -146,16 +199,17 @@ async function orderOverHttp(client: Client, host: string, signal: AbortSignal):
   // The CA may reuse an authorization that is valid, or one that the previous leader has started.
   for (const { status, challenges } of await client.getAuthorizations(created)) {
     if (status !== 'pending') continue;
-    const challenge = challenges.find(({ type }) => type === 'http-01');
+    const challenge = challenges.find(({ type }) => type === validation.type);
     if (challenge === undefined)
       throw ingressError('acme-validation-failed', {
         advice: `${host} needs the DNS provider of "ruche ingress enable --dns-provider"`,
-        detail: 'no HTTP-01 challenge',
+        detail: `no ${validation.type.toUpperCase()} challenge`,
       });
+    await validation.prepare?.(await client.getChallengeKeyAuthorization(challenge));
     if (challenge.status === 'pending') await client.completeChallenge(challenge);
   }
   const validated = await waitWhile('pending');
-  if (validated.status === 'invalid') throw validationError(host, await client.getAuthorizations(validated));
+  if (validated.status === 'invalid') throw validationError(validation, await client.getAuthorizations(validated));
   const { request, privateKey } = await newSigningRequest(host);
   await client.finalizeOrder(validated, request);
   const issued = await waitWhile('processing');
@@ -168,10 +222,10 @@ function problemOf(object: object): { readonly type?: string; readonly detail?: 
   return 'error' in object && typeof object.error === 'object' ? (object.error ?? {}) : {};
 }
 
-function validationError(host: string, authorizations: readonly Authorization[]): RucheError {
+function validationError({ advice }: Validation, authorizations: readonly Authorization[]): RucheError {
   const problems = authorizations.flatMap(({ challenges }) => challenges.map(problemOf));
   const { type = '', detail = 'no reason' } = problems.find((problem) => problem.type !== undefined) ?? {};
-  return ingressError('acme-validation-failed', { advice: adviceFor(host, type.split(':').at(-1)), detail });
+  return ingressError('acme-validation-failed', { advice: advice(type.split(':').at(-1)), detail });
 }
 
 function adviceFor(host: string, problemType: string | undefined): string {

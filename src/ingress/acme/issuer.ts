@@ -1,10 +1,16 @@
 import type { Clock } from '../../base/index.ts';
 import { createRoot, newSigningRequest, parseServerCertificate, signEndpointCertificate } from '../../ca/index.ts';
 import type { CertificateIssuer } from '../../control/index.ts';
-import { createAccountKey, orderCertificate } from './acme.ts';
+import { createAccountKey, orderCertificate, type PublishChallenge } from './acme.ts';
+
+const withoutNameServers: PublishChallenge = () => Promise.reject(new Error('no name server can be reached'));
 
 /** Returns the real cryptography and I/O for the certificates of the HTTP ingress. See `runLego` for `runDirectory`. */
-export function certificateIssuer(wall: Pick<Clock, 'now'>, runDirectory = '/run'): CertificateIssuer {
+export function certificateIssuer(
+  wall: Pick<Clock, 'now'>,
+  runDirectory = '/run',
+  publish = withoutNameServers,
+): CertificateIssuer {
   return {
     createCa: () => createRoot(wall.now(), 'ruche-ingress-ca'),
     issue: async (ca, host, validityMs) => {
@@ -17,7 +23,7 @@ export function certificateIssuer(wall: Pick<Clock, 'now'>, runDirectory = '/run
     },
     createAccountKey,
     order: async (order, signal) =>
-      parseServerCertificate(await orderCertificate(order, runDirectory, signal), order.host, wall.now()),
+      parseServerCertificate(await orderCertificate(order, runDirectory, publish, signal), order.host, wall.now()),
     readSecret: async (data, host) => parseServerCertificate(Buffer.from(data, 'base64').toString(), host, wall.now()),
   };
 }

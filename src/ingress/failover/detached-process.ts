@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { open, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { chmod, open, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, poll } from '../../base/index.ts';
@@ -15,9 +15,11 @@ const RESTART_INTERVAL_MS = 5_000;
 const MAX_LOG_BYTES = 256 * 1024;
 
 /** Replaces a file atomically, unless it already has this content. Returns whether it has changed. */
-export async function updateFile(path: string, content: string): Promise<boolean> {
+export async function updateFile(path: string, content: string, mode = 0o600): Promise<boolean> {
   if ((await readIfExists(path)) === content) return false;
-  await writeFile(`${path}.tmp`, content, { mode: 0o600 });
+  await writeFile(`${path}.tmp`, content, { mode });
+  // The umask may have removed permissions.
+  await chmod(`${path}.tmp`, mode);
   await rename(`${path}.tmp`, path);
   return true;
 }
@@ -44,9 +46,13 @@ export class DetachedProcess {
     return identity !== undefined && (await isAlive(identity));
   }
 
-  /** @throws {RucheError} `ingress-program-exited` if the previous start was only a moment ago. */
+  /**
+   * Starts the program. If an earlier process is still running, the new one must make it exit.
+   *
+   * @throws {RucheError} `ingress-program-exited` if the previous process has exited, and was started only a moment ago.
+   */
   async start(program: string, args: readonly string[]): Promise<void> {
-    if (this.#clock.now() < this.#nextStartAt) throw this.#exitError();
+    if (this.#clock.now() < this.#nextStartAt && !(await this.isRunning())) throw this.#exitError();
     const log = await open(this.#logFile, 'a', 0o600);
     let pid: number | undefined;
     try {
@@ -87,6 +93,10 @@ export class DetachedProcess {
     if (identity === undefined || !(await sendSignal(identity, constants.signals.SIGTERM))) return;
     if (!(await poll(this.#clock, STOP_TIMING, async () => !(await isAlive(identity))))) killNow(-identity.pid);
     await rm(this.#identityFile, { force: true });
+  }
+
+  async readLog(): Promise<string> {
+    return (await readIfExists(this.#logFile)) ?? '';
   }
 
   async limitLog(): Promise<void> {

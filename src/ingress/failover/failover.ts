@@ -2,9 +2,11 @@ import { mkdir } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, messageOf, poll, sleep } from '../../base/index.ts';
-import type { FloatingReport } from '../../model/index.ts';
+import { type DnsChallenge, type FloatingReport, ZONE_WITHDRAWAL_MS, type ZoneReport } from '../../model/index.ts';
 import { readRoutes } from '../../os/index.ts';
 import { ingressError } from '../errors.ts';
+import { NameServer } from '../zone/name-server.ts';
+import type { ZonePlan } from '../zone/plan.ts';
 import { Keepalived } from './keepalived.ts';
 import { Monitor, type PlacedElection } from './monitor.ts';
 import { type Election, type FailoverPlan, type HostLinks, placeElection, type RouteChecks } from './plan.ts';
@@ -30,11 +32,12 @@ export interface FailoverReport {
   /** Why the health URL fails or cannot be trusted. */
   readonly healthProblem?: string | undefined;
   readonly floating?: FloatingReport | undefined;
+  readonly zone?: ZoneReport | undefined;
 }
 
 /**
- * Supervises the programs that steer clients away from a broken node: the monitor and keepalived. Both work without the
- * daemon. See docs/decisions/87-floating-address.md.
+ * Supervises the programs that steer clients away from a broken node: the monitor, keepalived and gdnsd. They work
+ * without the daemon. See docs/decisions/87-floating-address.md.
  */
 export class Failover {
   readonly #directory: string;
@@ -42,6 +45,11 @@ export class Failover {
   readonly #clock: Clock;
   readonly #monitor: Monitor;
   readonly #keepalived: Keepalived;
+  readonly #nameServer: NameServer;
+  /** Whether the last plan had this node in the answers of a zone. */
+  #isInAnswers = false;
+  /** The time until which resolvers may have cached this node's addresses, after it was drained. */
+  #cachedUntil = Number.NEGATIVE_INFINITY;
   /** The election that keepalived takes part in. */
   #placed: PlacedElection | undefined;
   /** Set while this node should yield the address. */
@@ -54,35 +62,52 @@ export class Failover {
     this.#clock = clock;
     this.#monitor = new Monitor(this.#directory, takeoverCommand, clock);
     this.#keepalived = new Keepalived(this.#directory, clock);
+    this.#nameServer = new NameServer(`${directory}-dns`, this.#directory, clock);
   }
 
   get report(): FailoverReport {
     return this.#report;
   }
 
-  /** Brings both programs in line with the plan. Failures go into `report`, so this never rejects. */
-  async reconcile({ peers, election }: FailoverPlan, checks: RouteChecks): Promise<void> {
+  /** Brings the programs in line with the plan. Failures go into `report`, so this never rejects. */
+  async reconcile({ peers, election }: FailoverPlan, checks: RouteChecks, zone: ZonePlan | undefined): Promise<void> {
+    if (this.#isInAnswers && zone?.self.IsDrained) this.#cachedUntil = this.#clock.now() + ZONE_WITHDRAWAL_MS;
+    this.#isInAnswers = zone?.self.IsDrained === false;
     if (election?.shouldYield) this.#releaseDeadline ??= this.#clock.now() + RELEASE_TIMEOUT_MS;
     else this.#releaseDeadline = undefined;
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       if (election === undefined) await this.#leaveElection();
       const electionProblem = election && (await this.#joinElection(election));
-      await this.#monitor.apply(peers, this.#placed, checks);
+      await this.#nameServer.reconcile(zone);
+      await this.#monitor.apply(peers, this.#placed, checks, this.#nameServer.overrides);
       const { isIsolated, holderProblem } = await this.#monitor.status();
       const IsHeld = election !== undefined && hasAddress(election.address);
       const Problem = electionProblem ?? (IsHeld ? holderProblem : undefined);
       this.#report = {
         healthProblem: isIsolated ? ISOLATED : undefined,
         floating: election && { Address: election.address, IsHeld, ...(Problem !== undefined && { Problem }) },
+        zone: this.#nameServer.report,
       };
     } catch (error) {
       this.#report = { healthProblem: `its health is not monitored: ${messageOf(error)}` };
     }
   }
 
-  /** Resolves when a node that has just been drained has given up the floating address, or no other node has taken it. */
+  /** Resolves when no new visitors come to a node that has just been drained, if other nodes can take them. */
   async handedOver(): Promise<void> {
+    await this.#addressReleased();
+    const cachedMs = this.#cachedUntil - this.#clock.now();
+    if (cachedMs > 0) await sleep(this.#clock, cachedMs);
+  }
+
+  /** Rejects unless this node is a name server. */
+  publishChallenge(challenge: DnsChallenge): Promise<void> {
+    return this.#nameServer.publish(challenge);
+  }
+
+  /** Resolves when this node has given up the floating address after a drain, or no other node has taken it. */
+  async #addressReleased(): Promise<void> {
     const address = this.#placed?.election.address;
     if (address === undefined || this.#releaseDeadline === undefined) return;
     const timing = { timeoutMs: this.#releaseDeadline - this.#clock.now(), intervalMs: RELEASE_POLL_MS };
@@ -96,10 +121,12 @@ export class Failover {
     if (isAnnounced) await sleep(this.#clock, SHUTDOWN_NOTICE_MS);
   }
 
-  /** Stops both programs, and removes the floating address from the host. */
+  /** Stops the programs, and removes the floating address from the host. */
   async stop(): Promise<void> {
     await this.#leaveElection();
     await this.#monitor.stop();
+    await this.#nameServer.stop();
+    await this.#nameServer.removeFiles();
     this.#report = {};
   }
 

@@ -6,6 +6,7 @@ import { HEALTH_PATH } from '../../model/index.ts';
 import { PROBE } from '../../network/index.ts';
 import { readIfExists, readScript } from '../../os/index.ts';
 import { paths } from '../configuration.ts';
+import type { ZoneOverrides } from '../zone/name-server.ts';
 import { DetachedProcess, updateFile } from './detached-process.ts';
 import type { Election, HostLinks, Placement, RouteChecks } from './plan.ts';
 
@@ -36,8 +37,13 @@ export class Monitor {
   }
 
   /** Passes the settings to the monitor, and starts it if that is needed. Without a call for five seconds, it assumes that the daemon is gone. */
-  async apply(peers: readonly string[], placed: PlacedElection | undefined, checks: RouteChecks): Promise<void> {
-    await updateFile(this.#path('settings'), renderSettings(peers, placed, checks));
+  async apply(
+    peers: readonly string[],
+    placed: PlacedElection | undefined,
+    checks: RouteChecks,
+    overrides: ZoneOverrides | undefined,
+  ): Promise<void> {
+    await updateFile(this.#path('settings'), renderSettings(peers, placed, checks, overrides));
     await writeFile(this.#path('heartbeat'), '');
     if (this.#hasCheckedVersion && (await this.#process.isRunning())) return;
     const args = ['-e', readScript('ingress-monitor.pl'), '--', ...this.#takeoverCommand];
@@ -83,7 +89,12 @@ export class Monitor {
   }
 }
 
-function renderSettings(peers: readonly string[], placed: PlacedElection | undefined, checks: RouteChecks): string {
+function renderSettings(
+  peers: readonly string[],
+  placed: PlacedElection | undefined,
+  checks: RouteChecks,
+  overrides: ZoneOverrides | undefined,
+): string {
   const settings = {
     proxy_socket: `../${paths.workerSocket}`,
     health_map: paths.health,
@@ -95,6 +106,11 @@ function renderSettings(peers: readonly string[], placed: PlacedElection | undef
     task_source: checks.source,
     other_proxies: checks.otherProxies.join(' '),
     health_path: HEALTH_PATH,
+    ...(overrides && {
+      dns_overrides: overrides.file,
+      dns_own: overrides.own.join(' '),
+      dns_drained: overrides.drained.join(' '),
+    }),
     ...(placed && {
       address: placed.election.address,
       http_port: placed.election.httpPort,

@@ -2,6 +2,7 @@
 // characters that have no meaning there.
 import { durationType, type LabelType } from '../labels/value-types.ts';
 import { formatAddress, formatPrefix, parseAddress, parsePrefix, prefixContains } from '../network/address.ts';
+import { unicastAddress } from '../node/data-path.ts';
 
 /** These limits keep the routes of one service, which every node receives, below about 200 kB. */
 const MAX_HOSTS = 20;
@@ -74,6 +75,44 @@ export const floatingAddressType: LabelType<string> = {
     const address = parseAddress(text);
     const isRoutable = !UNROUTABLE_RANGES.some((range) => prefixContains(parsePrefix(range), address));
     return address?.family === 4 && isRoutable ? formatAddress(address) : undefined;
+  },
+};
+
+/** Single labels, and the suffixes that are reserved for private use or that ICANN will not delegate. */
+const PRIVATE_NAME = /^[^.]+$|\.(test|example|invalid|localhost|local|internal|home\.arpa|lan|home|corp)$/;
+
+/** Whether a host name cannot exist in the public DNS. */
+export const isPrivateName = (host: string): boolean => PRIVATE_NAME.test(host);
+
+/** This leaves room for the names of the servers and of ACME challenges. */
+const MAX_ZONE_LENGTH = 200;
+
+/** Each name server checks every proxy, and a referral should fit in one packet. */
+const MAX_NAME_SERVERS = 5;
+
+export const dnsZoneType: LabelType<string> = {
+  name: 'domain',
+  expected: 'a lowercase subdomain such as apps.example.com',
+  parse: (text) => {
+    const isValid = isRouteHost(text) && text.length <= MAX_ZONE_LENGTH && !text.startsWith('*') && text.includes('.');
+    return isValid ? text : undefined;
+  },
+};
+
+export const nameServerListType: LabelType<readonly string[]> = {
+  name: 'node IDs',
+  expected: `up to ${MAX_NAME_SERVERS} node IDs that are separated by commas`,
+  parse: (text) => parseList(text, MAX_NAME_SERVERS, (id) => (/^[a-z0-9]{1,64}$/.test(id) ? id : undefined)),
+};
+
+/** The parsed addresses are canonical. */
+export const publicAddressesType: LabelType<readonly string[]> = {
+  name: 'IP addresses',
+  expected: 'an IPv4 address, an IPv6 address, or one of each, such as 203.0.113.7,2001:db8::7',
+  parse: (text) => {
+    const addresses = parseList(text, 2, unicastAddress);
+    const families = new Set(addresses?.map((address) => parseAddress(address)?.family));
+    return families.size === addresses?.length ? addresses : undefined;
   },
 };
 

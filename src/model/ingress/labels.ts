@@ -1,10 +1,11 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
+import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import { sizeType } from '../labels/option-types.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
   accessLogType,
   addressListType,
   certificateBundleType,
+  dnsZoneType,
   emailType,
   errorPageType,
   exactHostListType,
@@ -12,6 +13,7 @@ import {
   hostListType,
   hostType,
   httpsUrlType,
+  nameServerListType,
   nodeLabelType,
   pathPrefixType,
   portType,
@@ -176,6 +178,19 @@ export const ingressLabels = {
     level: LEVEL_0_5,
     type: floatingAddressType,
     description: 'Keeps this address on one working ingress node, with keepalived.',
+  },
+  'ruche.ingress.dns-zone': {
+    ...setting,
+    level: LEVEL_0_6,
+    type: dnsZoneType,
+    description: 'Answers DNS queries for this zone and all names in it with the addresses of the healthy proxies.',
+  },
+  'ruche.ingress.dns-servers': {
+    ...setting,
+    level: LEVEL_0_6,
+    type: nameServerListType,
+    defaultText: 'the three oldest ingress nodes when the zone is enabled',
+    description: 'Lists the ingress nodes that are the name servers of the zone.',
   },
   'ruche.ingress.trusted-proxies': {
     ...setting,

@@ -19,6 +19,7 @@ export interface ProxyReport {
   /** Why the health URL fails or cannot be trusted. The proxy still serves requests. */
   readonly HealthProblem?: string;
   readonly Floating?: FloatingReport;
+  readonly Zone?: ZoneReport;
 }
 
 /** Routes of one stack that a proxy has left out of its configuration. It responds to their requests with status 503. */
@@ -37,6 +38,24 @@ export interface FloatingReport {
   /** Why the node cannot hold the address, or why the traffic may not arrive. */
   readonly Problem?: string;
 }
+
+/** What a name server of the ingress knows about its zone. */
+export interface ZoneReport {
+  readonly Name: string;
+  /** Whether gdnsd responds. */
+  readonly IsServing: boolean;
+  /** Why gdnsd does not run, or runs with an outdated configuration. */
+  readonly Problem?: string;
+  /** The addresses of other nodes whose proxies fail the health check of this server. */
+  readonly Unhealthy: readonly string[];
+  /** The addresses of other name servers that do not respond to this one. */
+  readonly Silent: readonly string[];
+  /** The addresses to which the parent zone delegates. It is absent if they are unknown. */
+  readonly Delegation?: readonly string[];
+}
+
+/** The maximum length of each list in a `ZoneReport`. */
+export const MAX_ZONE_ADDRESSES = 48;
 
 /** The maximum number of busy tasks that a node reports. */
 export const MAX_BUSY_TASKS = 256;

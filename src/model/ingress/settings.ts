@@ -34,6 +34,10 @@ export interface ProxySettings {
   readonly FloatingAddress?: string;
   /** The nodes that may hold the floating address. Only the record of the ingress network has them. */
   readonly Candidates?: readonly FloatingCandidate[];
+  /** The name of the DNS zone that the ingress nodes serve. */
+  readonly ZoneName?: string;
+  /** The content of that zone. Only the record of the ingress network has it. */
+  readonly Zone?: DnsZone;
   /** The nodes' addresses that lie in an allowed or trusted range. Only the ingress network's record has them. */
   readonly NodeAddresses?: readonly string[];
 }
@@ -43,11 +47,32 @@ export interface FloatingCandidate {
   readonly IsDrained: boolean;
 }
 
+export interface DnsZone {
+  readonly Name: string;
+  /** The nodes whose addresses are in the answers while they are healthy and not drained. */
+  readonly Nodes: readonly ZoneNode[];
+}
+
+export interface ZoneNode {
+  readonly ID: NodeId;
+  /** The public addresses: at most one for each IP version. */
+  readonly Addresses: readonly string[];
+  readonly IsDrained: boolean;
+  readonly IsNameServer: boolean;
+}
+
+/** The response to a DNS-01 challenge, which is a TXT record at `_acme-challenge.NAME` (RFC 8555, section 8.4). */
+export interface DnsChallenge {
+  readonly name: string;
+  readonly payload: string;
+}
+
 /** Returns the settings of the proxy, or `undefined` if the ingress is disabled. */
 export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | undefined {
   if (spec === undefined || !labelValue(spec, 'ruche.ingress.enabled')) return undefined;
   const AccessLog = labelValue(spec, 'ruche.ingress.access-log');
   const FloatingAddress = labelValue(spec, 'ruche.ingress.floating-address');
+  const ZoneName = labelValue(spec, 'ruche.ingress.dns-zone');
   const ErrorPage = labelValue(spec, 'ruche.ingress.error-page');
   const DefaultCertificate = labelValue(spec, 'ruche.ingress.default-certificate');
   return {
@@ -57,6 +82,7 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | unde
     ProxyProtocol: labelValue(spec, 'ruche.ingress.proxy-protocol'),
     ...(AccessLog !== undefined && { AccessLog }),
     ...(FloatingAddress !== undefined && { FloatingAddress }),
+    ...(ZoneName !== undefined && { ZoneName }),
     ...(ErrorPage !== undefined && { ErrorPage }),
     ...(DefaultCertificate !== undefined && { DefaultCertificate }),
   };

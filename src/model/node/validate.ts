@@ -1,5 +1,7 @@
 import { assert } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
+import { PUBLIC_ADDRESS_LABEL } from '../ingress/dns-zone.ts';
+import { publicAddressesType } from '../ingress/label-types.ts';
 import { canonical } from '../json/canonical.ts';
 import { type NodeSpec, nodeSpecSchema } from './node.ts';
 
@@ -9,6 +11,11 @@ export function acceptNodeSpec(requested: NodeSpec): NodeSpec {
   if (!['worker', 'manager'].includes(role.toLowerCase())) throw modelError('node-role-invalid', { value: role });
   const availability: string = requested.Availability ?? '';
   if (!isAvailability(availability)) throw modelError('node-availability-invalid', { value: availability });
+  const addresses = requested.Labels?.[PUBLIC_ADDRESS_LABEL];
+  if (addresses !== undefined && publicAddressesType.parse(addresses) === undefined)
+    throw modelError('spec-unusable', {
+      reason: `the label ${PUBLIC_ADDRESS_LABEL} must be ${publicAddressesType.expected}`,
+    });
   return canonicalNodeSpec(requested);
 }
 

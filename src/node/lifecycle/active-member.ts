@@ -8,7 +8,7 @@ import {
   type SessionClusterInfo,
   type TaskImage,
 } from '../../agent/index.ts';
-import { examinationMethod, type ImagesPort } from '../../api/index.ts';
+import { dnsChallengeMethod, examinationMethod, type ImagesPort } from '../../api/index.ts';
 import { type Instant, messageOf, waitUntil, withTimeout } from '../../base/index.ts';
 import type { ImageResolver } from '../../control/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
@@ -18,6 +18,7 @@ import type { IngressProxy, ServiceTraffic } from '../../ingress/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type {
   ClusterId,
+  DnsChallenge,
   Node,
   NodeExamination,
   NodeId,
@@ -177,6 +178,7 @@ export class ActiveMember {
           taskLogs: (...request) => this.taskLogs(...request),
           readTaskUsage: taskUsageReader(context.wall, (...request) => this.usage.query(...request)),
           examineNode: (...call) => this.examineNode(...call),
+          publishChallenge: (...call) => this.#publishChallenge(...call),
           onForbidden: (by) => {
             if (!this.#isStopping) connections.reconnectTo(by);
           },
@@ -432,6 +434,21 @@ export class ActiveMember {
     const timeoutMs = EXAMINATION_MARGIN_MS + (query.tasks.length > 0 ? query.timeoutMs : 0);
     const deadline = { what: () => new Error('its node does not respond'), timeoutMs, signal };
     return await withTimeout(clock, deadline, (inner) => callNode(target, examinationMethod, query, inner));
+  }
+
+  /** Makes the name server of this node respond to a DNS-01 challenge. */
+  async publishChallengeLocally(challenge: DnsChallenge): Promise<void> {
+    if (this.#proxy === undefined) throw agentError('agent-stopped');
+    await this.#proxy.publishChallenge(challenge);
+  }
+
+  async #publishChallenge(nodeId: NodeId, challenge: DnsChallenge, signal: AbortSignal): Promise<void> {
+    if (nodeId === this.#member.nodeId) return await this.publishChallengeLocally(challenge);
+    const node = this.manager?.view().get('node', nodeId);
+    if (node === undefined) throw new Error('its node is no longer in the cluster');
+    const { clock } = this.#options.context;
+    const target = { clock, openTunnel: (inner: AbortSignal) => this.openTunnel(node, inner) };
+    await callNode(target, dnsChallengeMethod, challenge, signal);
   }
 
   /** Connects this manager to the API of another node. */

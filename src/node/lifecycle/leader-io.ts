@@ -2,7 +2,7 @@ import type { Clock } from '../../base/index.ts';
 import type { ExamineNode, ImageResolver, LeaderIo, LogTailReader, UsageReader } from '../../control/index.ts';
 import { runCredentialHelper } from '../../distribution/index.ts';
 import type { ContainerLogBatch, ContainerLogOptions } from '../../engine/index.ts';
-import { certificateIssuer } from '../../ingress/index.ts';
+import { certificateIssuer, type PublishChallenge } from '../../ingress/index.ts';
 import { registryCredentialsOf, type Task } from '../../model/index.ts';
 
 /** Only this much of each log record is decoded, because the node that sends it is not trusted. */
@@ -21,10 +21,11 @@ export function createLeaderIo(
   images: ImageResolver,
   usage: UsageReader,
   examineNode: ExamineNode,
+  publishChallenge: PublishChallenge,
   runDirectory: string,
 ): LeaderIo {
   return {
-    certificates: certificateIssuer(wall, runDirectory),
+    certificates: certificateIssuer(wall, runDirectory, publishChallenge),
     images,
     runCredentialHelper: async (helper, registry, signal) =>
       registryCredentialsOf(registry, await runCredentialHelper(helper, registry, signal)),

@@ -1,6 +1,7 @@
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
 import { createLeaderJobs, type ExamineNode, type ImageResolver, type UsageReader } from '../../control/index.ts';
 import { fetchExcerpt, History } from '../../history/index.ts';
+import type { PublishChallenge } from '../../ingress/index.ts';
 import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { replaceFile } from '../../os/index.ts';
@@ -27,6 +28,7 @@ export interface ManagerComponentOptions {
   readonly taskLogs: TaskLogs;
   readonly readTaskUsage: UsageReader;
   readonly examineNode: ExamineNode;
+  readonly publishChallenge: PublishChallenge;
   /** The manager addresses that the cluster last reported. */
   readonly managers: readonly RemoteManager[];
   /** The first Raft entry, if this node is bootstrapping a new swarm. */
@@ -246,6 +248,7 @@ function openManager(
     taskLogs,
     readTaskUsage,
     examineNode,
+    publishChallenge,
   }: ManagerComponentOptions,
   thread: RaftThread,
   history: History,
@@ -279,7 +282,15 @@ function openManager(
     ...hooks,
     onApplied: (commit, view) => history.record(commit, view),
     jobs: createLeaderJobs({
-      ...createLeaderIo(wall, taskLogs, imageResolver, readTaskUsage, examineNode, configuration.runDirectory),
+      ...createLeaderIo(
+        wall,
+        taskLogs,
+        imageResolver,
+        readTaskUsage,
+        examineNode,
+        publishChallenge,
+        configuration.runDirectory,
+      ),
       ...leaderIo,
     }),
   });

@@ -27,6 +27,7 @@ import type { ImageSource } from '../../images/index.ts';
 import { type Manager, nextEpoch } from '../../manager/index.ts';
 import type {
   Cluster,
+  DnsChallenge,
   Node,
   NodeExamination,
   NodeId,
@@ -325,6 +326,12 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     const { member } = this.#supervisor;
     if (member === undefined) throw agentError('agent-stopped');
     return await member.examineLocally(query);
+  }
+
+  async publishChallengeLocally(challenge: DnsChallenge): Promise<void> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    await member.publishChallengeLocally(challenge);
   }
 
   /** Resolves image tags while this node is a manager. */

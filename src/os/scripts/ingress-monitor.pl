@@ -13,6 +13,8 @@
 #     status         For the daemon: lines of `NAME VALUE`.
 #     takeover.log   The output of the last takeover command.
 #
+# On a name server, it also writes the file in which gdnsd finds overrides of its health checks.
+#
 # Time is counted in rounds, and the kernel collects the responses in between. A stall of this process therefore never
 # looks like the silence of a peer.
 use strict;
@@ -64,6 +66,7 @@ sub publish {
   return if $published{$name} eq $text;
   open(my $file, '>', "$name.new") or die "cannot write $name: $!\n";
   print $file $text;
+  chmod(0644, $file);
   close($file) && rename("$name.new", $name) or die "cannot write $name: $!\n";
   $published{$name} = $text;
 }
@@ -330,6 +333,17 @@ sub priority_of {
   return $may_be_last_survivor ? LOWEST_PRIORITY : INELIGIBLE;
 }
 
+# A host behind NAT often cannot connect to its own public address, so gdnsd gets the health of this node from here.
+# gdnsd rejects a file that has an address twice. The directory does not exist until gdnsd has been installed.
+sub publish_dns_overrides {
+  my ($is_healthy) = @_;
+  return if !-d ($settings{dns_overrides} =~ s{[^/]*$}{}r);
+  my %states;
+  $states{$_} = $is_healthy ? 'UP' : 'DOWN' for split(' ', $settings{dns_own});
+  $states{$_} = 'DOWN' for split(' ', $settings{dns_drained});
+  publish($settings{dns_overrides}, join('', map { sprintf("%s/proxy => %s\n", $_, $states{$_}) } sort keys %states));
+}
+
 my $is_stopping = 0;
 $SIG{TERM} = sub { $is_stopping = 1 };
 
@@ -343,6 +357,7 @@ while (!$is_stopping && read_settings()) {
   my $route_state = check_routes($has_daemon, @routes);
   my $health = health_of(scalar(@peers), $silent_rounds, $route_state);
   my $can_serve = update_proxy($health);
+  publish_dns_overrides($can_serve && $health !~ /^(isolated|stopping|outdated)$/) if $settings{dns_overrides};
   my $address = $settings{address} && inet_aton($settings{address});
   my $holds = $address && source_for($address) eq $address;
   if ($address) {

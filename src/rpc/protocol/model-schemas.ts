@@ -28,6 +28,7 @@ import {
   MAX_UNMAPPED_SERVICES,
   MAX_UNMET_REQUIREMENTS,
   MAX_UNREACHABLE_PEERS,
+  MAX_ZONE_ADDRESSES,
   meshModes,
   type NetworkId,
   type NodeDescription,
@@ -193,6 +194,7 @@ export const taskStatus = typed<TaskStatus>(
 const conditionMessage = { ...displayLine, maxLength: MAX_CONDITION_MESSAGE };
 
 const proxyMessage = { ...displayLine, maxLength: MAX_PROXY_MESSAGE };
+const zoneAddresses = list(ipAddress, MAX_ZONE_ADDRESSES);
 
 const routeReference = object({
   ServiceID: identifier<ServiceId>(),
@@ -217,6 +219,10 @@ const proxyReport = object(
     FailingTasks: list(taskId, MAX_FAILING),
     HealthProblem: proxyMessage,
     Floating: object({ Address: ipAddress, IsHeld: bool }, { Problem: proxyMessage }),
+    Zone: object(
+      { Name: proxyMessage, IsServing: bool, Unhealthy: zoneAddresses, Silent: zoneAddresses },
+      { Problem: proxyMessage, Delegation: zoneAddresses },
+    ),
   },
 );
 
@@ -321,6 +327,11 @@ const proxySettings = object(
     DefaultCertificate: text,
     FloatingAddress: text,
     Candidates: list(object({ ID: nodeId, IsDrained: bool })),
+    ZoneName: text,
+    Zone: object({
+      Name: text,
+      Nodes: list(object({ ID: nodeId, Addresses: list(text), IsDrained: bool, IsNameServer: bool })),
+    }),
     NodeAddresses: list(text),
   },
 );

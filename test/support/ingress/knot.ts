@@ -5,29 +5,33 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { succeed } from '../command.ts';
 
+const LOOPBACK = '127.0.0.1';
+
 /**
- * Starts the DNS server Knot on 127.0.0.1:53. It accepts updates of its zone that are signed with the TSIG key `acme`.
+ * Starts the DNS server Knot on port 53. It accepts updates of its zone that are signed with the TSIG key `acme`.
  *
  * @param prefix The command that enters a network namespace.
  * @param records Lines of the zone file.
+ * @param address With the default, Knot gets all queries in the namespace.
  */
 export async function startKnot(
   prefix: readonly string[],
   directory: string,
   zone: string,
   records: readonly string[],
+  address = LOOPBACK,
 ) {
   const secret = randomBytes(32).toString('base64');
   // lego resolves the name of the name server through /etc/resolv.conf, so all queries in the namespace must reach Knot.
   const redirect = 'table ip knot { chain output { type nat hook output priority -100; udp dport 53 redirect; }; }';
-  await succeed('env', [...prefix, 'nft', '-f', '-'], { input: `${redirect}\n` });
-  const head = ['$TTL 1', '@ SOA ns admin 1 60 60 60 1', '@ NS ns', 'ns A 127.0.0.1'];
+  if (address === LOOPBACK) await succeed('env', [...prefix, 'nft', '-f', '-'], { input: `${redirect}\n` });
+  const head = ['$TTL 1', '@ SOA ns admin 1 60 60 60 1', '@ NS ns', `ns A ${address}`];
   await writeFile(join(directory, `${zone}.zone`), `${[...head, ...records].join('\n')}\n`);
   const configuration = join(directory, 'knot.conf');
   await writeFile(
     configuration,
     `server:
-  listen: 127.0.0.1@53
+  listen: ${address}@53
   rundir: ${directory}
 log:
   - target: stderr

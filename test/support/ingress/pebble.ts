@@ -1,14 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import type { IncomingMessage } from 'node:http';
-import { get } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { text } from 'node:stream/consumers';
 import { certificateIssuer } from '../../../src/ingress/acme/issuer.ts';
-import { waitFor } from '../command.ts';
+import { succeed, waitFor } from '../command.ts';
 
 const ACME_PORT = 14_000;
 const MANAGEMENT_PORT = 15_000;
@@ -67,17 +63,16 @@ export async function startPebble(
   start('pebble-challtestsrv', `-dns01=${DNS_ADDRESS}`, ...unused).stdout.resume();
   const ca = start('pebble', '-dnsserver', dnsServer, '-config', await file('pebble.json', JSON.stringify({ pebble })));
   const log = createInterface(ca.stdout);
-  const fetchRoot = async () => {
-    const request = get(`https://${address}:${MANAGEMENT_PORT}/roots/0`, { ca: serverRoot.certificate });
-    const [response] = (await once(request, 'response')) as [IncomingMessage];
-    return text(response);
-  };
+  const serverRootFile = await file('root.pem', serverRoot.certificate);
+  const rootUrl = `https://${address}:${MANAGEMENT_PORT}/roots/0`;
+  const fetchRoot = () =>
+    succeed('env', [...prefix, 'curl', '-fsS', '--noproxy', '*', '--cacert', serverRootFile, rootUrl]);
   const changeDns = (action: string, body: object) =>
     fetch(`http://${address}:${DNS_MANAGEMENT_PORT}/${action}`, { method: 'POST', body: JSON.stringify(body) });
   return {
     directoryUrl: `https://${address}:${ACME_PORT}/dir`,
     /** The file of the root that verifies the connection to the CA. */
-    serverRootFile: await file('root.pem', serverRoot.certificate),
+    serverRootFile,
     /** The root of the certificates that the CA issues. */
     root: await waitFor('Pebble is listening', () => fetchRoot().catch(() => undefined), 120_000),
     async setAddresses(host: string, addresses: readonly string[]): Promise<void> {

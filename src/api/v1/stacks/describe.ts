@@ -32,7 +32,7 @@ import {
   taskStartPeriodMs,
   userNamespaceHint,
 } from '../../../model/index.ts';
-import { urlStatuses, userNamespaceCaveats } from '../../../status/index.ts';
+import { singleServerWarnings, urlStatuses, userNamespaceCaveats } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { ingressEnvironment } from '../ingress/operations.ts';
 import { compareFields } from './fields.ts';
@@ -131,7 +131,7 @@ export function describeDeployment(view: View, stack: StoredStack, record: Revis
     ...(advice && { Advice: { Message: advice.message, StartPeriodSeconds: Math.ceil(advice.startPeriodMs / 1_000) } }),
     ...describeFailureLog(deployment),
     ...(deployment !== undefined && describeFailureHint(view, stack, record)),
-    ...(deployment !== undefined && record.State === 'succeeded' && describeWarnings(view, deployment)),
+    ...(deployment !== undefined && record.State === 'succeeded' && describeWarnings(view, stack, deployment)),
     ...(deployment !== undefined && record.State === 'succeeded'
       ? urlStatuses(view, servicesOfStack(view, stack.Spec.Name).values(), ingressEnvironment())
       : { URLs: [] }),
@@ -162,8 +162,12 @@ function describeFailureHint(
   return FailureHint === undefined ? {} : { FailureHint };
 }
 
-/** Only a node has the files of an image from a registry, so a plan cannot have these warnings. */
-function describeWarnings(view: View, { Services }: Deployment): Pick<DeploymentStatus, 'Warnings'> {
+/** Only a node has the files of an image from a registry, so a plan cannot have the warnings about them. */
+function describeWarnings(
+  view: View,
+  stack: StoredStack,
+  { Services }: Deployment,
+): Pick<DeploymentStatus, 'Warnings'> {
   const changed = Services.filter(({ Action }) => Action !== 'none');
   const Warnings = changed.flatMap(({ Name }) => {
     const [service] = view.byName('service', Name);
@@ -171,6 +175,8 @@ function describeWarnings(view: View, { Services }: Deployment): Pick<Deployment
     const tasks = [...view.tasksOfService(service.ID)].filter((task) => !isDirty(view, service, task));
     return userNamespaceCaveats(tasks).map((caveat) => `${Name}: ${caveat}`);
   });
+  const isFirstRelease = latestRecord(stack)?.Number === 1;
+  if (isFirstRelease) Warnings.push(...singleServerWarnings(view, servicesOfStack(view, stack.Spec.Name).values()));
   return Warnings.length === 0 ? {} : { Warnings };
 }
 

@@ -1,9 +1,10 @@
 import { compareText } from '../../../base/index.ts';
-import type { DomainForecast, Risk } from '../../../contract/index.ts';
+import type { DnsZoneStatus, DomainForecast, Risk } from '../../../contract/index.ts';
 import type { Prediction } from '../../../control/index.ts';
 import {
   candidateNodes,
   isIngressNode,
+  isInZone,
   type Node,
   type NodeId,
   nameOf,
@@ -11,7 +12,7 @@ import {
   type Service,
   servedRoutes,
 } from '../../../model/index.ts';
-import { floatingReportOf, serviceStatus } from '../../../status/index.ts';
+import { dnsZoneStatus, ENABLE_ZONE, floatingReportOf, serviceStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 
 type Verdict = Omit<DomainForecast, 'Host'>;
@@ -20,10 +21,13 @@ const severity: Readonly<Record<Verdict['Outcome'], number>> = { reachable: 0, d
 
 const INGRESS_FIX = 'Run a working proxy on several nodes. See "ruche ingress status".';
 
+const ZONE_FIX = 'Delegate the zone to three name servers. See "ruche ingress enable --dns-servers".';
+
 /** Predicts whether clients still reach the host names of the routes. It keeps no reference to the store. */
 export class DomainAnalysis {
   readonly #routes: ReadonlyArray<{ readonly service: Service; readonly hosts: string[]; readonly running: number }>;
   readonly #address: string | undefined;
+  readonly #zone: DnsZoneStatus | undefined;
   /** The nodes through which clients can enter now. With a floating address, those are the ones that can hold it. */
   readonly #entries: readonly NodeId[];
 
@@ -36,6 +40,7 @@ export class DomainAnalysis {
         ? [...view.list('node')].filter((node) => isIngressNode(spec, node))
         : candidateNodes(spec, view.list('node')).filter((node) => canHold(node, address));
     this.#address = address;
+    this.#zone = dnsZoneStatus(view);
     this.#entries = nodes.filter(runsProxy).map(({ ID }) => ID);
     this.#routes = [...visible.list('service')].flatMap((service) => {
       const hosts = servedRoutes(service).flatMap(({ Hosts }) => Hosts);
@@ -45,14 +50,11 @@ export class DomainAnalysis {
 
   /** Returns one entry for each host name. A drain has no effect on the way in, because a drained node keeps its proxy. */
   predict(lost: readonly NodeId[], { services }: Pick<Prediction, 'services'>): DomainForecast[] {
-    const ingress = this.#ingressVerdict(lost);
     const replicasAfter = new Map(services.map(({ service, after }) => [service.ID, after]));
     const forecasts = this.#routes.flatMap(({ service, hosts, running }) => {
       const isDown = (replicasAfter.get(service.ID) ?? running) === 0;
-      const verdict: Verdict = isDown
-        ? { Outcome: 'unreachable', Reason: `no task of ${nameOf('service', service)} runs` }
-        : ingress;
-      return hosts.map((Host) => ({ Host, ...verdict }));
+      const withoutTasks: Verdict = { Outcome: 'unreachable', Reason: `no task of ${nameOf('service', service)} runs` };
+      return hosts.map((Host) => ({ Host, ...(isDown ? withoutTasks : this.#hostVerdict(Host, lost)) }));
     });
     return worstPerHost(forecasts);
   }
@@ -60,8 +62,27 @@ export class DomainAnalysis {
   /** Returns a risk if the lost nodes are the only way in. Services that go down have their own risks. */
   risks(lost: readonly NodeId[]): Risk[] {
     const { Outcome, Reason } = this.#ingressVerdict(lost);
-    if (Outcome !== 'unreachable' || this.#routes.length === 0 || this.#entries.length === 0) return [];
-    return [{ Kind: 'ingress', Critical: true, Message: `no domain is reachable: ${Reason}`, Fix: INGRESS_FIX }];
+    if (this.#routes.length === 0 || this.#entries.length === 0) return [];
+    if (Outcome === 'unreachable')
+      return [{ Kind: 'ingress', Critical: true, Message: `no domain is reachable: ${Reason}`, Fix: INGRESS_FIX }];
+    const zone = this.#zone;
+    // A zone that does not work yet is a problem of the status, and not of this failure.
+    if (zone === undefined || zoneVerdict(zone, []).Outcome === 'unreachable') return [];
+    const after = zoneVerdict(zone, lost);
+    if (after.Outcome !== 'unreachable') return [];
+    return [
+      { Kind: 'ingress', Critical: true, Message: `no name in the zone resolves: ${after.Reason}`, Fix: ZONE_FIX },
+    ];
+  }
+
+  #hostVerdict(host: string, lost: readonly NodeId[]): Verdict {
+    const [zone, ingress] = [this.#zone, this.#ingressVerdict(lost)];
+    if (zone === undefined) return ingress;
+    const inZone = zoneVerdict(zone, lost);
+    if (isInZone(host, zone.Name)) return inZone;
+    if (ingress.Outcome !== 'depends') return ingress;
+    if (inZone.Outcome !== 'reachable') return { Outcome: 'depends', Reason: inZone.Reason };
+    return { Outcome: 'reachable', Reason: `if its DNS record is an alias of ${zone.Name}` };
   }
 
   #ingressVerdict(lost: readonly NodeId[]): Verdict {
@@ -74,9 +95,21 @@ export class DomainAnalysis {
     if (remaining === this.#entries.length) return { Outcome: 'reachable', Reason: 'no ingress node is lost' };
     return {
       Outcome: 'depends',
-      Reason: 'a load balancer or DNS records outside the cluster must lead clients to another node',
+      Reason: `a load balancer must lead clients to another node; without one, run: ${ENABLE_ZONE}`,
     };
   }
+}
+
+/** Returns the verdict for the names in a zone. */
+function zoneVerdict({ Name, Delegation, Nodes }: DnsZoneStatus, lost: readonly string[]): Verdict {
+  if (Delegation === 'missing') return { Outcome: 'unreachable', Reason: `${Name} is not delegated yet` };
+  const remaining = Nodes.filter(({ ID }) => !lost.includes(ID));
+  if (!remaining.some(({ NameServer, Delegated }) => NameServer === 'running' && Delegated))
+    return { Outcome: 'unreachable', Reason: `no remaining node is a name server of ${Name}` };
+  if (remaining.every(({ State }) => State === 'unhealthy'))
+    return { Outcome: 'unreachable', Reason: `no remaining node in ${Name} has a healthy proxy` };
+  if (Delegation === 'correct') return { Outcome: 'reachable', Reason: `${Name} leads to the remaining proxies` };
+  return { Outcome: 'depends', Reason: `the delegation of ${Name} is ${Delegation}: see "ruche ingress status"` };
 }
 
 /** Keeps the worst forecast of each host name, and sorts them by name. */

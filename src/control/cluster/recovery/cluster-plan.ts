@@ -162,6 +162,13 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
       'cluster',
       `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`,
     );
+  const zone = proxySettings(view.cluster()?.Spec)?.ZoneName;
+  if (zone !== undefined && !isRehearsal)
+    yield warning(
+      'setting',
+      'cluster',
+      `${zone} is delegated to the old machines; to choose new name servers and get their records, run: ruche ingress enable`,
+    );
   if (!isClusterEncrypted(view.cluster()?.Spec)) yield warning('setting', 'cluster', UNENCRYPTED_BACKUP_WARNING);
   if (view.cluster()?.Internal.UnlockKey !== undefined)
     yield warning(

@@ -9,7 +9,7 @@ import {
 import type { Change, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
-import { desiredCertificate } from './certificate-sources.ts';
+import { acmeWildcards, challengeZone } from './certificate-sources.ts';
 import { asRead } from './certificate-writes.ts';
 
 /** This keeps the transaction small. Any further orders are repeated when their backoff ends. */
@@ -59,9 +59,6 @@ export function acmeAccountUpdate(view: View, key: AccountKey, settings: Account
 }
 
 function checkDnsProviderUnused(view: View): void {
-  for (const { Spec } of view.list('certificate')) {
-    const isAcmeWildcard = Spec.Source === 'acme' && Spec.Host.startsWith('*.');
-    if (isAcmeWildcard && desiredCertificate(view, Spec.Host)?.source === 'acme')
-      throw controlError('wildcard-needs-dns', { host: Spec.Host });
-  }
+  for (const host of acmeWildcards(view))
+    if (challengeZone(view, host) === undefined) throw controlError('wildcard-needs-dns', { host });
 }

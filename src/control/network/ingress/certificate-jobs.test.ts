@@ -215,3 +215,16 @@ test('orders a wildcard once there is a DNS provider, retries with new credentia
   await on(2, ...update(null));
   expect(store.get('acmeAccount', 'acme-account')?.Internal).toEqual({ Key: 'key', Revision: expect.any(Number) });
 });
+
+test('the first order for a wildcard in the zone waits for the delegation, and a renewal does not', async () => {
+  const { on } = setUp();
+  const zone = swarm({ 'dns-zone': 'apps.example.com', 'dns-servers': 'node1' });
+  const nameServer = (...Delegation: string[]) => {
+    const Zone = { Name: 'apps.example.com', IsServing: true, Unhealthy: [], Silent: [], Delegation };
+    const Internal = { Proxy: { Ports: [80, 443], Zone } };
+    return put('node', nodeObject({ labels: { 'ruche.public-address': '203.0.113.1' }, description: { Internal } }));
+  };
+  expect(await on(0, zone, routed({ host: '*.apps.example.com' }), nameServer())).toEqual([]);
+  expect(await on(1, nameServer('203.0.113.1'))).toEqual([`${LETS_ENCRYPT} on day 1`]);
+  expect(await on(62, nameServer())).toEqual([`${LETS_ENCRYPT} on day 62`]);
+});

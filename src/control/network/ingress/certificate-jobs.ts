@@ -9,6 +9,7 @@ import {
   claimedRoutes,
   clockOffsetMs,
   type DnsProvider,
+  dnsZoneOf,
   type ExternalAccount,
   equalCanonical,
   hostClaims,
@@ -17,16 +18,18 @@ import {
   isRehearsal,
   labelValue,
   type Node,
+  type NodeId,
   parseInstant,
   proxySettings,
   type Service,
   secretNameOf,
+  zoneReportOf,
 } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
 import { type AccountKey, acmeAccountUpdate } from './acme-account.ts';
-import { desiredCertificate, findRouteSecret } from './certificate-sources.ts';
+import { challengeZone, desiredCertificate, findRouteSecret } from './certificate-sources.ts';
 import { type KeyedCertificate, removal, storeCertificate, storeFailure } from './certificate-writes.ts';
 
 const DAY_MS = 24 * 3_600_000;
@@ -55,6 +58,8 @@ export interface AcmeOrder {
   readonly externalAccount?: ExternalAccount;
   /** Validates wildcards, and the names that fail the HTTP-01 challenge. */
   readonly dnsProvider?: DnsProvider;
+  /** The cluster's own zone, if it validates this wildcard. */
+  readonly zone?: { readonly name: string; readonly servers: readonly NodeId[] };
 }
 
 /** The cryptography and the I/O of the jobs. The messages of its errors are shown to users. */
@@ -222,7 +227,9 @@ function acmeCertificateJob(issuer: CertificateIssuer): LeaderJob<AcmeOrder, Iss
     keys: allHosts,
     *changedKeys(commit, view) {
       const changesProxy = (changed: Changed) =>
-        changed.table === 'node' && proxyPhase(view, changed.before) !== proxyPhase(view, changed.after);
+        changed.table === 'node' &&
+        (proxyPhase(view, changed.before) !== proxyPhase(view, changed.after) ||
+          servesDelegatedZone(view, changed.before) !== servesDelegatedZone(view, changed.after));
       yield* commit.changes.some(changesProxy) ? allHosts(view) : hostKeys.changedKeys(commit, view);
     },
     input: (view, host) => {
@@ -234,17 +241,20 @@ function acmeCertificateJob(issuer: CertificateIssuer): LeaderJob<AcmeOrder, Iss
       const email = labelValue(spec, 'ruche.ingress.acme-email');
       const trustedRoots = labelValue(spec, 'ruche.ingress.acme-ca');
       const { Key: accountKey, DNSProvider: dnsProvider, ExternalAccount: externalAccount } = account.Internal;
+      const zone = challengeZone(view, host);
       return {
         host,
         directoryUrl: labelValue(spec, 'ruche.ingress.acme-directory'),
         accountKey,
         ...(dnsProvider && { dnsProvider }),
+        ...(zone !== undefined && { zone: { name: zone, servers: nameServers(view) } }),
         ...(externalAccount && { externalAccount }),
         ...(email !== undefined && { email }),
         ...(trustedRoots !== undefined && { trustedRoots }),
       };
     },
     dueAt: (view, host) => {
+      if (awaitsDelegation(view, host)) return undefined;
       const readyAt = proxiesReadyAt(view);
       return readyAt === undefined ? undefined : Math.max(readyAt, nextAttemptAt(view, host));
     },
@@ -259,6 +269,26 @@ function proxyPhase(view: View, node: Node | undefined): 'running' | 'starting' 
   const report = node.Description?.Internal?.Proxy;
   if (report !== undefined && report.Ports.length > 0) return 'running';
   return report?.Problem === undefined ? 'starting' : undefined;
+}
+
+function nameServers(view: View): readonly NodeId[] {
+  const nodes = dnsZoneOf(view.cluster()?.Spec, view.list('node'))?.Nodes ?? [];
+  return nodes.filter(({ IsNameServer }) => IsNameServer).map(({ ID }) => ID);
+}
+
+/** A delegation that is unknown counts, because the node may simply have no resolver. */
+function servesDelegatedZone(view: View, node: Node | undefined): boolean {
+  const report = zoneReportOf(node, proxySettings(view.cluster()?.Spec)?.ZoneName ?? '');
+  return report?.IsServing === true && report.Delegation?.length !== 0;
+}
+
+/**
+ * Whether the first order for a wildcard would fail, because the zone is new. The backoff would then delay the certificate
+ * long after the delegation. A renewal never waits, because a node can see another parent zone than the CA does.
+ */
+function awaitsDelegation(view: View, host: string): boolean {
+  if (challengeZone(view, host) === undefined || desiredCertificate(view, host)?.current !== undefined) return false;
+  return !nameServers(view).some((id) => servesDelegatedZone(view, view.get('node', id)));
 }
 
 /** Whether any proxy can respond to an ACME challenge. */

@@ -9,6 +9,8 @@ import {
   type HttpRoute,
   httpRoutes,
   INGRESS_CA_ID,
+  isInZone,
+  isPrivateName,
   LETS_ENCRYPT_DIRECTORY,
   labelValue,
   parsePasswordFile,
@@ -18,13 +20,11 @@ import {
   type Secret,
   type ServiceId,
   type ServiceSpec,
+  type SwarmSpec,
   secretNameOf,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
-
-/** Single labels, and the suffixes that are reserved for private use or that ICANN will not delegate. */
-const PRIVATE_NAME = /^[^.]+$|\.(test|example|invalid|localhost|local|internal|home\.arpa|lan|home|corp)$/;
 
 /** The certificate that the routes of a host name call for, and how far the cluster is with it. */
 export interface DesiredCertificate {
@@ -84,8 +84,44 @@ function defaultSource(view: View, host: string): 'acme' | 'internal' {
 
 /** A private CA may validate private names, but no CA validates a wildcard over HTTP. */
 function canUseAcme(view: View, host: string): boolean {
-  if (host.startsWith('*.') && !hasDnsProvider(view)) return false;
-  return acmeDirectory(view) !== LETS_ENCRYPT_DIRECTORY || !PRIVATE_NAME.test(host);
+  if (lacksDnsChallenge(view, host)) return false;
+  return acmeDirectory(view) !== LETS_ENCRYPT_DIRECTORY || !isPrivateName(host);
+}
+
+/** Whether a host name is a wildcard for which the cluster has no DNS server that it is known to control. */
+function lacksDnsChallenge(view: View, host: string): boolean {
+  if (!host.startsWith('*.') || hasDnsProvider(view)) return false;
+  const zone = zoneName(view.cluster()?.Spec);
+  return zone === undefined || !isInZone(host, zone);
+}
+
+/** The zone also counts while the ingress is disabled, so that its wildcards keep their certificates. */
+const zoneName = (spec: SwarmSpec | undefined) => labelValue(spec ?? {}, 'ruche.ingress.dns-zone');
+
+/**
+ * Returns the zone that responds to the DNS-01 challenges of a wildcard, unless the DNS provider does. For a wildcard outside
+ * the zone, the user must point its challenge there with a CNAME record.
+ */
+export function challengeZone(view: View, host: string): string | undefined {
+  const zone = zoneName(view.cluster()?.Spec);
+  if (zone === undefined || !host.startsWith('*.')) return undefined;
+  return isInZone(host, zone) || !hasDnsProvider(view) ? zone : undefined;
+}
+
+/** Yields the wildcards that have a certificate from ACME, and need its renewal. */
+export function* acmeWildcards(view: View): Iterable<string> {
+  for (const { Spec } of view.list('certificate')) {
+    const isAcmeWildcard = Spec.Source === 'acme' && Spec.Host.startsWith('*.');
+    if (isAcmeWildcard && desiredCertificate(view, Spec.Host)?.source === 'acme') yield Spec.Host;
+  }
+}
+
+/** Throws `wildcard-needs-dns` if a new swarm spec drops the zone that renews the certificate of a wildcard. */
+export function checkZoneUnused(view: View, spec: SwarmSpec): void {
+  const [before, after] = [zoneName(view.cluster()?.Spec), zoneName(spec)];
+  if (before === undefined || before === after || hasDnsProvider(view)) return;
+  for (const host of acmeWildcards(view))
+    if (after === undefined || !isInZone(host, after)) throw controlError('wildcard-needs-dns', { host });
 }
 
 function hasDnsProvider(view: View): boolean {
@@ -96,7 +132,8 @@ function hasDnsProvider(view: View): boolean {
 export function checkAcmeWildcards(view: View, { Labels }: ServiceSpec): void {
   const hosts = httpRoutes(Labels).flatMap(({ Hosts, Tls }) => (Tls === 'acme' ? Hosts : []));
   const host = hosts.find((name) => name.startsWith('*.'));
-  if (host !== undefined && !hasDnsProvider(view)) throw controlError('wildcard-needs-dns', { host });
+  const canOrder = hasDnsProvider(view) || zoneName(view.cluster()?.Spec) !== undefined;
+  if (host !== undefined && !canOrder) throw controlError('wildcard-needs-dns', { host });
 }
 
 function acmeDirectory(view: View): string {
@@ -147,8 +184,7 @@ export function certificateWarnings(view: View, spec: ServiceSpec, serviceId: Se
     const [source, ...overruled] = namedSources(tlsRoutes([spec, ...others.map(({ Spec }) => Spec)], host));
     if (source !== undefined) return overruled.length > 0 ? `${host}: ${describeOverruled(source, overruled)}` : [];
     if (!prefersAcme || canUseAcme(view, host)) return [];
-    const alternative =
-      host.startsWith('*.') && !hasDnsProvider(view) ? ', or run "ruche ingress enable --dns-provider"' : '';
+    const alternative = lacksDnsChallenge(view, host) ? ', or run "ruche ingress enable --dns-provider"' : '';
     return `${host} gets a certificate from the internal CA, which browsers do not trust, because ACME cannot validate this name: set ruche.http.tls to internal or secret:NAME${alternative}`;
   });
 }

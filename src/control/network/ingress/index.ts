@@ -1,9 +1,11 @@
 /** The HTTP ingress: who owns a host name, which ports the proxy needs, and the certificates that it serves. */
+
 export { type AccountKey, acmeAccountUpdate } from './acme-account.ts';
 export { type AcmeOrder, type CertificateIssuer, canPassChallenges, certificateJobs } from './certificate-jobs.ts';
 export {
   certificateWarnings,
   checkAcmeWildcards,
+  checkZoneUnused,
   type DesiredCertificate,
   describeOverruled,
   desiredCertificate,

@@ -1,7 +1,9 @@
 import type { RucheError } from '../../../base/index.ts';
 import {
+  DNS_PORT,
   hasHttpRoutes,
   httpRoutes,
+  type PortConfig,
   portKey,
   proxySettings,
   type ServiceSpec,
@@ -22,8 +24,17 @@ function publishedTcpPorts({ EndpointSpec }: ServiceSpec): readonly number[] {
   );
 }
 
+const hasZone = (spec: SwarmSpec | undefined) => proxySettings(spec)?.ZoneName !== undefined;
+
+/** A published port would take the queries away from the name servers. */
+function publishesDnsPort({ EndpointSpec }: ServiceSpec): boolean {
+  return (EndpointSpec?.Ports ?? []).some(({ PublishedPort }) => PublishedPort === DNS_PORT);
+}
+
 /** Returns an error if a service would publish a port on which the proxy listens. */
 export function findProxyPortConflict(view: View, spec: ServiceSpec): RucheError | undefined {
+  if (publishesDnsPort(spec) && hasZone(view.cluster()?.Spec))
+    return controlError('dns-port-conflict', { service: spec.Name ?? '' });
   const reserved = proxyPorts(view.cluster()?.Spec);
   const port = publishedTcpPorts(spec).find((published) => reserved.includes(published));
   return port === undefined ? undefined : controlError('port-used-by-ingress', { port });
@@ -41,23 +52,33 @@ export function proxyPortPreconditions(
   const cluster = view.cluster();
   const published = new Set(publishedTcpPorts(current));
   const addsPort = publishedTcpPorts(spec).some((port) => !published.has(port));
-  return cluster !== undefined && addsPort ? [unchanged('cluster', cluster)] : [];
+  const addsDnsPort = publishesDnsPort(spec) && !publishesDnsPort(current);
+  return cluster !== undefined && (addsPort || addsDnsPort) ? [unchanged('cluster', cluster)] : [];
 }
 
 /**
  * Checks the ports that a new swarm spec adds for the proxy. Returns the preconditions that keep them free.
  *
- * @throws {RucheError} `ingress-port-published` if a service publishes one of them.
+ * @throws {RucheError} `ingress-port-published` or `dns-port-conflict` if a service publishes one of them.
  */
 export function checkProxyPortsFree(view: View, spec: SwarmSpec): readonly Precondition[] {
   const current = proxyPorts(view.cluster()?.Spec);
   const added = proxyPorts(spec).filter((port) => !current.includes(port));
-  return added.map((port) => {
-    const key = portKey({ PublishedPort: port });
+  const reserve = (port: PortConfig, conflict: (service: string) => Error): Precondition => {
+    const key = portKey(port);
     const [service] = view.find('service', 'port', key);
-    if (service !== undefined) throw controlError('ingress-port-published', { port, service: service.Spec.Name ?? '' });
+    if (service !== undefined) throw conflict(service.Spec.Name ?? '');
     return { kind: 'portFree', table: 'service', port: key, mode: 'ingress' };
-  });
+  };
+  const dnsProtocols = hasZone(spec) && !hasZone(view.cluster()?.Spec) ? (['udp', 'tcp'] as const) : [];
+  return [
+    ...added.map((port) =>
+      reserve({ PublishedPort: port }, (service) => controlError('ingress-port-published', { port, service })),
+    ),
+    ...dnsProtocols.map((Protocol) =>
+      reserve({ Protocol, PublishedPort: DNS_PORT }, (service) => controlError('dns-port-conflict', { service })),
+    ),
+  ];
 }
 
 /** Returns a warning if no proxy serves the routes of a spec. */

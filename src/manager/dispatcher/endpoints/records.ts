@@ -8,6 +8,7 @@ import {
   compareStates,
   DEFAULT_DATA_PATH_PORT,
   dataPathAddressOf,
+  dnsZoneOf,
   type EndpointRecord,
   equalCanonical,
   expandContainer,
@@ -100,10 +101,12 @@ function proxyOfRecord(view: View): ProxySettings | undefined {
   const account = view.get('acmeAccount', ACME_ACCOUNT_ID);
   if (settings === undefined || account === undefined) return undefined;
   const NodeAddresses = addressesInRanges(view, view.list('node'));
+  const Zone = dnsZoneOf(view.cluster()?.Spec, view.list('node'));
   const proxy = {
     ...settings,
     AcmeThumbprint: account.Spec.Thumbprint,
     ...(NodeAddresses.length > 0 && { NodeAddresses }),
+    ...(Zone && { Zone }),
   };
   if (settings.FloatingAddress === undefined) return proxy;
   const nodes = candidateNodes(view.cluster()?.Spec, view.list('node'));

@@ -9,6 +9,7 @@ import {
   hasComposeStartup,
   type NetworkId,
   type Node,
+  proxySettings,
   publishesUnhealthyTasks,
   type Service,
   servedRoutes,
@@ -147,7 +148,8 @@ export class EndpointUpdates {
   /** Resends the ingress network's record when a node gains or loses an address that the proxies exclude from a range. */
   #checkNodeAddresses(before: Node | undefined, after: Node | undefined): void {
     if (reportedAddresses(before).join() === reportedAddresses(after).join()) return;
-    if (addressesInRanges(this.#view, [before, after]).length > 0) this.#putIngressRecord();
+    const hasZone = proxySettings(this.#view.cluster()?.Spec)?.ZoneName !== undefined;
+    if (hasZone || addressesInRanges(this.#view, [before, after]).length > 0) this.#putIngressRecord();
   }
 
   #putIngressRecord(): void {

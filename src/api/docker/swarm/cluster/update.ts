@@ -1,5 +1,5 @@
-import { checkProxyPortsFree } from '../../../../control/index.ts';
-import { type Cluster, checkFloatingAddress, type SwarmSpec } from '../../../../model/index.ts';
+import { checkProxyPortsFree, checkZoneUnused } from '../../../../control/index.ts';
+import { type Cluster, checkFloatingAddress, type SwarmSpec, withNameServers } from '../../../../model/index.ts';
 import { storeError, type Transaction, type View } from '../../../../store/index.ts';
 import { apiError } from '../../../errors.ts';
 import { commit } from '../../../manager/manager-access.ts';
@@ -25,11 +25,13 @@ export async function applySwarmUpdate(swarm: SwarmControl, update: SwarmUpdate,
   await commit(swarm, signal, 'the swarm', (view) => {
     const cluster = requireCluster(view);
     checkFloatingAddress(before.Spec, Spec, view.list('node'));
+    checkZoneUnused(view, Spec);
+    const completed = withNameServers(before.Spec, withExplicitRoots(Spec, before), view.list('node'));
     const isUnchanged = cluster.Internal.Revision === before.Internal.Revision;
     // The leader may have advanced a CA rotation in the meantime, so the new root could be cross-signed by a retired
     // root.
     if (!isUnchanged && withNewRoot !== before) throw storeError('concurrent-update', { object: 'the swarm' });
-    const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec: withExplicitRoots(Spec, before) };
+    const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec: completed };
     const withUnlockKey = swarm.changeUnlockKey(changed, rotation.unlockKey);
     const { preconditions, changes } = buildClusterUpdate(
       withUnlockKey,
