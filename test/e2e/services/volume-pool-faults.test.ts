@@ -163,40 +163,55 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
     await expect.poll(() => volumesWith('staged'), { timeout: OPERATION_TIMEOUT_MS }).toEqual([]);
   });
 
-  test('keeps only the snapshots of a failed release when its pool and disk are full, and recovers', LONG, async () => {
-    const releasedAt = new Date().toISOString();
-    // A new image that has been ready with the data is not rolled back, so the stack stays in the state `failed`.
-    await importImages({ socket: swarm.socketOf('node1') }, { 'app:2': ['ENV V=2'] });
-    const script = `echo migrated | tee /data/db /log/entries; ${SERVE}`;
-    await deploy({ 'ruche.volume.snapshots': '1h' }, { image: 'app:2', script, monitor: '10m' });
-    await expect.poll(() => inside('cat /log/entries'), { timeout: OPERATION_TIMEOUT_MS }).toBe('migrated');
-    await inside('touch /tmp/crash');
-    await expect(ruche('stack wait shop')).rejects.toThrow();
-    const ofRelease = (await history()).filter(({ Time, Local }) => Time > releasedAt && Local?.Reason === 'release');
-    const needed = ofRelease.filter(({ Time }) => Time === ofRelease[0]?.Time).map(({ ID }) => ID);
-    expect([needed.length, ofRelease.length]).toEqual([2, 4]);
+  test(
+    'deletes only unheld snapshots that free space when its pool and disk are full, and recovers',
+    LONG,
+    async () => {
+      await inside('head -c 50000000 /dev/urandom > /data/report');
+      const withReport: BackupSnapshot[] = JSON.parse(await ruche('volume snapshot create shop_app --json'));
+      const [large, small] = ['shop_data', 'shop_log'].map(
+        (name) => withReport.find(({ Volume }) => Volume === name)?.ID,
+      );
+      await inside('rm /data/report');
 
-    // A container needs a little space on the host for `exec`, so the last of it goes afterward.
-    const fillHost = async (name: string, leftBytes: number) => {
-      const { freeBytes } = await measureDisk(state);
-      await run('fallocate', ['--length', String(freeBytes - leftBytes), join(state, name)]);
-    };
-    await runningTask('shop_app');
-    await fillHost('filler', 8 * 1024 ** 2);
-    await inside('n=0; for size in 256M 16M 1M; do while fallocate -l $size /data/filler$((n += 1)); do :; done; done');
-    await fillHost('rest', 0);
-    // The holds of the pre-release snapshots expire within about two minutes of the failure.
-    const ids = async () => (await history()).map(({ ID }) => ID);
-    await expect.poll(ids, { timeout: 300_000, interval: 5_000 }).toEqual(needed);
-    await expect.poll(currentProblems, STATUS_POLL).toContain('nearly full');
+      const releasedAt = new Date().toISOString();
+      // A new image that has been ready with the data is not rolled back, so the stack stays in the state `failed`.
+      await importImages({ socket: swarm.socketOf('node1') }, { 'app:2': ['ENV V=2'] });
+      const script = `echo migrated | tee /data/db /log/entries; ${SERVE}`;
+      await deploy({ 'ruche.volume.snapshots': '1h' }, { image: 'app:2', script, monitor: '10m' });
+      await expect.poll(() => inside('cat /log/entries'), { timeout: OPERATION_TIMEOUT_MS }).toBe('migrated');
+      await inside('touch /tmp/crash');
+      await expect(ruche('stack wait shop')).rejects.toThrow();
+      const ofRelease = (await history()).filter(({ Time, Local }) => Time > releasedAt && Local?.Reason === 'release');
+      const needed = ofRelease.filter(({ Time }) => Time === ofRelease[0]?.Time).map(({ ID }) => ID);
+      expect([needed.length, ofRelease.length]).toEqual([2, 4]);
 
-    for (const name of ['filler', 'rest']) rmSync(join(state, name), { force: true });
-    expect(await inside('rm /data/filler*; cat /data/db')).toBe('migrated');
-    await expect.poll(currentProblems, STATUS_POLL).not.toMatch(/volume pool|disk/);
-    expect(await status()).toMatch(EARLY_DELETION);
-    await ruche('stack rollback shop --data --yes');
-    expect(await checksums()).toBe(original);
-  });
+      // A container needs a little space on the host for `exec`, so the last of it goes afterward.
+      const fillHost = async (name: string, leftBytes: number) => {
+        const { freeBytes } = await measureDisk(state);
+        await run('fallocate', ['--length', String(freeBytes - leftBytes), join(state, name)]);
+      };
+      const ids = async () => (await history()).map(({ ID }) => ID);
+      expect(await ids()).toContain(large);
+      await runningTask('shop_app');
+      await fillHost('filler', 8 * 1024 ** 2);
+      await inside(
+        'n=0; for size in 256M 16M 1M; do while fallocate -l $size /data/filler$((n += 1)); do :; done; done',
+      );
+      await fillHost('rest', 0);
+      await expect.poll(ids, STATUS_POLL).not.toContain(large);
+      await expect.poll(currentProblems, STATUS_POLL).toContain('nearly full');
+      // Only snapshots still have the original database, so the pool would delete them too, if not for the release's hold.
+      expect(await ids()).toEqual(expect.arrayContaining([...needed, small]));
+
+      for (const name of ['filler', 'rest']) rmSync(join(state, name), { force: true });
+      expect(await inside('rm /data/filler*; cat /data/db')).toBe('migrated');
+      await expect.poll(currentProblems, STATUS_POLL).not.toMatch(/volume pool|disk/);
+      expect(await status()).toMatch(EARLY_DELETION);
+      await ruche('stack rollback shop --data --yes');
+      expect(await checksums()).toBe(original);
+    },
+  );
 
   test('waits for a restore or a reset after it has lost its pool', { ...LONG, ...requiresRestic }, async () => {
     const [repository, password] = [join(root, 'repository'), join(root, 'password')];
