@@ -201,6 +201,23 @@ describe('something in the way on the standby', () => {
     expect(readerOnStandby()?.ID).toEqual(expect.not.stringMatching(before?.ID ?? ''));
   });
 
+  test.each([
+    ['a drain', (world: FailoverWorld) => world.setAvailability(world.primary, 'drain')],
+    ['a failing pool', (world: FailoverWorld) => world.report(world.primary, { PoolHealth: 'failing' })],
+  ])('a global reader does not prevent the move after %s', (_cause, leave) => {
+    const world = new FailoverWorld({ others: { shipper } });
+    const readerOnStandby = () =>
+      world.running(world.named('shipper').ID).find(({ NodeID }) => NodeID === world.standby);
+    const before = readerOnStandby();
+    leave(world);
+    world.work(70);
+    expect(listOperations(world.view)).toMatchObject([
+      { Spec: { Source: { Kind: 'node', UsesStandby: true } }, Status: { Phase: 'complete' } },
+    ]);
+    expect(world.runningOn('db')).toEqual([world.standby]);
+    expect(readerOnStandby()?.ID).toEqual(expect.not.stringMatching(before?.ID ?? ''));
+  });
+
   test('a standalone container is predicted, and delays the failover without ending it', () => {
     const world = new FailoverWorld();
     const obstacles = [{ recordId: world.volume.ID, reason: 'container abc uses volume shop_data' }];

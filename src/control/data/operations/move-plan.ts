@@ -31,9 +31,10 @@ import {
 import type { View } from '../../../store/index.ts';
 import { isActive } from '../../placement/affinity/index.ts';
 import { findMovingGroup, type MovingGroup } from '../../placement/groups/index.ts';
-import { findRejection } from '../../placement/scheduler/index.ts';
+import { type FilterName, findRejection } from '../../placement/scheduler/index.ts';
 import { isFinished, isLive, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
+import { findHold } from '../../volumes/holds/index.ts';
 import {
   dataMountsOn,
   findVolumeRecord,
@@ -93,6 +94,11 @@ const sourceOf = ({ Source = '' }: Mount) => Source;
 const hasOptions = ({ VolumeOptions }: Mount) => Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0;
 const isGlobalReplica = ({ slot }: Replica) => slot === undefined;
 
+function isGlobalReader(replica: Replica, node: Node, isMoved: (volume: string) => boolean): boolean {
+  const writes = dataMountsOn(replica, node).map(sourceOf).some(isMoved);
+  return isGlobalReplica(replica) && !isJob(replica.service.Spec) && !writes;
+}
+
 /** Returns the replicas whose data is on a node, and which would lose it with that node. It scans all services. */
 export function replicasWithDataOn(view: View, node: Node): Array<Replica & { readonly volumes: string[] }> {
   return replicasWithVolumes(view)
@@ -140,7 +146,11 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     replicas.filter((replica) => localMountsOn(replica, node).map(sourceOf).some(matches));
   const isWritten = (name: string) => group.written.has(name);
   const onTarget = all.filter(({ nodeId }) => nodeId === target.ID);
-  const occupants = usersOf(onTarget, target, isWritten);
+  const usersOnTarget = usersOf(onTarget, target, isWritten);
+  // A node replaces no volume that is in use. A global service that only reads it, such as a log shipper, has no data of
+  // its own there, so the move restarts its task, as a failover does.
+  const readers = usersOnTarget.filter((replica) => isGlobalReader(replica, target, isWritten));
+  const occupants = usersOnTarget.filter((replica) => !readers.includes(replica));
   const globalUsers = usersOf(neighbors.filter(isGlobalReplica), source, isWritten);
 
   // A volume that the group only reads is copied too, unless the target has its own volume of that name in use.
@@ -168,6 +178,11 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
         `the global service ${reader.Spec.Name} keeps reading the old copy on ${nameOf('node', source)}`,
       ),
     );
+  for (const { service: reader } of readers) {
+    const name = nameOf('service', reader);
+    const message = `the global service ${name} restarts on ${nameOf('node', target)}, and then reads the moved data`;
+    warnings.push(warning('outage', name, message));
+  }
   for (const replica of group.replicas) {
     const own = replica.service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
     const writable = own.filter(({ Type = 'bind', ReadOnly }) => Type === 'bind' && !ReadOnly).map(sourceOf);
@@ -184,7 +199,7 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
 
   warnings.push(...companionWarnings(view, group, target));
 
-  const involved = [...group.replicas, ...globalUsers, ...occupants];
+  const involved = [...group.replicas, ...globalUsers, ...usersOnTarget];
   const services = [...new Map(involved.map((replica) => [replica.service.ID, replica.service])).values()];
   const Stack = service.Spec.Labels?.[STACK_LABEL];
   const held = group.replicas.filter((replica) => !isJob(replica.service.Spec));
@@ -202,13 +217,15 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
     ...(Stack !== undefined && { Stack }),
     Volumes: [...mounts.keys()].sort().map((Name) => ({ Volume: { Name, Labels: labelsOf(Name, allMounts) } })),
     MovedSlots: writers.map(referenceOfSlot),
-    HeldSlots: held.map(({ key }) => key).sort(),
+    HeldSlots: [...held, ...readers].map(({ key }) => key).sort(),
   };
+  // The group can require the node of such a reader. That rule is not met while the move itself keeps the reader stopped.
+  const hasStoppedReader = readers.some(({ key }) => findHold(view, key) !== undefined);
   const rejection =
     volumeRejection(mounts) ??
     neighborRejection(group, { globalUsers, occupants }, source, target) ??
     group.replicas.map((replica) => replicaRejection(view, replica, source, target)).find(Boolean) ??
-    placementRejection(view, group, target) ??
+    placementRejection(view, group, target, hasStoppedReader ? ['affinity'] : []) ??
     budgetRejection(view, held) ??
     (previous === undefined ? sourceRejection(source, group) : undefined);
   const distinct = new Map(warnings.map((each) => [each.message, each]));
@@ -379,7 +396,12 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
  * Returns why a replica of the group could not be scheduled on the target. Without this check, a task with the default
  * volume affinity would start on another node, without its data.
  */
-function placementRejection(view: View, group: Group, target: Node): string | undefined {
+function placementRejection(
+  view: View,
+  group: Group,
+  target: Node,
+  ignored: readonly FilterName[],
+): string | undefined {
   if (isShuttingDown(target)) return `${nameOf('node', target)} is shutting down`;
   const services = group.replicas.map(({ service }) => service);
   if (poolHealthOf(target) !== undefined && services.some(({ Spec }) => hasSnapshots(Spec)))
@@ -391,7 +413,7 @@ function placementRejection(view: View, group: Group, target: Node): string | un
   if (stuck !== undefined)
     return `${nameOfReplica(stuck)} must run on the same node, and its data in a host path cannot be moved`;
   const servers = followers.map(({ service }) => service).filter(({ Spec }) => !isJob(Spec));
-  const rejection = findRejection(view, target, [...services, ...servers]);
+  const rejection = findRejection(view, target, [...services, ...servers], { ignored });
   if (rejection === undefined) return undefined;
   const reasons = rejection.reasons.map(({ text }) => text).join('; ');
   const isConstrained = rejection.reasons.some(({ filter }) => filter === 'constraint');
