@@ -296,9 +296,22 @@ class NodeAgent implements Agent {
     this.#stopSessions.abort(agentError('agent-stopped'));
     this.#stopping.abort(agentError('agent-stopped'));
     this.#taskManager.stop();
-    await Promise.all([this.#watching, this.#sessionLoop, this.#images.close()]);
+    await Promise.all([this.#watching, this.#stopLeasesAfterSession(), this.#images.close()]);
     this.#options.network?.dataPlane?.close();
     await this.#saver.close();
+  }
+
+  /**
+   * A manager acknowledges a stop at once, but a node that has just been cut off waits for several seconds. The leases
+   * count that wait as a loss of contact. Otherwise, the next process would start with full leases, which could outlast
+   * the fencing delay.
+   */
+  async #stopLeasesAfterSession(): Promise<void> {
+    try {
+      await this.#sessionLoop;
+    } finally {
+      this.#taskManager.stopLeases();
+    }
   }
 
   async withdraw(): Promise<void> {

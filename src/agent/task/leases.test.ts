@@ -39,6 +39,30 @@ test('a daemon that restarts during a partition keeps only the rest of its lease
   await expectKillAfter(world, 12_000);
 });
 
+test('a daemon that loses contact while it waits to stop keeps only the rest of its lease', async () => {
+  const world = await startExclusive('t1');
+  world.manager.isSilent = true;
+  await world.advance(2_500);
+  const stopped = world.agent.stop();
+  await world.advance(3_500);
+  await stopped;
+  await world.crash();
+  await world.advance(6_000);
+  await world.start();
+  await expectKillAfter(world, 8_000);
+});
+
+test('a daemon that its manager lets stop starts with a full lease, however long it was away', async () => {
+  const world = await startExclusive('t1');
+  const stopped = world.agent.stop();
+  await world.advance(120_000);
+  await stopped;
+  await world.crash();
+  world.manager.goDown();
+  await world.start();
+  await expectKillAfter(world, 20_000);
+});
+
 test('a daemon gets a full lease only once, however often it restarts', async () => {
   const world = await startExclusive('t1');
   world.manager.goDown();

@@ -109,7 +109,7 @@ export class TaskLeases {
     this.#store();
   }
 
-  /** Keeps what is stored now. A stopping agent gets no more confirmations, which must not count as a loss of contact. */
+  /** Keeps what is stored now. The rest of a shutdown can be slow, which must not count as a loss of contact. */
   stop(): void {
     this.#store();
     this.#isStopped = true;

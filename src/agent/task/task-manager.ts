@@ -356,9 +356,13 @@ export class TaskManager {
     this.#reports.flushDeferred();
   }
 
-  /** Stops all activity in the task manager. Containers keep running. */
-  stop(): void {
+  /** Keeps the ends of the leases as they are stored now. Call it after `stop`, once the session has ended. */
+  stopLeases(): void {
     this.#leases.stop();
+  }
+
+  /** Stops all activity in the task manager, except for storing the ends of leases. Containers keep running. */
+  stop(): void {
     this.#stopping.stop(agentError('agent-stopped'));
     this.#options.probes.stopAll();
     this.#health.stopAll();

@@ -74,6 +74,8 @@ class ScriptedManager {
   readonly statuses: Array<{ readonly taskId: TaskId; readonly status: TaskStatus }> = [];
   isUp = true;
   acknowledges = true;
+  /** Drops all messages while the connection stays open, as in a partition. */
+  isSilent = false;
   /** The assignments to send when a session opens. */
   assignments: Assignments | undefined;
   sessions = 0;
@@ -85,6 +87,7 @@ class ScriptedManager {
     if (!this.isUp) throw new Error('no manager');
     this.#connection = connection;
     connection.onMessage((message) => {
+      if (this.isSilent) return;
       this.#receive(message);
       if (message.kind === 'stopping') connection.close('the stop was recorded');
       if (message.kind === 'leaving' && this.acknowledges) connection.close('this node is leaving the swarm');
