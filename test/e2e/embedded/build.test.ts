@@ -283,7 +283,7 @@ RUN test ! -e /run/secrets && test -z "$TOKEN"`;
 
   test('evicts what exceeds the limit of the cache, and keeps the image and the other entries', async () => {
     const steps = 'RUN cat /proc/sys/kernel/random/uuid > /id\nRUN --mount=type=cache,target=/large';
-    await buildForStack('large', `${steps} truncate -s 1T /large/sparse`);
+    await buildForStack('large', `${steps} truncate -s 1000G /large/sparse`);
     const id = await docker('run --rm --network none large cat /id');
     await buildForStack('large', `${steps} test ! -e /large/sparse`);
     expect(await docker('run --rm --network none large cat /id')).toBe(id);
