@@ -270,6 +270,12 @@ const planSchema = named('Plan', {
     ),
   ),
   Data: Type.Optional(list(text(), 'Where the data of the changed services is, and whether it is backed up.')),
+  DataMoves: Type.Optional(
+    list(
+      named('DataMove', { Service: text(), From: text('A hostname.'), To: text('A hostname.') }),
+      'Present if the request has `Protection`. After these moves, a new plan protects the data as one group.',
+    ),
+  ),
   Placement: Type.Optional(list(text(), 'The services that are kept on one node, and why.')),
   DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
   ...warningProperties,

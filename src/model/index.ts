@@ -307,7 +307,7 @@ export { encodeJson, type Json, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
-export { checkLabelIsKnown, labelPrivileges } from './labels/check.ts';
+export { checkLabelIsKnown, checkLabels, labelPrivileges } from './labels/check.ts';
 export {
   acceptContainerLabels,
   classifyContainerLabels,
@@ -331,6 +331,7 @@ export type { ProbeTarget } from './labels/probe-labels.ts';
 export { PROJECT_DIRECTORIES_LABEL, type ProjectDirectory, UNTRACKED_FILES_LABEL } from './labels/project-labels.ts';
 export { labelRegistry } from './labels/registry.ts';
 export type { LabelRule } from './labels/rule.ts';
+export { OFF } from './labels/rule.ts';
 export { type BalancingAlgorithm, balancingAlgorithms, type MeshMode, meshModes } from './labels/value-types.ts';
 export type { InternalMeta, Meta, Timestamp } from './meta.ts';
 export {
@@ -661,6 +662,7 @@ export {
   countsAsWritable,
   dataMounts,
   dataNameOf,
+  hasBackupSchedule,
   hasRequiredData,
   hasSnapshots,
   hasStandby,
@@ -826,6 +828,14 @@ export {
 } from './stack/preview-name.ts';
 export { effectiveTaskSpec } from './stack/preview-task.ts';
 export {
+  canBackUp,
+  declinesGroup,
+  describeProtectionGaps,
+  findGroupObstacles,
+  type ProtectionKey,
+  protectionLabels,
+} from './stack/protection.ts';
+export {
   COMPARE_LABEL,
   MAX_REMEMBERED_OUTCOMES,
   MAX_REMEMBERED_REQUESTS,
@@ -849,7 +859,13 @@ export {
   type TakenSnapshot,
   volumesOfSnapshot,
 } from './stack/release-data.ts';
-export { type PullPolicy, pullPolicies, type StackRequest, stackRequestSchema } from './stack/request.ts';
+export {
+  type PullPolicy,
+  pullPolicies,
+  type StackProtection,
+  type StackRequest,
+  stackRequestSchema,
+} from './stack/request.ts';
 export {
   dependencyConditions,
   type RevisionContent,

@@ -40,6 +40,7 @@ import { failoverFindings } from './failovers.ts';
 import { imageWarnings } from './images.ts';
 import { type IngressEnvironment, ingressProblems } from './ingress.ts';
 import { describeNoLeader } from './no-leader.ts';
+import { protectionGapWarnings } from './protection-gaps.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
 import { recoveryNotes } from './recovery.ts';
@@ -141,6 +142,7 @@ export function* assessCluster(
       ...withCode('variables', variableWarnings(view, permissions)),
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
       ...withCode('data', changedFileWarnings(view, permissions)),
+      ...withCode('data', protectionGapWarnings(view, permissions)),
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),
       ...withCode('data', poolWarnings(view, permissions?.viewsAllStacks !== false)),

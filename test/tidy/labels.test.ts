@@ -15,7 +15,7 @@ function row([name, rule]: readonly [string, LabelRule]): string {
   const names = rule.hasGroups ? [name, labelInGroup(name, 'NAME')] : [name];
   const cells = [
     names.map((each) => `\`${each}\``).join(', '),
-    rule.type.name,
+    rule.canBeOff ? `${rule.type.name}, or off` : rule.type.name,
     rule.default ?? rule.defaultText ?? 'none',
     describePrivilege(name, rule),
     releaseOfLevel[rule.level],

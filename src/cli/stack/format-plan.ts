@@ -35,7 +35,15 @@ const MAX_PAIR_CHARACTERS = 60;
 const MAX_ALIGNED_NAME = 40;
 
 /** The codes of the warnings about outages and data, which come before all others. */
-const URGENT_CODES = new Set(['outage', 'data-at-risk', 'data-left-behind', 'no-rollback', 'no-check', 'regrouped']);
+const URGENT_CODES = new Set([
+  'outage',
+  'data-at-risk',
+  'data-left-behind',
+  'no-rollback',
+  'no-check',
+  'regrouped',
+  'half-protected',
+]);
 /** The beginning of a longer plan may have left the screen when the prompt appears. */
 const SCREEN_LINES = 20;
 

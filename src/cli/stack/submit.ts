@@ -16,6 +16,7 @@ import { detachOnInterrupt } from '../interrupt.ts';
 import { parseSeconds } from '../options.ts';
 import { printable, printJson, terminalText, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
+import { planAfterMoves } from './data-moves.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
 import { reportResult, screenOf, watchDeployment } from './wait.ts';
@@ -81,7 +82,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
-  const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
+  const makePlan = () => send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
+  const isProtected = request.action === 'deploy' && request.body.Protection !== undefined;
+  const planned = isProtected ? await planAfterMoves(daemon, makePlan, flags) : await makePlan();
   const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
   const warnings = [...questions.map((question) => `This plan ${question}.`), ...(notes.warnings ?? [])];
   const plan = withRisks((await request.amend?.(planned)) ?? planned, risks);

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
 import { type ApiTarget, callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type BackupStatus, describeSavedSnapshots, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
+import { hasBackupSchedule, isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -100,7 +100,7 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
 /** Returns the names of the services that have backup settings, and of one writer of each other volume. */
 function servicesToBackUp(services: readonly Service[], records: readonly VolumeRecordInfo[]): Set<string> {
   const configured = services.filter(
-    ({ Spec: { Labels } }) => Labels?.['ruche.backup.schedule'] ?? Labels?.['ruche.backup.command'],
+    ({ Spec }) => hasBackupSchedule(Spec) || Spec.Labels?.['ruche.backup.command'] !== undefined,
   );
   const names = new Set(configured.map(({ Spec }) => Spec.Name ?? ''));
   const jobs = new Set(services.filter(({ Spec }) => isJob(Spec)).map(({ Spec }) => Spec.Name));

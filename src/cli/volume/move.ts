@@ -10,6 +10,8 @@ interface MoveOptions {
   readonly dryRun?: true;
   readonly detach?: true;
   readonly yes?: true | undefined;
+  /** Replaces the standard output. */
+  readonly print?: (line: string) => void;
 }
 
 interface MoveFlags extends ConnectionOptions, MoveOptions {
@@ -40,11 +42,13 @@ export async function move(name: string | undefined, node: string | undefined, f
 export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, options: MoveOptions): Promise<void> {
   const submit = (body: MoveRequest) => fetchApi(daemon, v1('POST /volume-operations/move', { body }), START_OPTIONS);
   const plan = await submit({ ...request, DryRun: true });
-  printPlain(...describeMovePlan(plan), ...plan.Warnings.map((warning) => `Warning: ${warning}.`));
+  const { print = printPlain } = options;
+  for (const line of [...describeMovePlan(plan), ...plan.Warnings.map((warning) => `Warning: ${warning}.`)])
+    print(line);
   if (options.dryRun) return;
   if (plan.NeedsConfirmation && !options.yes) await confirm('Move?');
 
   const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
   if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume history`);
-  await awaitOperation(daemon, 'move', ID, (result) => printPlain(describeMoveResult(plan, result)));
+  await awaitOperation(daemon, 'move', ID, (result) => print(describeMoveResult(plan, result)), print);
 }

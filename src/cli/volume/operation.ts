@@ -27,6 +27,7 @@ export async function awaitOperation(
   noun: Noun,
   id: string,
   onSuccess: ((result: VolumeOperationInfo) => void) | undefined,
+  print: (line: string) => void = printPlain,
 ): Promise<void> {
   printNote(`Started ${noun} ${id}`);
   const result = await cancelOnInterrupt(
@@ -37,7 +38,7 @@ export async function awaitOperation(
   if (Phase === 'failed') throw volumeCliError('volume-operation-unsuccessful', { noun, reason: printable(reason) });
   if (onSuccess === undefined) return;
   onSuccess(result);
-  for (const line of describeOldCopies(result)) printPlain(line);
+  for (const line of describeOldCopies(result)) print(line);
 }
 
 /**

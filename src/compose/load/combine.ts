@@ -105,6 +105,8 @@ function loadIncludes(reader: Reader, include: Tree | undefined, scope: Scope, c
     const directory = entry.project_directory ?? parentOf(paths[0] ?? fail(at, 'the key "path" needs a file'));
     const variables = reader.withEnvFiles(scope.variables, entry.env_file ?? reader.defaultEnvFiles(directory), at);
     const project = combineFiles(reader, paths, reader.scope(directory, variables), { paths: chain, at });
+    const protection = childOf(project, 'x-ruche');
+    if (protection !== undefined) fail(protection.at, 'this applies to the whole stack; move it to the main file');
     const resources = [...entriesOf(withDefaultContexts(project, directory))].filter(([key]) =>
       includedSections.includes(key),
     );

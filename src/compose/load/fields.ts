@@ -199,10 +199,11 @@ export function struct<F extends Fields, Present extends keyof F & string = neve
   const known = new Map(Object.entries(fields));
   const requiredKeys = new Set<string>(required);
   const fieldOf = (key: string, { at }: Tree): Field<unknown> => {
-    const field = key.startsWith('x-') ? anything : known.get(key);
+    const field = known.get(key);
     if (field !== undefined) return field;
     const special = advice?.(key);
     if (special !== undefined) fail(at, `unknown key; ${special}`);
+    if (key.startsWith('x-')) return anything;
     const fallback = known.size <= 12 ? `; the keys here are ${[...known.keys()].join(', ')}` : '';
     return fail(at, `unknown key${suggestion(key, known.keys(), fallback)}`);
   };

@@ -480,6 +480,7 @@ export const serviceKeys = {
 export const serviceField = struct(serviceKeys, {
   advice(key) {
     if (Object.hasOwn(deployKeys, key)) return 'it belongs under "deploy"';
+    if (key === 'x-ruche') return 'it belongs at the top of the file, and labels set the same for one service';
     return /^extend?s?$/.test(key) ? 'did you mean "extends"?' : undefined;
   },
 });
@@ -546,6 +547,7 @@ export const fileField = struct(
     secrets: named(withShortForm(secret, expandExternal)),
     configs: named(withShortForm(config, expandExternal)),
     models: named(model),
+    'x-ruche': struct({ standby: stringified, snapshots: stringified, backup: stringified }),
   },
   { advice: (key) => (Object.hasOwn(serviceKeys, key) ? 'it belongs in a service, under "services"' : undefined) },
 );
@@ -576,4 +578,5 @@ export interface ComposeModel {
   readonly secrets?: Readonly<Record<string, ComposePayload>>;
   readonly configs?: Readonly<Record<string, ComposePayload>>;
   readonly models?: Readonly<Record<string, ValueOf<typeof model>>>;
+  readonly 'x-ruche'?: NonNullable<ComposeFile['x-ruche']>;
 }

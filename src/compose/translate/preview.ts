@@ -71,6 +71,7 @@ class PreviewConverter {
       );
     return compact<ComposeModel>({
       ...model,
+      'x-ruche': undefined,
       name: previewStackName(this.#preview.parent, this.#preview.name),
       services: mapValues(services, (service, key) => this.#service(service, key)),
       networks:

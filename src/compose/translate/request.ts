@@ -10,7 +10,7 @@ const CHUNK_BYTES = 8_192;
  * @param pull Overrides the `pull_policy` of all services.
  */
 export function stackRequestOf(
-  { services, networks, secrets, configs, isPartial, unselected = [] }: Stack,
+  { services, networks, secrets, configs, protection, isPartial, unselected = [] }: Stack,
   pull?: PullPolicy,
 ): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
@@ -30,6 +30,7 @@ export function stackRequestOf(
     Networks: networks.flatMap((network) => (network.kind === 'managed' ? network.spec : [])),
     Secrets: secrets.flatMap(withData),
     Configs: configs.flatMap(withData),
+    ...(protection && { Protection: protection }),
     ...(isPartial && { Partial: true, Unselected: unselected }),
   };
 }

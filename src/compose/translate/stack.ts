@@ -1,4 +1,4 @@
-import type { NetworkSpec, SecretSpec, ServiceSpec, VariableFields } from '../../model/index.ts';
+import type { NetworkSpec, SecretSpec, ServiceSpec, StackProtection, VariableFields } from '../../model/index.ts';
 import type { Location, Note } from '../diagnostics.ts';
 import type { ComposeBuild } from '../load/schema.ts';
 
@@ -8,6 +8,8 @@ import type { ComposeBuild } from '../load/schema.ts';
  */
 export interface Stack {
   readonly name: string;
+  /** The key `x-ruche`. */
+  readonly protection?: StackProtection;
   /** Set if this is a selection of the project's services. Its deployment removes no service. */
   readonly isPartial?: true;
   /** The full names of the services that the selection leaves out. */

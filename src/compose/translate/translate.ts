@@ -10,6 +10,7 @@ import { checkHostNames } from './host-names.ts';
 import { isLocalVolume } from './mounts.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';
 import { Payloads } from './payloads.ts';
+import { translateProtection } from './protection.ts';
 import { RelativeMounts } from './relative-mounts.ts';
 import { type TranslatedService, translateService } from './service.ts';
 import { keepSharersTogether } from './shared-volumes.ts';
@@ -62,9 +63,11 @@ export function translateProject(
   checkConflicts(services, list);
   checkHostNames(services, list);
   const networks = translateNetworks(translation);
+  const protection = translateProtection(translation);
   if (translation.problems.length > 0) throw problemError(translation.problems.toSorted(byLocation));
   return {
     name: model.name,
+    ...(protection && { protection }),
     services,
     networks,
     volumes,

@@ -53,6 +53,7 @@ export interface Finding {
     | 'exposed-variable'
     | 'file-conflict'
     | 'file-untracked'
+    | 'half-protected'
     | 'image'
     | 'ingress-disabled'
     | 'job-not-repeated'

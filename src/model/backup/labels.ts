@@ -33,6 +33,7 @@ export const backupLabels = {
   'ruche.backup.schedule': {
     scope: 'service',
     type: cronType,
+    canBeOff: true,
     level: LEVEL_0_5,
     privilege: 'none',
     description:

@@ -1,20 +1,22 @@
 import type { Privilege } from '../access/grant.ts';
-import type { Feature } from '../cluster/feature-level.ts';
+import { type Feature, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import { nearestName } from '../names.ts';
 import { findLabel, isReservedLabel, type Labels } from './lookup.ts';
 import { labelRegistry } from './registry.ts';
-import type { LabelScope } from './rule.ts';
+import { type LabelRule, type LabelScope, OFF } from './rule.ts';
 
 /** Only this many characters of an unknown label are compared with the known ones, which bounds the work. */
 const MAX_COMPARED_LENGTH = 100;
+
+const isOff = (rule: LabelRule, value: string) => rule.canBeOff === true && value === OFF;
 
 /** Throws if a `ruche.` label is unknown, belongs to another scope, or has an invalid value. */
 export function checkLabels(labels: Labels | undefined, scope: LabelScope): void {
   for (const [label, value] of Object.entries(labels ?? {})) {
     const rule = findLabel(label)?.rule;
     if (rule?.scope === scope) {
-      if (rule.type.parse(value) === undefined)
+      if (!isOff(rule, value) && rule.type.parse(value) === undefined)
         throw modelError('label-value-invalid', {
           label,
           value,
@@ -43,9 +45,11 @@ function nearestLabel(label: string, scopes: readonly LabelScope[]): string | un
 
 /** Yields the registered labels of a scope with their feature levels. */
 export function* labelFeatures(labels: Labels | undefined, scope: LabelScope): Generator<Feature> {
-  for (const label of Object.keys(labels ?? {})) {
+  for (const [label, value] of Object.entries(labels ?? {})) {
     const rule = findLabel(label)?.rule;
-    if (rule?.scope === scope) yield { name: `the label ${label}`, level: rule.level };
+    if (rule?.scope !== scope) continue;
+    yield { name: `the label ${label}`, level: rule.level };
+    if (isOff(rule, value)) yield { name: `the label ${label}=${OFF}`, level: LEVEL_0_6 };
   }
 }
 

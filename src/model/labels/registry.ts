@@ -314,6 +314,7 @@ export const labelRegistry = {
   'ruche.volume.snapshots': {
     scope: 'service',
     type: retentionType,
+    canBeOff: true,
     level: LEVEL_0_5,
     privilege: 'none',
     description:
@@ -322,6 +323,7 @@ export const labelRegistry = {
   'ruche.volume.standby': {
     scope: 'service',
     type: passIntervalType,
+    canBeOff: true,
     level: LEVEL_0_5,
     privilege: 'none',
     description:

@@ -15,6 +15,9 @@ export interface ValuePrivilege {
   readonly valuesOf: (text: string) => readonly string[];
 }
 
+/** The value that declines what a label would ask for. */
+export const OFF = 'off';
+
 export interface LabelRule {
   readonly scope: LabelScope;
   readonly type: LabelType<unknown>;
@@ -26,6 +29,8 @@ export interface LabelRule {
   readonly privilege: 'none' | 'label' | Privilege | ValuePrivilege;
   /** Allows a group name before the last part of the label: `ruche.a.b` then also defines `ruche.a.NAME.b`. */
   readonly hasGroups?: true;
+  /** Accepts the value `off`, which counts as absent, but keeps a deployment from adding the label. It needs version 0.6. */
+  readonly canBeOff?: true;
   /** The value that applies when the label is absent. */
   readonly default?: string;
   /** Describes the behavior without the label, if no value expresses it. */

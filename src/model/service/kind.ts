@@ -15,6 +15,7 @@ import { affinityRules, affinityTargetNames } from './affinity.ts';
 import { isAutoscaled, scalingAttributes } from './autoscale.ts';
 import { specsInUse } from './canary.ts';
 import { buildKey, imageReferenceOf, imageRequestOf, originOf, pinDigest, pinOf } from './image.ts';
+import { hasBackupSchedule } from './local-volumes.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
 import type { Service } from './service.ts';
@@ -94,7 +95,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         allowedRanges({ Spec, Internal }).length > 0 ? 'allowedRange' : undefined,
         Internal.Run && 'run',
         Internal.RouteTransfer && 'routeTransfer',
-        Spec.Labels?.['ruche.backup.schedule'] && 'backup',
+        hasBackupSchedule(Spec) ? 'backup' : undefined,
         Internal.Cron && 'schedule',
         isAutoscaled(Spec) ? 'autoscale' : undefined,
       ]),

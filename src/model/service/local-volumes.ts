@@ -1,4 +1,5 @@
 import { labelValue } from '../labels/lookup.ts';
+import { OFF } from '../labels/rule.ts';
 import type { VolumeAffinity } from '../labels/value-types.ts';
 import { isHostPath } from '../wording/index.ts';
 import type { Mount } from './container-spec.ts';
@@ -140,13 +141,20 @@ export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
 
 /** Reports whether a service's volumes belong in the pool. See docs/design/snapshots.md. */
 export function hasSnapshots(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
-  return spec.Labels?.['ruche.volume.snapshots'] !== undefined || hasStandby(spec);
+  return isOn(spec.Labels?.['ruche.volume.snapshots']) || hasStandby(spec);
 }
 
 /** Reports whether a service asks for a copy of its volumes on another node. See docs/design/standby.md. */
 export function hasStandby(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
-  return spec.Labels?.['ruche.volume.standby'] !== undefined;
+  return isOn(spec.Labels?.['ruche.volume.standby']);
 }
+
+/** Reports whether a service asks for regular backups. */
+export function hasBackupSchedule(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
+  return isOn(spec.Labels?.['ruche.backup.schedule']);
+}
+
+const isOn = (value: string | undefined) => value !== undefined && value !== OFF;
 
 /** Returns why a standby could not have all data of a service, as a clause whose subject is the service. */
 export function standbyObstacle(spec: ServiceSpec): string | undefined {
@@ -173,5 +181,5 @@ export function rebuildsVolumes(spec: ServiceSpec): boolean {
 /** Reports whether the label `ruche.volume.standby` would let a service with data survive its node. */
 export function couldUseStandby(spec: ServiceSpec): boolean {
   const isEligible = spec.Mode?.Replicated !== undefined && standbyObstacle(spec) === undefined;
-  return isEligible && !hasStandby(spec) && potentialDataMounts(spec).length > 0;
+  return isEligible && spec.Labels?.['ruche.volume.standby'] === undefined && potentialDataMounts(spec).length > 0;
 }

@@ -15,7 +15,14 @@ import type { ContainerSpec, Healthcheck, ResourceRequirements } from './contain
 import { checkConversion } from './convert-checks.ts';
 import { checkExclusiveSpec } from './exclusive.ts';
 import { checkFeasible } from './feasibility.ts';
-import { hasSnapshots, hasStandby, localVolumeMounts, snapshotMounts, standbyObstacle } from './local-volumes.ts';
+import {
+  hasBackupSchedule,
+  hasSnapshots,
+  hasStandby,
+  localVolumeMounts,
+  snapshotMounts,
+  standbyObstacle,
+} from './local-volumes.ts';
 import { forwardsPackets, hasNetAdmin } from './policies.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -194,7 +201,7 @@ function withDefaultRegistry(text: string): string {
 }
 
 function checkBackupLabels({ Labels = {}, TaskTemplate }: ServiceSpec): void {
-  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return;
+  if (!hasBackupSchedule({ Labels }) || Labels['ruche.backup.command'] !== undefined) return;
   if (localVolumeMounts(TaskTemplate).length === 0) throw modelError('backup-without-data');
 }
 

@@ -14,6 +14,10 @@ import { revisionSourceSchema } from './source.ts';
 export const pullPolicies = ['always', 'missing', 'never'] as const;
 export type PullPolicy = (typeof pullPolicies)[number];
 
+/** The values of `ruche.volume.standby`, `ruche.volume.snapshots` and `ruche.backup.schedule` for all services with data. */
+const protectionSchema = struct('ruche.StackProtection', { Standby: string(), Snapshots: string(), Backup: string() });
+export type StackProtection = Static<typeof protectionSchema>;
+
 /**
  * The body of a deployment. The specs are those of the Docker API, except that services refer to networks, secrets and
  * configs only by name. An object that they name and that is not listed here is external.
@@ -45,6 +49,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   /** Secret drivers are not supported, so a secret has the fields of a config. */
   Secrets: list(configSpecSchema),
   Configs: list(configSpecSchema),
+  /** The key `x-ruche` of the Compose file. */
+  Protection: pointer(protectionSchema),
   /** Keeps the services of the stack that are not listed as they are, instead of removing them. */
   Partial: bool(),
   /** With `Partial`, the names of the project's other services. No service may take over the data of one that is in neither list. */

@@ -85,6 +85,7 @@ export function describePlan(decision: DeploymentPlan, showsValues: boolean): Pl
     Objects: describeObjects(decision),
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     Data: [],
+    ...(proposed.dataMoves && { DataMoves: [...proposed.dataMoves] }),
     DataWarnings: [],
     Warnings: [],
   };

@@ -4,6 +4,7 @@ import {
   dataNameOf,
   describeVolumes,
   desiredReplicas,
+  hasBackupSchedule,
   hasRequiredData,
   hasSnapshots,
   hasStandby,
@@ -158,7 +159,7 @@ function restoreWarnings({ Labels = {} }: ServiceSpec): readonly string[] {
 
 /** Names the writable mounts that a scheduled copy of the files leaves out. */
 function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly string[] {
-  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return [];
+  if (!hasBackupSchedule({ Labels }) || Labels['ruche.backup.command'] !== undefined) return [];
   const copied = localVolumeMounts(TaskTemplate);
   const omitted = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
     .filter((mount) => mount.Type !== 'tmpfs' && mount.ReadOnly !== true && !copied.includes(mount))
@@ -172,7 +173,7 @@ function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly st
 /** Announces that scheduled backups pause the tasks for as long as they read a volume without snapshots. */
 function pauseWarnings(spec: ServiceSpec): readonly string[] {
   const { Labels = {}, TaskTemplate } = spec;
-  if (Labels['ruche.backup.schedule'] === undefined || Labels['ruche.backup.command'] !== undefined) return [];
+  if (!hasBackupSchedule({ Labels }) || Labels['ruche.backup.command'] !== undefined) return [];
   const pooled = snapshotMounts(spec);
   const plain = localVolumeMounts(TaskTemplate).filter((mount) => !pooled.includes(mount));
   if (plain.length === 0) return [];

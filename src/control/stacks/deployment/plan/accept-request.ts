@@ -7,6 +7,7 @@ import {
   type CheckoutRecord,
   COMMIT_ID,
   type ConfigSpec,
+  checkLabels,
   conflictResolutions,
   dependencyConditions,
   hostClaims,
@@ -15,6 +16,8 @@ import {
   type NetworkSpec,
   nameKey,
   type PullPolicy,
+  parentStackOf,
+  protectionLabels,
   pullPolicies,
   type RevisionService,
   type RevisionSource,
@@ -22,6 +25,7 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   STACK_NAME,
+  type StackProtection,
   type StackRequest,
 } from '../../../../model/index.ts';
 import { about, invalidStack } from '../revisions/errors.ts';
@@ -77,6 +81,7 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
   if (Services.length === 0) throw invalidStack(`the request has no services; use "ruche stack rm ${stack}" instead`);
   if (request.FileConflicts !== undefined && !conflictResolutions.includes(request.FileConflicts))
     throw invalidStack(`FileConflicts must be one of ${conflictResolutions.join(', ')}`);
+  if (request.Protection !== undefined) checkProtection(stack, request.Protection);
   checkMembers(
     stack,
     'service',
@@ -123,6 +128,17 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     networks: Networks,
     payloads,
   };
+}
+
+function checkProtection(stack: string, { Standby, Snapshots, Backup }: StackProtection): void {
+  if (parentStackOf(stack) !== undefined) throw invalidStack('a preview has no standby, snapshots or backups');
+  const { standby, snapshots, backup } = protectionLabels;
+  for (const [label, value] of [
+    [standby, Standby],
+    [snapshots, Snapshots],
+    [backup, Backup],
+  ] as const)
+    if (value) about('x-ruche', () => checkLabels({ [label]: value }, 'service'));
 }
 
 function acceptSource({ Commit = '', Subject, Branch, IsDirty }: RevisionSource): RevisionSource {

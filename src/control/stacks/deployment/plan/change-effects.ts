@@ -11,6 +11,7 @@ import {
   describeVolumes,
   desiredReplicas,
   equalCanonical,
+  hasBackupSchedule,
   hasRequiredData,
   imageReferenceOf,
   isAutoscaled,
@@ -240,7 +241,7 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
 
 /** Returns one line for the mounts of a service that are backed up, and one for the others. */
 function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof plannedRecords>): string[] {
-  const hasSchedule = spec.Labels?.['ruche.backup.schedule'] !== undefined;
+  const hasSchedule = hasBackupSchedule(spec);
   const isScheduled = hasSchedule && view.count('backupRepository') > 0;
   const cause = hasSchedule && !isScheduled ? ' until the cluster has a backup repository' : '';
   const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;

@@ -59,21 +59,28 @@ interface PlannedGroup {
  *
  * @param localNode The node that has received the request. It is the first choice for services that meet on the host.
  * @param hosts What the nodes have reported for `checksBeforeColocation`.
+ * @param requested Further needs, which the specs do not show.
  */
 export function withColocation(
   proposed: ProposedRevision,
   localNode?: NodeId,
   hosts: ReadonlyMap<NodeId, HostState> = new Map(),
+  requested: readonly Need[] = [],
 ): ProposedRevision {
   const { view, stack, content, kept } = proposed;
   const specs = content.Services.map(({ Spec }) => Spec);
-  const needs = findNeeds(specs);
+  const needs = [...findNeeds(specs), ...requested];
   const isCluster = view.count('node') > 1;
   const unmet = [...describeOutsideProxy(specs, needs), ...describeSwarmClients(view, specs)];
   const warningsOf = (placement: readonly string[]) => (isCluster ? warningsAbout(stack, { placement }) : []);
   if (needs.length === 0) return withFindings(proposed, warningsOf(unmet));
 
-  const groups = new GroupBuilder(view, stack, specs);
+  const groups = new GroupBuilder(
+    view,
+    stack,
+    specs,
+    requested.flatMap((need) => need.specs),
+  );
   const context = { proposed, groups, localNode, hosts };
   unmet.push(...needs.flatMap((need) => meetNeed(groups, need)));
   const planned = planGroups(context, needs);
@@ -111,7 +118,8 @@ export function checksBeforeColocation(view: View, specs: readonly ServiceSpec[]
 
 /** Returns the service whose node the others join, among services that need one node. */
 function anchorOf(groups: GroupBuilder, { kind, specs }: Need): ServiceSpec {
-  const movable = kind === 'host' ? specs.find((spec) => groups.obstacleOf(spec) === undefined) : undefined;
+  const movable =
+    kind === 'host' || kind === 'data' ? specs.find((spec) => groups.obstacleOf(spec) === undefined) : undefined;
   return movable ?? specs[0] ?? {};
 }
 
@@ -131,7 +139,8 @@ function meetNeed(groups: GroupBuilder, need: Need): string[] {
   }
   if (obstacles.size === 0) return [];
   const causes = [...new Set(obstacles.values())].join('; ');
-  const routes = need.kind !== 'call' && need.specs.some(isProxyBackend) ? `; ${ROUTES_ADVICE}` : '';
+  const routes =
+    (need.kind === 'host' || need.kind === 'socket') && need.specs.some(isProxyBackend) ? `; ${ROUTES_ADVICE}` : '';
   return [
     `${need.reason}, but ${anchor.Name} is not kept with ${listNames([...obstacles.keys()])} (${causes}); give them the same node, or accept this with the service label ${NODE_LABEL}=any${routes}`,
   ];
@@ -243,7 +252,9 @@ function reasonsOf({ needs }: PlannedGroup): string {
 
 /** Returns the services without which there would be no group. */
 function causesOf({ needs }: PlannedGroup): ServiceSpec[] {
-  return [...new Set(needs.flatMap(({ kind, specs }) => (kind === 'host' ? specs : specs.slice(0, 1))))];
+  return [
+    ...new Set(needs.flatMap(({ kind, specs }) => (kind === 'host' || kind === 'data' ? specs : specs.slice(0, 1)))),
+  ];
 }
 
 function describeGroup(group: PlannedGroup): string {

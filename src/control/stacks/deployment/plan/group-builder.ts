@@ -26,6 +26,15 @@ import { isGlobal, usesSwarmApi } from './single-host-needs.ts';
  */
 export type NodeGroup = readonly ServiceSpec[];
 
+/** Returns a text that is equal for equal constraints. */
+export function constraintsOf({ TaskTemplate }: ServiceSpec): string {
+  const constraints = TaskTemplate?.Placement?.Constraints ?? [];
+  return constraints
+    .map((text) => text.replace(/\s*([=!]=)\s*/, '$1').trim())
+    .sort()
+    .join('\n');
+}
+
 /**
  * Decides which services a deployment can tie to one node, and collects the resulting groups.
  *
@@ -36,6 +45,7 @@ export class GroupBuilder {
   readonly rules: SpecRules;
   readonly #view: View;
   readonly #specs: readonly ServiceSpec[];
+  readonly #requested: ReadonlySet<ServiceSpec>;
   readonly #live: ReadonlyMap<string, Service>;
   readonly #groups = new Map<ServiceSpec, NodeGroup>();
   /** The services on either side of a rule that keeps them apart. */
@@ -44,7 +54,9 @@ export class GroupBuilder {
   readonly #dataHosts: ReadonlyMap<ServiceSpec, readonly string[]>;
   readonly #locate: ReturnType<typeof locateInStore>;
 
-  constructor(view: View, stack: string, specs: readonly ServiceSpec[]) {
+  /** @param requested The services that the user has asked to keep together. They may have constraints, if a whole group has the same. */
+  constructor(view: View, stack: string, specs: readonly ServiceSpec[], requested: readonly ServiceSpec[] = []) {
+    this.#requested = new Set(requested);
     this.#view = view;
     this.#specs = specs;
     this.rules = new SpecRules(specs);
@@ -95,6 +107,9 @@ export class GroupBuilder {
     if (group.length > MAX_AFFINITY_TARGETS) return `a group can have at most ${MAX_AFFINITY_TARGETS} services`;
     const blocked = group.find((spec) => this.#obstacles.get(spec) !== undefined);
     if (blocked !== undefined) return `${blocked.Name} ${this.#obstacles.get(blocked)}`;
+    const constrained = group.find((spec) => constraintsOf(spec) !== '');
+    if (constrained !== undefined && group.some((spec) => constraintsOf(spec) !== constraintsOf(constrained)))
+      return `${constrained.Name} has its own placement`;
     const dataHosts = this.dataHostsOf(group);
     if (dataHosts.length > 1)
       return `the data is on ${dataHosts.sort().join(' and ')}, until "ruche volume move" brings it together`;
@@ -121,7 +136,8 @@ export class GroupBuilder {
     if (usesSwarmApi(spec, this.#specs)) return 'uses the Swarm API';
     const { Constraints = [], Preferences = [], MaxReplicas } = spec.TaskTemplate?.Placement ?? {};
     const hasOwnRules = this.#keptApart.has(spec) || (affinityRules(spec).length > 0 && !this.#declaresGroup(spec));
-    if (Constraints.length > 0 || Preferences.length > 0 || MaxReplicas || hasOwnRules || runsOnAnyNode(spec))
+    const hasConstraints = Constraints.length > 0 && !this.#requested.has(spec);
+    if (hasConstraints || Preferences.length > 0 || MaxReplicas || hasOwnRules || runsOnAnyNode(spec))
       return 'has its own placement';
     const maySpread = (desiredReplicas(spec) > 1 || isAutoscaled(spec)) && !this.#declaresGroup(spec);
     if (!maySpread) return undefined;

@@ -81,6 +81,15 @@ export interface ProposedRevision {
   readonly source?: RevisionSource | undefined;
   /** The files and variables that come from the cluster, and not from the user. Their authors must be authorized too. */
   readonly inherited?: readonly InheritedInput[];
+  /** The moves that would bring the data of `x-ruche` to one node. It is set only if the request has that key. */
+  readonly dataMoves?: readonly DataMove[];
+}
+
+/** The move of a service with its volumes, between two hostnames. */
+export interface DataMove {
+  readonly Service: string;
+  readonly From: string;
+  readonly To: string;
 }
 
 /** Content that a deployment takes from the cluster, and not from its user. */

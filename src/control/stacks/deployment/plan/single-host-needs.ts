@@ -22,9 +22,9 @@ export interface Need {
   /**
    * Why they need one node. With `socket`, the first service must see the others' containers through the API socket.
    * With `call`, the others must reach the first one through their own node. With `host`, they share something on the
-   * host, so their node must not change.
+   * host, so their node must not change. With `data`, their volumes must be copied at one instant.
    */
-  readonly kind: 'host' | 'call' | 'socket';
+  readonly kind: 'host' | 'call' | 'socket' | 'data';
   readonly specs: readonly ServiceSpec[];
   /** The explanation that the user sees, as a clause that can follow "because". */
   readonly reason: string;

@@ -74,9 +74,9 @@ test('the plan names the volume of a plugin that a member without the label has'
   expect(warnings).toMatchObject([{ subject: 'shop_reader', message: expect.stringContaining('no copy of /remote') }]);
 });
 
-test('the first plan on three nodes suggests the label where it would work', () => {
-  const services = { app, db: service(['data:/data']), legacy: service(['/srv/old:/old']), web: service([]) };
-  expect(plan(services, 3).advice).toEqual([expect.stringMatching(/^shop_db: .* ruche.volume.standby=10s$/)]);
+test('the first plan on three nodes suggests a standby where it would work', () => {
+  const services = { db: service(['data:/data']), legacy: service(['/srv/old:/old']), web: service([]) };
+  expect(plan(services, 3).advice).toEqual([expect.stringMatching(/^shop_db: .*x-ruche: \{standby: 10s\}/)]);
   expect(plan(services, 2).advice).toEqual([]);
 });
 

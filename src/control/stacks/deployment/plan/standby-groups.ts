@@ -24,6 +24,7 @@ import {
   localVolumeMounts,
   MIN_MANAGERS_FOR_LEASES,
   type Mount,
+  OFF,
   parentStackOf,
   potentialDataMounts,
   projectDirectories,
@@ -74,9 +75,7 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     const companions = (groups.get(origin) ?? []).filter((spec) => spec !== origin);
     for (const spec of companions) {
       followers.add(spec);
-      const obstacle = standbyObstacle(spec);
-      if (obstacle !== undefined)
-        throw invalidStack(`${origin.Name} has the label ${LABEL} and must run beside ${spec.Name}, which ${obstacle}`);
+      checkCompanion(origin, spec);
     }
     const added = companions.filter(
       (spec) => hasVolumeData(spec) && !hasStandby(spec) && !intervals.has(spec) && !isKept(spec),
@@ -116,6 +115,16 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
   return withFindings({ ...proposed, content: { ...content, Services } }, findings);
 }
 
+/** Throws unless a standby can have the data of a service that must run beside `origin`. */
+function checkCompanion(origin: ServiceSpec, spec: ServiceSpec): void {
+  const isDeclined = spec.Labels?.[LABEL] === OFF && hasVolumeData(spec);
+  const obstacle = isDeclined
+    ? `has it set to ${OFF}; list its paths in ruche.volume.ignore instead`
+    : standbyObstacle(spec);
+  if (obstacle !== undefined)
+    throw invalidStack(`${origin.Name} has the label ${LABEL} and must run beside ${spec.Name}, which ${obstacle}`);
+}
+
 /**
  * Decides whether a member of a standby group gets the label `ruche.unreachable.action=stop`.
  *
@@ -137,11 +146,13 @@ export function withStandbyAdvice(proposed: ProposedRevision): ProposedRevision 
   const { view, stack, content } = proposed;
   const isNew = (spec: ServiceSpec) => [...view.byName('service', nameOfSpec(spec))].length === 0;
   const unprotected = content.Services.map(({ Spec }) => Spec).filter((spec) => couldUseStandby(spec) && isNew(spec));
-  if (unprotected.length === 0 || parentStackOf(stack) !== undefined) return proposed;
+  // The warning about a stack that is only partly protected gives the same advice.
+  const isPartlyProtected = content.Services.some(({ Spec }) => hasStandby(Spec));
+  if (unprotected.length === 0 || isPartlyProtected || parentStackOf(stack) !== undefined) return proposed;
   const nodes = [...view.list('node')];
   const withPool = nodes.filter(({ Description }) => !Description?.Internal?.PoolUnsupported);
   if (nodes.length < MIN_MANAGERS_FOR_LEASES || withPool.length < 2) return proposed;
-  const advice = `${listNames(unprotected)}: the data is on one node; to survive its failure, add the service label ${LABEL}=10s`;
+  const advice = `${listNames(unprotected)}: the data is on one node; to survive its failure, add "x-ruche: {standby: 10s}" to the Compose file`;
   return withFindings(proposed, [finding('note', 'placement', stack, advice)]);
 }
 

@@ -12,6 +12,7 @@ import { withAuthors } from './input-authors.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withUpdatedDotenv } from './kept-variables.ts';
 import { type ProposedRevision, proposeRequest, withFindings } from './proposed-revision.ts';
+import { protectionNeeds, withDataMoves, withProtectionLabels, withProtectionWarnings } from './protection.ts';
 import { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
 
 /** One step from a request to a revision. It returns the revision with its own changes and findings, and has no side effects. */
@@ -31,11 +32,14 @@ export interface PlanStep {
  */
 export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
+  { name: 'apply-protection', run: (proposed, { sent }) => withProtectionLabels(proposed, sent.Protection) },
   { name: 'resolve-names', run: resolveNames },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
-  { name: 'colocate-services', run: (proposed, _, { localNode, hosts }) => withColocation(proposed, localNode, hosts) },
+  { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
+  { name: 'colocate-services', run: colocateServices },
   { name: 'check-connections', run: withConnectionWarnings },
   { name: 'assign-standbys', run: withStandbyGroups },
+  { name: 'check-protection', run: withProtectionWarnings },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
@@ -48,6 +52,10 @@ function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRe
   const { view, content } = proposed;
   const { request, findings } = nameImplicitVolumes(view, { ...accepted, services: content.Services }, volumes.images);
   return withFindings({ ...proposed, content: { ...content, Services: request.services } }, findings);
+}
+
+function colocateServices(proposed: ProposedRevision, { sent }: DeployRequest, { localNode, hosts }: PlanInputs) {
+  return withColocation(proposed, localNode, hosts, protectionNeeds(proposed, sent.Protection));
 }
 
 /** Replaces the names of networks, secrets and configs with IDs, and prepares the creation of the missing ones. */

@@ -1,0 +1,19 @@
+import { checkLabels, type ProtectionKey, protectionLabels, type StackProtection } from '../../model/index.ts';
+import { compact } from '../records.ts';
+import { failureOf, type Translation } from './context.ts';
+
+/** Translates the top-level key `x-ruche`. The cluster applies it, because only the cluster knows the volumes of the images. */
+export function translateProtection({ model, root }: Translation): StackProtection | undefined {
+  const written = model['x-ruche'];
+  if (written === undefined) return undefined;
+  for (const [key, value] of Object.entries(written)) {
+    const label = protectionLabels[key as ProtectionKey];
+    const place = root.key('x-ruche', key);
+    if (label === undefined) place.reject('invalid', 'unknown key; the keys here are standby, snapshots, backup');
+    else {
+      const failure = failureOf(() => checkLabels({ [label]: value }, 'service'));
+      if (failure !== undefined) place.reject('invalid', failure.replace(`label ${label}`, 'this'));
+    }
+  }
+  return compact<StackProtection>({ Standby: written.standby, Snapshots: written.snapshots, Backup: written.backup });
+}

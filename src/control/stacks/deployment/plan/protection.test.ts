@@ -1,0 +1,175 @@
+import { beforeEach, expect, test } from 'vitest';
+import { stackOf } from '../../../../../test/support/compose-model.ts';
+import { OperationWorld } from '../../../../../test/support/control/operation-world.ts';
+import { stackRequestOf } from '../../../../compose/index.ts';
+import { protectionLabels } from '../../../../model/index.ts';
+import { runToCompletion } from '../../../runtime/steps.ts';
+import { acceptStackRequest } from './accept-request.ts';
+import { unrestrictedCaller } from './inputs.ts';
+import { planDeployment } from './plan-deployment.ts';
+
+const ALL = { standby: '10s', snapshots: '48h', backup: '@daily' };
+const service = (volumes: string[], deploy = {}) => ({ image: 'app:1', restart: 'always', volumes, deploy });
+const labeled = (volumes: string[], labels: object) => service(volumes, { labels });
+const app = service(['files:/files']);
+const db = service(['data:/data']);
+
+let world: OperationWorld;
+beforeEach(() => {
+  world = new OperationWorld();
+});
+
+function requestOf(services: object, protection?: object) {
+  const file = JSON.stringify({ 'x-ruche': protection, services, volumes: { data: {}, files: {}, cache: {} } });
+  return stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
+}
+
+function plan(services: object, protection?: object) {
+  const sent = requestOf(services, protection);
+  const accepted = runToCompletion(acceptStackRequest('shop', sent));
+  const { proposed } = planDeployment(
+    world.view,
+    { kind: 'deploy', accepted, sent },
+    { ...world.context, caller: unrestrictedCaller('alice') },
+  );
+  const specs = proposed.content.Services.map(({ Spec }) => Spec);
+  const byKey = (describe: (labels: Readonly<Record<string, string>>) => string | undefined) =>
+    Object.fromEntries(specs.map(({ Name = '', Labels = {} }) => [Name.replace('shop_', ''), describe(Labels)]));
+  const messagesOf = (severity: string) =>
+    proposed.findings.filter((each) => each.severity === severity).map(({ message }) => message);
+  return {
+    labels: byKey((labels) =>
+      Object.values(protectionLabels)
+        .map((label) => labels[label] ?? '-')
+        .join(' '),
+    ),
+    groups: byKey((labels) => labels['ruche.placement.with']),
+    warnings: messagesOf('warning'),
+    notes: messagesOf('note').join('\n'),
+    moves: proposed.dataMoves,
+  };
+}
+
+test('protects all services with data as one group, and leaves the others free', () => {
+  const { labels, groups, warnings, moves } = plan({ app, db, proxy: service([]) }, ALL);
+  expect(labels).toEqual({ app: '10s 48h @daily', db: '10s 48h @daily', proxy: '- - -' });
+  expect(groups).toEqual({ app: 'app,db', db: 'app,db', proxy: undefined });
+  expect([warnings, moves]).toEqual([[], []]);
+});
+
+test('backups alone form no group', () => {
+  expect(plan({ app, db }, { backup: '@daily', standby: 'off' })).toMatchObject({
+    labels: { app: '- - @daily', db: '- - @daily' },
+    groups: { app: undefined, db: undefined },
+  });
+});
+
+test("a service's own label wins, and off takes it out without a warning", () => {
+  const cache = labeled(['cache:/cache'], { 'ruche.volume.standby': 'off', 'ruche.backup.schedule': 'off' });
+  const { labels, groups, warnings } = plan(
+    { app, cache, db: labeled(['data:/data'], { 'ruche.volume.standby': '2s' }) },
+    ALL,
+  );
+  expect(labels).toEqual({ app: '10s 48h @daily', cache: 'off - off', db: '2s 48h @daily' });
+  expect(groups).toEqual({ app: 'app,db', cache: undefined, db: 'app,db' });
+  expect(warnings).toEqual([]);
+});
+
+test('a service cannot opt out if it must fail over with another', () => {
+  const worker = labeled(['files:/files'], { 'ruche.volume.standby': 'off' });
+  expect(() => plan({ app, worker }, ALL)).toThrow('must run beside shop_worker, which has it set to off');
+});
+
+test.each([
+  ['is global', service(['cache:/cache'], { mode: 'global' })],
+  ['has several replicas with their own data', service(['cache:/cache'], { replicas: 2 })],
+  ['has data in a host path at /srv', service(['cache:/cache', '/srv/files:/srv'])],
+])('a service that %s stays outside, and the plan says what protects it', (reason, other) => {
+  const { labels, groups, warnings } = plan({ app, db, other }, ALL);
+  expect(labels.other).toBe('- - @daily');
+  expect(groups.app).toBe('app,db');
+  const expected = `shop_other has no standby, unlike shop_app, shop_db; it has only scheduled backups; it ${reason}`;
+  expect(warnings).toContainEqual(expect.stringContaining(expected));
+});
+
+test('a service that shares a volume with such a service stays outside too', () => {
+  const { labels, warnings } = plan({ app, db, reader: service(['files:/files:ro'], { mode: 'global' }) }, ALL);
+  expect(labels).toMatchObject({ app: '- - @daily', db: '10s 48h @daily' });
+  expect(warnings).toContainEqual(expect.stringContaining('it shares a volume with shop_reader, which is global'));
+});
+
+test('a service that replicates itself gets only the backup', () => {
+  const members = service(['data:/data'], { replicas: 3, labels: { 'ruche.volume.rebuild': 'true' } });
+  const { labels, warnings, notes } = plan({ app, db: members }, ALL);
+  expect(labels).toEqual({ app: '10s 48h @daily', db: '- - @daily' });
+  expect(warnings).toEqual([]);
+  expect(notes).toContain('shop_db: replicates itself, so after a failover its data can be newer');
+});
+
+test('a placement that excludes the others keeps a service apart, with its own standby', () => {
+  const placed = service(['data:/data'], { placement: { constraints: ['node.labels.ssd==true'] } });
+  const { labels, warnings } = plan({ app, db: placed }, ALL);
+  expect(labels.db).toBe('10s 48h @daily');
+  expect(warnings).toEqual([
+    expect.stringMatching(/one instant, but shop_app is not kept with shop_db .*its own placement/),
+  ]);
+});
+
+test('services with the same constraints form a group', () => {
+  const constrained = (volume: string, constraint: string) =>
+    service([volume], { placement: { constraints: [constraint] } });
+  const services = {
+    app: constrained('files:/files', 'node.role == worker'),
+    db: constrained('data:/data', 'node.role==worker'),
+  };
+  expect(plan(services, ALL)).toMatchObject({ groups: { app: 'app,db', db: 'app,db' }, warnings: [] });
+});
+
+test.each(
+  Object.entries(protectionLabels),
+)('without x-ruche, the plan names a service that lacks the %s of another', (key, label) => {
+  const protectedApp = labeled(['files:/files'], { [label]: ALL[key as keyof typeof ALL] });
+  const { warnings } = plan({ app: protectedApp, db, worker: app });
+  expect(warnings).toEqual([
+    expect.stringMatching(`^shop_db has no .*nothing protects its data; .* "${key}" under x-ruche; .*${label}=off$`),
+  ]);
+  expect(plan({ app: protectedApp, db: labeled(['data:/data'], { [label]: 'off' }) }).warnings).toEqual([]);
+});
+
+test('data on two nodes needs a move, and is protected separately until then', () => {
+  const on = (spec: object, host: string) => ({
+    ...spec,
+    deploy: { placement: { constraints: [`node.hostname==${host}`] } },
+  });
+  const cache = service(['cache:/cache']);
+  const { Services = [], ...rest } = requestOf({
+    app: on(app, 'host2'),
+    cache: on(cache, 'host2'),
+    db: on(db, 'host1'),
+  });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+
+  expect(plan({ app, cache, db }, ALL).moves).toEqual([]);
+  const { Services: unconstrained = [] } = requestOf({ app, cache, db });
+  expect(world.deploy(unconstrained, rest).State).toBe('succeeded');
+
+  const { labels, moves, warnings } = plan({ app, cache, db }, ALL);
+  expect(moves).toEqual([{ Service: 'shop_db', From: 'host1', To: 'host2' }]);
+  expect(labels.db).toBe('10s 48h @daily');
+  expect(warnings).toEqual([expect.stringContaining('the data is on host1 and host2')]);
+});
+
+test.each([
+  [{ stanby: '10s' }, /x-ruche.stanby: unknown key.*standby/],
+  [{ 'x-more': '1' }, /x-ruche.x-more: unknown key/],
+  [{ standby: true }, /x-ruche.standby: .*a duration from 1s to 1h/],
+  [{ backup: 'daily' }, /x-ruche.backup: /],
+])('rejects x-ruche: %j', (protection, message) => {
+  expect(() => requestOf({ app }, protection)).toThrow(message);
+});
+
+test('rejects x-ruche in a service, and invalid values from other clients', () => {
+  expect(() => requestOf({ app: { ...app, 'x-ruche': ALL } })).toThrow('belongs at the top of the file');
+  const sent = { ...requestOf({ app }), Protection: { Standby: '1ms' } };
+  expect(() => runToCompletion(acceptStackRequest('shop', sent))).toThrow('a duration from 1s to 1h');
+});

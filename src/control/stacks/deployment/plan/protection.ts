@@ -1,0 +1,119 @@
+/** Applies `x-ruche` to the services of a stack. See "The whole application" in docs/design/standby.md. */
+import { compareText } from '../../../../base/index.ts';
+import {
+  canBackUp,
+  declinesGroup,
+  describeProtectionGaps,
+  findGroupObstacles,
+  hasSnapshots,
+  hasStandby,
+  OFF,
+  pinnedHostname,
+  potentialDataMounts,
+  protectionLabels,
+  rebuildsVolumes,
+  runsOnAnyNode,
+  type ServiceSpec,
+  type StackProtection,
+} from '../../../../model/index.ts';
+import { finding, warning } from '../../../runtime/write-context.ts';
+import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { constraintsOf, GroupBuilder } from './group-builder.ts';
+import { type DataMove, type ProposedRevision, withFindings } from './proposed-revision.ts';
+import type { Need } from './single-host-needs.ts';
+
+const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
+const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
+
+/** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */
+export function withProtectionLabels(
+  proposed: ProposedRevision,
+  protection: StackProtection | undefined,
+): ProposedRevision {
+  if (protection === undefined) return proposed;
+  const obstacles = findGroupObstacles(specsOf(proposed));
+  const Services = proposed.content.Services.map((service) => {
+    const { Spec } = service;
+    const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);
+    const values = [
+      [protectionLabels.standby, isMember ? protection.Standby : undefined],
+      [protectionLabels.snapshots, isMember ? protection.Snapshots : undefined],
+      [protectionLabels.backup, canBackUp(Spec) ? protection.Backup : undefined],
+    ];
+    const added = Object.fromEntries(values.filter(([, value]) => isSet(value)));
+    return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
+  });
+  return { ...proposed, content: { ...proposed.content, Services } };
+}
+
+/** Returns the need of the protected services for one node, without which their snapshots would not show one instant. */
+export function protectionNeeds(proposed: ProposedRevision, protection: StackProtection | undefined): Need[] {
+  if (!isSet(protection?.Standby) && !isSet(protection?.Snapshots)) return [];
+  const obstacles = findGroupObstacles(specsOf(proposed));
+  const specs = specsOf(proposed).filter(
+    (spec) => hasSnapshots(spec) && !obstacles.has(spec) && !declinesGroup(spec) && !runsOnAnyNode(spec),
+  );
+  return specs.length < 2 ? [] : [{ kind: 'data', specs, reason: 'x-ruche protects their data as of one instant' }];
+}
+
+/**
+ * Lists the moves that would bring the protected data together. A deployment moves no data itself. If the client does
+ * not perform them first, each node's services are protected on their own, and the plan warns about that.
+ */
+export function withDataMoves(proposed: ProposedRevision, protection: StackProtection | undefined): ProposedRevision {
+  if (protection === undefined) return proposed;
+  const [need] = protectionNeeds(proposed, protection);
+  return { ...proposed, dataMoves: need === undefined ? [] : planMoves(proposed, need.specs) };
+}
+
+function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]): DataMove[] {
+  const groups = new GroupBuilder(proposed.view, proposed.stack, specsOf(proposed), members);
+  const unblocked = members.filter((spec) => groups.obstacleOf(spec) === undefined);
+  // Services with different constraints would not form one group after the move either.
+  const [movable = []] = [...Map.groupBy(unblocked, constraintsOf).values()].sort((a, b) => b.length - a.length);
+  const placed = [...new Set(movable.map((spec) => groups.of(spec)))].flatMap((group) => {
+    const [host] = groups.dataHostsOf(group);
+    return host === undefined ? [] : { group, host };
+  });
+  // The data stays where a label has asked for it, or where it already has a standby. Otherwise, few services should stop.
+  const countOn = (host: string, isCounted: (spec: ServiceSpec) => boolean) =>
+    placed.flatMap((each) => (each.host === host ? each.group : [])).filter(isCounted).length;
+  const criteria = [
+    (spec: ServiceSpec) => pinnedHostname(spec) !== undefined,
+    (spec: ServiceSpec) => hasStandby(groups.liveSpec(spec) ?? {}),
+    () => true,
+  ];
+  const compareHosts = (a: string, b: string) =>
+    criteria.map((each) => countOn(b, each) - countOn(a, each)).find((order) => order !== 0) ?? compareText(a, b);
+  const [To] = placed.map(({ host }) => host).sort(compareHosts);
+
+  return placed.flatMap(({ group, host: From }) => {
+    // A move takes along all services that share the volumes, so one writer stands for its group.
+    const writer = group.find((spec) => potentialDataMounts(groups.liveSpec(spec) ?? {}).length > 0);
+    // The move precedes the deployment, so it obeys the old constraints. The next deployment can then move the data.
+    const hasNewConstraints = group.some(
+      (spec) => constraintsOf(groups.liveSpec(spec) ?? spec) !== constraintsOf(spec),
+    );
+    return To === undefined || From === To || writer === undefined || hasNewConstraints
+      ? []
+      : { Service: nameOfSpec(writer), From, To };
+  });
+}
+
+/** Names the services that lack the protection of the others. It must run after all steps that add such labels. */
+export function withProtectionWarnings(proposed: ProposedRevision): ProposedRevision {
+  const specs = specsOf(proposed);
+  const gaps = describeProtectionGaps(specs).map(({ service, message }) => warning('half-protected', service, message));
+  const live = [...servicesOfStack(proposed.view, proposed.stack).values()].map(({ Spec }) => Spec);
+  const hasBoth = (all: readonly ServiceSpec[]) => all.some(hasStandby) && all.some(rebuildsVolumes);
+  const selfReplicating = hasBoth(specs) && !hasBoth(live) ? specs.filter(rebuildsVolumes) : [];
+  const notes = selfReplicating.map(({ Name = '' }) =>
+    finding(
+      'note',
+      'data',
+      Name,
+      `${Name}: replicates itself, so after a failover its data can be newer than that of the other services`,
+    ),
+  );
+  return withFindings(proposed, [...gaps, ...notes]);
+}

@@ -1,0 +1,125 @@
+/** Decides which services of a stack can be protected together, and finds those that lack the protection of the others. */
+import { formatList, mergeOverlapping } from '../../base/index.ts';
+import { OFF } from '../labels/rule.ts';
+import { isAutoscaled } from '../service/autoscale.ts';
+import {
+  dataNameOf,
+  hasBackupSchedule,
+  hasSnapshots,
+  hasStandby,
+  localVolumeMounts,
+  potentialDataMounts,
+  rebuildsVolumes,
+  recordedMounts,
+  standbyObstacle,
+} from '../service/local-volumes.ts';
+import { desiredReplicas } from '../service/policies.ts';
+import type { ServiceSpec } from '../service/service-spec.ts';
+import { isHostPath } from '../wording/index.ts';
+
+/** The keys of `x-ruche`, with the service label that each of them sets. */
+export const protectionLabels = {
+  standby: 'ruche.volume.standby',
+  snapshots: 'ruche.volume.snapshots',
+  backup: 'ruche.backup.schedule',
+} as const;
+
+export type ProtectionKey = keyof typeof protectionLabels;
+
+const isTurnedOff = (spec: ServiceSpec, key: ProtectionKey) => spec.Labels?.[protectionLabels[key]] === OFF;
+
+/** Reports whether the user has taken a service out of its stack's group. */
+export function declinesGroup(spec: ServiceSpec): boolean {
+  return isTurnedOff(spec, 'standby') || isTurnedOff(spec, 'snapshots');
+}
+
+/** Reports whether a backup of a service would have anything to save. */
+export function canBackUp(spec: ServiceSpec): boolean {
+  const volumes = localVolumeMounts(spec.TaskTemplate);
+  const hasVolumeData = potentialDataMounts(spec).some((mount) => volumes.includes(mount));
+  return hasVolumeData || spec.Labels?.['ruche.backup.command'] !== undefined;
+}
+
+/**
+ * Returns the services whose data cannot be in one group with that of the others. Each has a clause that says why, and
+ * whose subject is the service. A volume is either in the group or not, so its users share their fate.
+ */
+export function findGroupObstacles(specs: readonly ServiceSpec[]): Map<ServiceSpec, string> {
+  const written = new Set(specs.flatMap(potentialDataMounts).map(dataNameOf));
+  const uses = specs.flatMap((spec) => {
+    const mounts = recordedMounts({ ...spec, Labels: { ...spec.Labels, 'ruche.volume.affinity': 'require' } });
+    return mounts.map((mount) => ({ spec, name: dataNameOf(mount) })).filter(({ name }) => written.has(name));
+  });
+  const usersByName = Map.groupBy(uses, ({ name }) => name);
+  const sharers = mergeOverlapping(Array.from(usersByName.values(), (users) => users.map(({ spec }) => spec)));
+  const obstacles = new Map<ServiceSpec, string>();
+  for (const members of new Set(sharers.values())) {
+    const cause = members.find((spec) => ownObstacle(spec) !== undefined);
+    if (cause === undefined) continue;
+    const inherited = `shares a volume with ${cause.Name}, which ${ownObstacle(cause)}`;
+    for (const spec of members) obstacles.set(spec, ownObstacle(spec) ?? inherited);
+  }
+  return obstacles;
+}
+
+function ownObstacle(spec: ServiceSpec): string | undefined {
+  if ((spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined) return 'is global';
+  const obstacle = standbyObstacle(spec);
+  if (obstacle !== undefined) return obstacle;
+  // The replicas of a service that shares a volume are already kept on one node.
+  const maySpread = spec.Labels?.['ruche.placement.with'] === undefined;
+  const hasReplicas = desiredReplicas(spec) > 1 || isAutoscaled(spec);
+  return maySpread && hasReplicas ? 'has several replicas with their own data' : undefined;
+}
+
+/** The kinds of protection, with the strongest first. A standby includes snapshots. */
+const kinds = [
+  { key: 'standby', noun: 'standby', has: hasStandby },
+  { key: 'snapshots', noun: 'snapshots', has: hasSnapshots },
+  { key: 'backup', noun: 'scheduled backups', has: hasBackupSchedule },
+] as const;
+
+/**
+ * Describes each service of one stack whose data lacks a protection that other data of the stack has. After a failover
+ * or a restore, only a part of such an application would return. A label with the value `off` accepts that.
+ */
+export function describeProtectionGaps(specs: readonly ServiceSpec[]): Array<{ service: string; message: string }> {
+  const inUse = kinds.filter(({ has }) => specs.some(has));
+  if (inUse.length === 0) return [];
+  const obstacles = findGroupObstacles(specs);
+  const protectedNames = (has: (spec: ServiceSpec) => boolean) =>
+    new Set(
+      specs
+        .filter(has)
+        .flatMap(potentialDataMounts)
+        .map(dataNameOf)
+        .filter((name) => !isHostPath(name)),
+    );
+  const coverage = inUse.map((kind) => ({ ...kind, names: protectedNames(kind.has) }));
+
+  return specs.flatMap((spec) => {
+    const data = potentialDataMounts(spec).map(dataNameOf);
+    // A service that replicates itself survives a node without a standby.
+    const isExempt = (key: ProtectionKey) =>
+      key === 'backup' ? isTurnedOff(spec, key) : declinesGroup(spec) || rebuildsVolumes(spec);
+    const gap = coverage.find(
+      ({ key, has, names }) => !has(spec) && !isExempt(key) && data.some((name) => !names.has(name)),
+    );
+    if (gap === undefined) return [];
+
+    const others = formatList(
+      specs
+        .filter(gap.has)
+        .map(({ Name = '' }) => Name)
+        .sort(),
+    );
+    const own = kinds.filter(({ has }) => has(spec)).map(({ noun }) => noun);
+    const protection = own.length === 0 ? 'nothing protects its data' : `it has only ${formatList(own)}`;
+    const obstacle = gap.key === 'backup' && canBackUp(spec) ? undefined : obstacles.get(spec);
+    const remedy =
+      obstacle === undefined ? `to protect the whole stack, set "${gap.key}" under x-ruche` : `it ${obstacle}`;
+    const acceptance = `to accept this, give it the label ${protectionLabels[gap.key]}=${OFF}`;
+    const message = `${spec.Name} has no ${gap.noun}, unlike ${others}; ${protection}; ${remedy}; ${acceptance}`;
+    return { service: spec.Name ?? '', message };
+  });
+}
