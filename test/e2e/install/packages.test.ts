@@ -67,6 +67,10 @@ test('lintian finds no errors', { timeout: INSTALL_TIMEOUT_MS }, async () => {
 
 test('the Debian package serves docker, keeps tasks through an upgrade and state through a removal, and purges', async () => {
   expect(await server(`dpkg -i ${stem}.deb`)).not.toContain('docker context create');
+  // The package of gdnsd starts its service like this.
+  expect(await server('systemctl start gdnsd; systemctl show --property ActiveState,ConditionResult gdnsd')).toBe(
+    'ActiveState=inactive\nConditionResult=no',
+  );
   await expect(server('ruche network doctor')).rejects.toThrow('this machine is in no cluster');
   await expect(server('sudo -u guest ruche status')).rejects.toThrow(/group "?ruche/);
   await docker('swarm init');
