@@ -37,16 +37,7 @@ const PRECOMPILED_PROGRAMS: Readonly<Record<string, readonly string[]>> = {
 export const QUICK_COMMANDS = ['dial-stdio', 'exec', 'explain', 'status'];
 
 /** These commands run from src/cli/main.ts, which has all the code. Any unlisted command runs from src/cli/client-main.ts. */
-export const NODE_COMMANDS = [
-  'cluster restore',
-  'doctor',
-  'lab',
-  'migrate',
-  'network',
-  'restore',
-  'stop-containers',
-  'teardown',
-];
+export const NODE_COMMANDS = ['cluster restore', 'doctor', 'lab', 'migrate', 'network', 'stop-containers', 'teardown'];
 
 /** These first arguments lead to a list of all commands, including those of a node. */
 const HELP_ARGUMENTS = ['', 'help', '-h', '--help'];

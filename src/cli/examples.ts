@@ -7,7 +7,9 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'cd shop && ruche deploy',
     'ruche logs -f web',
     'ruche status',
+    'ruche restore --at 10m',
   ],
+  'ruche rollback': ['ruche rollback', 'ruche rollback --data', 'ruche rollback shop 4'],
   'ruche env ls': ['ruche env ls', 'ruche env ls -p shop-staging --show-values'],
   'ruche env set': [
     'ruche env set MODE=production',
@@ -175,7 +177,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
   'ruche volume snapshot ls': ['ruche volume snapshot ls shop_data'],
   'ruche volume snapshot create': ['ruche volume snapshot create shop_db'],
-  'ruche restore': ['ruche restore shop --from-trash', 'ruche restore shop_data --from-trash --at 2h'],
+  'ruche restore': [
+    'ruche restore --at 10m',
+    'ruche restore db --at 2030-01-31T08:00Z',
+    'ruche restore shop --from-trash',
+    'ruche restore shop_data --from-trash --at 2h',
+  ],
   'ruche volume restore': [
     'ruche volume restore shop_data --at 10m',
     'ruche volume restore shop_data --snapshot 4f2a9c1e --node node3',

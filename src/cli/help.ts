@@ -21,9 +21,9 @@ export const overview: Readonly<Record<string, Readonly<Record<string, string>>>
   'When something goes wrong:': {
     status: 'Show what is wrong, and what to do about it',
     explain: 'Show why a service is not running',
-    'stack rollback': 'Return to the previous release',
+    rollback: 'Undo the last release',
     backup: 'Take and verify backups',
-    restore: 'Bring data back',
+    restore: 'Return the data to an earlier time',
   },
 };
 

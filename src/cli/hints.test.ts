@@ -15,6 +15,7 @@ test.each([
   ['failover db', 'ruche volume move SERVICE NODE'],
   ['preview ls', 'ruche stack ls'],
   ['stack previews ls', 'ruche stack ls'],
+  ['restore swarm.backup --force', 'ruche cluster restore --offline swarm.backup --force'],
   ['up -d', 'ruche deploy'],
 ])('"%s" points to: %s', (line, command) => {
   for (const program of [createProgram(), createClientProgram()])

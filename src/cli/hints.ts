@@ -12,7 +12,8 @@ const dockerCommands = [
   /^stack (config|services) /,
 ];
 
-const RESTORE = 'To bring data back, run: ruche restore\nAfter the loss of all servers, run: ruche cluster restore';
+const RESTORE =
+  'To bring data back, run: ruche restore --at 10m\nAfter the loss of all servers, run: ruche cluster restore';
 const FAILOVER =
   'A standby takes over by itself. To follow it, run: ruche status\nTo switch by hand, run: ruche volume move SERVICE NODE';
 const LIST_PREVIEWS = 'To list the previews with their stacks, run: ruche stack ls';
@@ -55,7 +56,6 @@ const equivalents = new Map([
   ['build', 'To build the images of a project and deploy it, run: ruche deploy'],
   ['down', 'To remove a stack and keep its volumes, run: ruche stack rm'],
   ['stop', 'To stop the tasks of a service, run: ruche scale SERVICE=0'],
-  ['rollback', 'To return to an earlier revision, run: ruche stack rollback'],
   ['ls', LIST_STACKS],
   ['stack ps', 'To list the tasks of a stack, run: ruche ps --stack STACK'],
   ['images', 'To list the images that the cluster stores, run: ruche image ls'],
@@ -77,6 +77,12 @@ const equivalents = new Map([
 
 /** Returns what to run instead of a command line, if it has a well-known command that `program` lacks. */
 export function hintFor(program: Command, words: readonly string[]): string | undefined {
+  // Before version 0.6, this command restored a manager from a file.
+  if (
+    words[0] === 'restore' &&
+    words.some((word) => /^--(passphrase-file|advertise-addr|listen-addr|state|force)(=|$)/.test(word))
+  )
+    return `To restore a manager from a file, run: ruche cluster restore --offline ${words.slice(1).map(formatShellArgument).join(' ')}`;
   const name = unknownCommand(program, words);
   if (name === undefined) return undefined;
   const isDockerCommand = dockerCommands.some((pattern) => pattern.test(`${name} `));

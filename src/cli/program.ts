@@ -36,7 +36,7 @@ import { registerPs } from './service/ps.ts';
 import { registerRestart } from './service/restart.ts';
 import { registerScale } from './service/scale.ts';
 import { registerNetworks } from './shared-objects.ts';
-import { registerStack } from './stack/command.ts';
+import { registerRollback, registerStack } from './stack/command.ts';
 import { registerStatus } from './status.ts';
 import { registerTop } from './top/command.ts';
 import { version } from './version.ts';
@@ -58,6 +58,7 @@ function buildProgram(node: NodeCommands): Command {
   // A heading applies to the commands that are registered after it.
   program.commandsGroup('Everyday commands:');
   registerDeploy(program);
+  registerRollback(program);
   registerPs(program);
   registerLogs(program);
   registerExec(program);

@@ -1,39 +1,82 @@
-/** `ruche restore`, which brings a stack or a volume back from the trash. */
-import type { Command } from 'commander';
+/** `ruche restore`, which returns data to an earlier time, or brings it back from the trash. */
+import { statSync } from 'node:fs';
+import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { lastStatesOf, type StackRestorePlan, type TrashedStackInfo, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
-import { parseTime } from './options.ts';
+import { collect, parseTime } from './options.ts';
 import { formatUtcTime, printNote, printPlain } from './output.ts';
+import { requireStack } from './project.ts';
 import { confirm } from './prompt.ts';
 import { planAndApply } from './stack/submit.ts';
 import { usageError } from './volume/errors.ts';
 import { awaitOperation, START_OPTIONS } from './volume/operation.ts';
-import { restoreVolumes } from './volume/restore.ts';
+import { restore, restoreIfStack, restoreVolumes } from './volume/restore.ts';
 import { fetchTrash, fetchTrashedStacks } from './volume/trash.ts';
 
 interface RestoreFlags extends ConnectionOptions {
   /** An RFC 3339 time. */
   readonly at?: string;
+  readonly snapshot?: readonly string[];
+  readonly fromTrash?: true;
   readonly dryRun?: true;
   readonly yes?: true;
 }
 
 export function registerRestore(program: Command): void {
-  withConnection(program.command('restore <name>'))
-    .summary('Bring a removed stack or a volume back from the trash')
+  withConnection(program.command('restore'))
+    .summary('Return the data of an application to an earlier time, or bring it back from the trash')
     .description(
-      'Bring a removed stack back with its data, variables and secrets, and start its last revision. Given the full name of a volume, restore only that',
+      'Return the data of a stack, a service or a volume to an earlier time, from its snapshots or backups. With --from-trash, bring a removed stack back with its data, variables and secrets, or one volume',
     )
-    .requiredOption('--from-trash', 'Restore what was removed or replaced last')
-    .option('--at <time>', 'Restore what was removed or replaced first after a time, such as 2h (ago)', parseTime)
+    .argument('[volume-or-service-or-stack]', 'What to restore (default: the stack of the project in this directory)')
+    .option(
+      '--at <time>',
+      'Time to return to, such as 10m (ago). With --from-trash, choose the first removal after it',
+      parseTime,
+    )
+    .addOption(
+      new Option('--snapshot <id>', 'Snapshot to restore. Repeat it to restore several volumes together')
+        .argParser(collect)
+        .conflicts(['at', 'fromTrash']),
+    )
+    .option('--from-trash', 'Restore what was removed or replaced last')
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Do not prompt before replacing data, or after a warning')
-    .action(restoreFromTrash);
+    // A service can have the name of its stack, so the argument is also needed as it was typed.
+    .action((name: string | undefined, flags: RestoreFlags, command: Command) =>
+      restoreByName(name, command.args[0], flags),
+    );
 }
 
-async function restoreFromTrash(name: string, flags: RestoreFlags): Promise<void> {
+async function restoreByName(
+  fullName: string | undefined,
+  typed: string | undefined,
+  flags: RestoreFlags,
+): Promise<void> {
+  if (flags.snapshot !== undefined) return await restore(fullName, flags);
+  if (flags.at === undefined && !flags.fromTrash) {
+    const isFile = typed !== undefined && statSync(typed, { throwIfNoEntry: false })?.isFile();
+    throw usageError(
+      isFile
+        ? `to restore a manager from a file, run: ruche cluster restore --offline ${typed}`
+        : 'choose a time, as in "ruche restore --at 10m", or undo a removal with --from-trash',
+    );
+  }
+  const stack = await requireStack(typed, 'a stack, a service or a volume');
   const daemon = await resolveDaemon(flags);
+  if (flags.fromTrash || flags.at === undefined) return await restoreFromTrash(daemon, stack, fullName ?? stack, flags);
+  if (await restoreIfStack(daemon, stack, flags.at, flags)) return;
+  if (fullName !== undefined) return await restore(fullName, flags);
+  throw usageError(`the stack ${stack} has no data; if it was removed, run: ruche restore --from-trash`);
+}
+
+async function restoreFromTrash(
+  daemon: DaemonAddress,
+  name: string,
+  volume: string,
+  flags: RestoreFlags,
+): Promise<void> {
   const removals = (await fetchTrashedStacks(daemon)).filter(({ Name }) => Name === name);
   const removal = chooseByTime(removals, ({ RemovedAt }) => RemovedAt, flags.at);
   if (flags.at === undefined && removals.length > 1)
@@ -44,7 +87,7 @@ async function restoreFromTrash(name: string, flags: RestoreFlags): Promise<void
 
   const { Snapshots, Missing } = await fetchTrash(daemon);
   for (const { Hostname, Reason } of Missing) printNote(`Warning: the trash of ${Hostname} is unknown: ${Reason}`);
-  const copies = lastStatesOf(Snapshots).filter(({ Volume }) => Volume === name);
+  const copies = lastStatesOf(Snapshots).filter(({ Volume }) => Volume === volume);
   const copy = chooseByTime(copies, ({ Time }) => Time, flags.at);
   if (copy !== undefined) return await restoreVolumes(daemon, [copy], flags);
   const period = flags.at === undefined ? '' : ` from after ${formatUtcTime(flags.at)}`;

@@ -11,7 +11,6 @@ test.each([
   ['notify add ops', 'notify create ops'],
   ['rollout abort web', 'rollout cancel web'],
   ['cron stop report', 'cron cancel report'],
-  ['restore swarm.backup --force', 'cluster restore --offline swarm.backup --force'],
   ['endpoint show', 'endpoint status'],
   ['backup swarm.backup', 'backup create swarm.backup'],
   ['backup --context prod --passphrase-file=key /a/b', 'backup create --context prod --passphrase-file=key /a/b'],

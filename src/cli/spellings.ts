@@ -24,7 +24,6 @@ export function composeOption(flags: string): Option {
 
 /** Returns the words of a command line in their current spelling. Arguments and options stay as they are. */
 export function currentSpelling(program: Command, words: readonly string[]): string[] {
-  if (isOfflineRestore(words)) return ['cluster', 'restore', '--offline', ...words.slice(1)];
   const path: string[] = [];
   let command = program;
   for (const word of words) {
@@ -37,12 +36,6 @@ export function currentSpelling(program: Command, words: readonly string[]): str
   const rest = words.slice(path.length);
   if (path.join(' ') === 'backup' && startsWithPath(rest)) path.push('create');
   return [...path, ...rest];
-}
-
-/** With a file or other options than its own, `restore` is the old form of `ruche cluster restore --offline FILE`. */
-function isOfflineRestore([command, ...rest]: readonly string[]): boolean {
-  if (command !== 'restore' || rest.some((word) => /^(--from-trash|--at(=.*)?|--help|-h)$/.test(word))) return false;
-  return rest.some((word) => /[./\\]|^-/.test(word));
 }
 
 /** `ruche backup FILE` is the old form of `ruche backup create FILE`. A word without a dot or a slash may be a mistyped verb. */

@@ -410,7 +410,7 @@ describe.each(Object.entries(releases))('the release of a service that %s', (_na
     const hasServed = !release.isUnrouted && (order === 'stop-first' || release.is === 'broken for visitors');
     expect(State).toBe(hasServed ? 'failed' : 'rolled-back');
     expect(world.images.app).toBe(hasServed ? 'app:2' : 'app:1');
-    if (hasServed) expect(Notes).toEqual([expect.stringContaining('"ruche stack rollback shop 1"')]);
+    if (hasServed) expect(Notes).toEqual([expect.stringContaining('"ruche rollback shop 1"')]);
     else if (during === PAGES) expect(world.statuses.filter((status) => status !== 200)).toEqual([]);
   });
 });

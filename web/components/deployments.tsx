@@ -256,7 +256,7 @@ function RollBack({ name, number }: { name: string; number: number }) {
   return (
     <Confirm
       verb="Roll back"
-      command={`ruche stack rollback ${quote(name)} ${number}${Data ? ' --data' : ''}`}
+      command={`ruche rollback ${quote(name)} ${number}${Data ? ' --data' : ''}`}
       run={async () => plan && applyPlan(change, plan)}
       typedName={Data && plan ? name : undefined}
       isDestructive={plan !== undefined && planRisks(plan).length > 0}

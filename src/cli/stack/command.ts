@@ -22,6 +22,7 @@ import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from 
 import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
+type RollbackFlags = SubmitFlags & { readonly data?: true };
 
 const optionalStack = ['[stack]', 'Name of the stack (default: the project in this directory)'] as const;
 
@@ -48,28 +49,7 @@ export function registerStack(program: Command): void {
       printResult(options, info, ...formatHistory(info));
     });
 
-  withConnection(withSubmitOptions(stack.command('rollback')))
-    .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
-    .argument(...optionalStack)
-    .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
-    .option('--data', 'Also restore the volumes with snapshots. Without a revision, this undoes the newest release')
-    .action(
-      async (
-        argument: string | undefined,
-        revision: string | undefined,
-        flags: SubmitFlags & { readonly data?: true },
-      ) => {
-        const name = await requireStack(argument);
-        if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
-          throw cliError('stack-revision-invalid', { text: revision });
-        const body = {
-          ...(revision && { Revision: Number(revision) }),
-          ...(flags.data && { Data: true }),
-          ...timeoutField(flags),
-        };
-        await planAndApply(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
-      },
-    );
+  addRollback(stack).action(rollBack);
 
   withConnection(stack.command('wait'))
     .description('Follow the newest deployment of a stack. Exits with 0 only if it succeeds')
@@ -108,6 +88,36 @@ export function registerStack(program: Command): void {
     });
 
   registerPreviews(stack);
+}
+
+/** Registers `ruche rollback`, the short form of `ruche stack rollback`. */
+export function registerRollback(program: Command): void {
+  addRollback(program)
+    .summary('Undo the last release')
+    .action((first: string | undefined, second: string | undefined, flags: RollbackFlags) => {
+      const isRevisionOfProject = second === undefined && /^\d+$/.test(first ?? '');
+      return isRevisionOfProject ? rollBack(undefined, first, flags) : rollBack(first, second, flags);
+    });
+}
+
+function addRollback(parent: Command): Command {
+  return withConnection(withSubmitOptions(parent.command('rollback')))
+    .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
+    .argument(...optionalStack)
+    .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
+    .option('--data', 'Also restore the volumes with snapshots. Without a revision, this undoes the newest release');
+}
+
+async function rollBack(stack: string | undefined, revision: string | undefined, flags: RollbackFlags): Promise<void> {
+  const name = await requireStack(stack);
+  if (revision !== undefined && !/^[1-9]\d{0,8}$/.test(revision))
+    throw cliError('stack-revision-invalid', { text: revision });
+  const body = {
+    ...(revision && { Revision: Number(revision) }),
+    ...(flags.data && { Data: true }),
+    ...timeoutField(flags),
+  };
+  await planAndApply(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
 }
 
 function formatStacks(stacks: readonly StackSummary[]): string[] {

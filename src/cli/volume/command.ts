@@ -92,7 +92,7 @@ export function registerVolume(program: Command): void {
     .addOption(quietOption('IDs'))
     .action(createSnapshots);
   withConnection(volume.command('restore [volume-or-service]'))
-    .description('Restore files or a dump from a snapshot, or save one to a file')
+    .description('Restore files or a dump from a snapshot, or save one to a file. With --at, it also takes a stack')
     .option(
       '--snapshot <id>',
       'Snapshot to restore, or "latest" for the last backup. Repeat it to restore several volumes together',

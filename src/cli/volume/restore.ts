@@ -1,15 +1,19 @@
 import { existsSync } from 'node:fs';
-import { formatBytes } from '../../base/index.ts';
+import { formatBytes, formatMs } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
 import { describeRestorePlan, describeSnapshot, type RestoreRequest, v1 } from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { printPlain, writeError } from '../output.ts';
+import { formatUtcTime, printPlain, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
-import { chooseSnapshots, listSnapshots, type SnapshotChoice } from './snapshots.ts';
+import { chooseSnapshots, currentUntil, listSnapshots, type SnapshotChoice } from './snapshots.ts';
+import { chooseStackState, recordsOfStack, type StackState } from './stack-restore.ts';
+
+/** `--at` does not choose a state that is older than the requested time by more than this. */
+const MAX_STATE_AGE_MS = 3_600_000;
 
 interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly toStack?: string;
@@ -39,8 +43,9 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
+  if (name !== undefined && flags.at !== undefined && (await restoreIfStack(daemon, name, flags.at, flags))) return;
   const snapshots = await chooseSnapshots(daemon, name, flags);
-  if (flags.output === undefined) return await restoreVolumes(daemon, snapshots, flags);
+  if (flags.output === undefined) return await restoreState(daemon, { steps: [snapshots], warnings: [] }, flags);
 
   const [snapshot, other] = snapshots;
   if (snapshot === undefined || other !== undefined) throw usageError('--output needs exactly one snapshot');
@@ -49,25 +54,87 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }
 
-export async function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
-  const submit = (options: Omit<RestoreRequest, 'Snapshots'>) => {
-    const body = {
-      Snapshots: snapshots.map(({ ID }) => ID),
-      ...(flags.as !== undefined && { Name: flags.as }),
-      ...(flags.toStack !== undefined && { Stack: flags.toStack }),
-      ...(flags.volume !== undefined && { Volumes: flags.volume }),
-      ...options,
-    };
-    return fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
-  };
-  const plan = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
-  printPlain(...describeRestorePlan(plan, snapshots), ...plan.Warnings.map((warning) => `Warning: ${warning}.`));
-  if (flags.dryRun) return;
-  if (plan.NeedsConfirmation && !flags.yes) await confirm('Restore?');
+/** Restores all data of a stack to a time. Returns false, and does nothing, if no stack with data has this name. */
+export async function restoreIfStack(
+  daemon: DaemonAddress,
+  stack: string,
+  at: string,
+  flags: RestoreFlags,
+): Promise<boolean> {
+  const records = await recordsOfStack(daemon, stack);
+  if (records.length === 0) return false;
+  if ((flags.as ?? flags.volume ?? flags.output) !== undefined)
+    throw usageError(`${stack} is a stack, but --as, --volume and --output need a volume or a service`);
+  await restoreState(daemon, await chooseStackState(daemon, stack, records, at), flags);
+  return true;
+}
 
-  const { ID = '' } = await submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation });
-  await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target, UndoCommand }) => {
-    printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
-    if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
-  });
+export function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
+  // The time of a copy in the trash is that of its removal.
+  return restoreState(daemon, { steps: [snapshots], warnings: [] }, { ...flags, at: undefined });
+}
+
+/** Shows the plans of all steps, asks once, and then performs them in turn. */
+async function restoreState(
+  daemon: DaemonAddress,
+  { steps, warnings }: StackState,
+  flags: RestoreFlags,
+): Promise<void> {
+  if (flags.at !== undefined) requireRecent(steps.flat(), flags.at);
+  const planned = [];
+  for (const snapshots of steps) {
+    const plan = await submit(daemon, snapshots, flags, {
+      ...(flags.node !== undefined && { Node: flags.node }),
+      DryRun: true,
+    });
+    printPlain(...describeRestorePlan(plan, snapshots), ...plan.Warnings.map((warning) => `Warning: ${warning}.`));
+    planned.push({ snapshots, plan });
+  }
+  for (const warning of warnings) printPlain(`Warning: ${warning}.`);
+  if (flags.dryRun) return;
+  if (planned.some(({ plan }) => plan.NeedsConfirmation) && !flags.yes) await confirm('Restore?');
+
+  for (const { snapshots, plan } of planned) {
+    const { ID = '' } = await submit(daemon, snapshots, flags, {
+      Node: plan.NodeID,
+      Confirmed: plan.NeedsConfirmation,
+    });
+    await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target, UndoCommand }) => {
+      printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
+      if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
+    });
+  }
+}
+
+/** Throws if a snapshot would discard much more than the user has asked for. */
+export function requireRecent(snapshots: readonly BackupSnapshot[], at: string): void {
+  const ageOf = (snapshot: BackupSnapshot) => Date.parse(at) - Date.parse(currentUntil(snapshot));
+  const stale = snapshots.find((snapshot) => ageOf(snapshot) > MAX_STATE_AGE_MS);
+  if (stale === undefined) return;
+  // Printed times have whole seconds, and an earlier time would select the snapshot before.
+  const newestMs = Math.max(...snapshots.map(({ Time }) => Date.parse(Time)));
+  const exact = new Date(Math.ceil(newestMs / 1_000) * 1_000).toISOString();
+  const isReachable = snapshots.every((each) => Date.parse(exact) - Date.parse(currentUntil(each)) <= MAX_STATE_AGE_MS);
+  const advice = isReachable
+    ? `use --at ${formatUtcTime(exact)}`
+    : 'name it with --snapshot, and restore each service on its own';
+  throw usageError(
+    `the best state of ${stale.Volume ?? stale.Service} is ${describeSnapshot(stale)}, which is ${formatMs(ageOf(stale))} older than requested; to accept that, ${advice}`,
+  );
+}
+
+function submit(
+  daemon: DaemonAddress,
+  snapshots: readonly BackupSnapshot[],
+  flags: RestoreFlags,
+  options: Omit<RestoreRequest, 'Snapshots'>,
+) {
+  const body = {
+    Snapshots: snapshots.map(({ ID }) => ID),
+    ...(flags.as !== undefined && { Name: flags.as }),
+    ...(flags.toStack !== undefined && { Stack: flags.toStack }),
+    ...(flags.volume !== undefined && { Volumes: flags.volume }),
+    ...options,
+  };
+  return fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
 }

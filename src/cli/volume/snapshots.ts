@@ -47,14 +47,17 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
     printNote('There are no snapshots. They need the label ruche.volume.snapshots, or "ruche backup repository set".');
 }
 
+/** Returns the snapshots of all nodes, oldest first, and the nodes that have not responded. */
+export function listLocalSnapshots(daemon: DaemonAddress) {
+  return fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS).catch((error: unknown) => {
+    if (error instanceof RucheError && error.code === 'daemon-too-old') return { Snapshots: [], Missing: [] };
+    throw error;
+  });
+}
+
 /** Returns all local snapshots, or those of a volume or a service together with its records. It warns about nodes that have not responded. */
 async function localSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
-  const { Snapshots, Missing } = await fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS).catch(
-    (error: unknown) => {
-      if (error instanceof RucheError && error.code === 'daemon-too-old') return { Snapshots: [], Missing: [] };
-      throw error;
-    },
-  );
+  const { Snapshots, Missing } = await listLocalSnapshots(daemon);
   for (const { Hostname, Reason } of Missing)
     printNote(`Warning: the snapshots on ${Hostname} are not listed: ${Reason}`);
   if (name === undefined) return { matching: Snapshots, records: [], Missing };
@@ -100,19 +103,39 @@ export async function chooseSnapshots(
   );
 }
 
-async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Promise<BackupSnapshot[]> {
-  const { matching, records, Missing } = await localSnapshotsOf(daemon, name);
-  const advice = `ruche volume snapshot ls ${name}`;
-  const silent = records.find((record) => Missing.some(({ NodeID }) => NodeID === record.NodeID));
+/** Throws if a node with one of the volumes has not listed its snapshots. `advice` is the command that lists the others. */
+export function requireAllNodes(
+  records: readonly VolumeRecordInfo[],
+  missing: ReadonlyArray<{ readonly NodeID: string }>,
+  advice: string,
+): void {
+  const silent = records.find((record) => missing.some(({ NodeID }) => NodeID === record.NodeID));
   if (silent !== undefined)
     throw usageError(
       `${silent.Hostname} may have the best snapshot, so wait for it, or choose another by its ID: ${advice}`,
     );
+}
+
+/** Returns the last time at which a snapshot is known to have shown the live data. */
+export function currentUntil({ Time, Local }: BackupSnapshot): string {
+  return Local?.UnchangedUntil ?? Time;
+}
+
+/** Reports whether the local snapshots of one instant are so close to a time that the repository need not be searched. */
+export function isCloseEnough([first]: readonly BackupSnapshot[], at: string): boolean {
+  return first !== undefined && Date.parse(at) - Date.parse(currentUntil(first)) <= CLOSE_ENOUGH_MS;
+}
+
+/** Returns the best snapshots or backups of a volume or a service for a time. Throws `volume-usage` if there are none. */
+export async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Promise<BackupSnapshot[]> {
+  const { matching, records, Missing } = await localSnapshotsOf(daemon, name);
+  const advice = `ruche volume snapshot ls ${name}`;
+  requireAllNodes(records, Missing, advice);
   const live = recordsLiveAt(records, at);
   const isOfLiveData = (snapshot: BackupSnapshot) => !hasOtherData(snapshot, live);
   const local = selectLocalAt(matching.filter(isOfLiveData), live, at, name);
   const unchangedUntil = local[0]?.Local?.UnchangedUntil;
-  if (unchangedUntil !== undefined && Date.parse(at) - Date.parse(unchangedUntil) <= CLOSE_ENOUGH_MS) return local;
+  if (isCloseEnough(local, at)) return local;
 
   const saved = await trySavedSnapshotsOf(daemon, name);
   const earlier = saved.matching.filter((snapshot) => isOfLiveData(snapshot) && isInHistory(snapshot, live, at));
@@ -138,10 +161,7 @@ export function selectLocalAt(
 ): BackupSnapshot[] {
   const earlier = snapshots.filter((snapshot) => isInHistory(snapshot, volumes, at));
   if (earlier.length === 0) return [];
-  const instants = [...Map.groupBy(earlier, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
-  const complete = instants.findLast((taken) =>
-    volumes.every(({ ID }) => taken.some(({ VolumeIDs }) => VolumeIDs?.includes(ID))),
-  );
+  const complete = newestCommonInstant(earlier, volumes);
   if (complete !== undefined) return complete;
   const hasHistory = ({ ID }: Pick<VolumeRecordInfo, 'ID'>) => earlier.some(({ VolumeIDs }) => VolumeIDs?.includes(ID));
   const [newer, older] = [volumes.find((volume) => !hasHistory(volume)), volumes.find(hasHistory)];
@@ -151,6 +171,17 @@ export function selectLocalAt(
     );
   throw usageError(
     `${name} has several replicas, or volumes without a common snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+  );
+}
+
+/** Returns the last snapshots that one node took together of all the volumes. The list must have the oldest first. */
+export function newestCommonInstant(
+  snapshots: readonly BackupSnapshot[],
+  volumes: ReadonlyArray<Pick<VolumeRecordInfo, 'ID'>>,
+): BackupSnapshot[] | undefined {
+  const instants = [...Map.groupBy(snapshots, ({ NodeID, Time }) => `${NodeID} ${Time}`).values()];
+  return instants.findLast((taken) =>
+    volumes.every(({ ID }) => taken.some(({ VolumeIDs }) => VolumeIDs?.includes(ID))),
   );
 }
 

@@ -75,6 +75,11 @@ export function describeRestorePlan(
     const { Name, Exists } = Volumes[at] ?? {};
     return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot, formatTime)}.`;
   });
+  const [oldest] = snapshots
+    .filter((_, at) => Volumes[at]?.Exists)
+    .map(({ Time }) => Time)
+    .sort();
+  if (oldest !== undefined) volumes.push(`This discards the writes since ${formatTime(oldest)}.`);
   return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
 }
 

@@ -148,7 +148,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await see('+ environment.VERSION: 2');
     await page.keyboard.press('Escape');
     await button('Roll back to revision 1').click();
-    await see('ruche stack rollback shop 1');
+    await see('ruche rollback shop 1');
     await submitDialog();
     await see('Revision 5 was deployed.');
     expect(await inside('echo $VERSION')).toBe('1');

@@ -20,15 +20,15 @@ describe('a stack with x-ruche', requiresBtrfs, () => {
   const { ruche, tryRuche } = commandsOn(() => swarm.socketOf('node1'));
   const status = async () => (await tryRuche('status')).stdout;
 
-  function write(app: object, db: object, protection?: object): void {
-    const service = (volume: string, deploy: object) => ({
+  function write(app: object, db: object, protection?: object, appScript = COUNT): void {
+    const service = (volume: string, deploy: object, script = COUNT) => ({
       image: 'busybox',
-      command: ['sh', '-c', COUNT],
+      command: ['sh', '-c', script],
       stop_signal: 'SIGKILL',
       volumes: [`${volume}:/data`],
       deploy: { ...deploy, update_config: { monitor: SHORT_WAITS.monitor } },
     });
-    const services = { app: service('files', app), db: service('rows', db) };
+    const services = { app: service('files', app, appScript), db: service('rows', db) };
     writeFileSync(
       file,
       JSON.stringify({ name: 'shop', 'x-ruche': protection, services, volumes: { files: {}, rows: {} } }),
@@ -99,5 +99,41 @@ describe('a stack with x-ruche', requiresBtrfs, () => {
       .toMatch(/shop_app.1 +(node[13]) +running.*shop_db.1 +\1 +running/s);
     for (const service of ['shop_app', 'shop_db']) await expectNoLostWrite(service);
     expect(await deploy()).toContain('The stack shop is unchanged');
+  });
+
+  const SERVICES = ['shop_app', 'shop_db'];
+  const readNotes = () => Promise.all(SERVICES.map((service) => ruche(`exec ${service} cat /data/note`)));
+  async function writeNotes(text: string): Promise<void> {
+    for (const service of SERVICES) await ruche(`exec ${service} sh -c`, [`echo ${text} > /data/note`]);
+  }
+
+  test('one command returns both services to the same instant', async () => {
+    await writeNotes('good');
+    // The snapshot of one service includes its group.
+    await ruche('volume snapshot create shop_db');
+    const at = new Date().toISOString();
+    await writeNotes('mistake');
+    const unconfirmed = await tryRuche(`-p shop restore --at ${at}`);
+    expect(unconfirmed).toMatchObject({ status: 1, stdout: expect.stringContaining('This discards the writes since') });
+    expect(await readNotes()).toEqual(['mistake', 'mistake']);
+
+    expect(await ruche(`-p shop restore --at ${at} --yes`)).toContain('Restored volumes shop_files, shop_rows');
+    expect(await readNotes()).toEqual(['good', 'good']);
+  });
+
+  test('a failed release names the one command that restores all data', async () => {
+    await writeNotes('before');
+    write({}, {}, { standby: '2s' }, 'echo damaged > /data/note; exit 1');
+    const { status, stdout, stderr } = await tryRuche(`deploy --yes --pull never -f ${file}`);
+    expect(status).toBe(1);
+    await ruche('exec shop_db sh -c', ['echo damaged > /data/note']);
+    const commands = Array.from(
+      (stdout + stderr).split('Deploying')[1]?.matchAll(/"ruche ((?:rollback|volume restore) [^"]+)"/g) ?? [],
+      (match) => match[1],
+    );
+    expect(commands).toEqual([expect.stringMatching(/^rollback shop \d+ --data$/)]);
+
+    await ruche(`${commands[0]} --yes`);
+    expect(await readNotes()).toEqual(['before', 'before']);
   });
 });

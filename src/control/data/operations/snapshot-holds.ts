@@ -42,7 +42,7 @@ function needsOfOperation(operation: VolumeOperation): Need[] {
 
 /**
  * Returns the snapshots that a stack needs. The pre-release snapshots of a whole release are kept until the stack runs
- * a good revision again, because `ruche stack rollback --data` restores them after a failure. Those of single services
+ * a good revision again, because `ruche rollback --data` restores them after a failure. Those of single services
  * are needed only while their deployment is in progress.
  */
 function needsOfStack({ ID, History, Deployment }: StoredStack): Need[] {

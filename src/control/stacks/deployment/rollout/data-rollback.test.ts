@@ -153,7 +153,7 @@ test('the plans say that a group has too many volumes for a rollback of its data
     service('db', image, { container: { Mounts }, Labels: { 'ruche.volume.snapshots': '1h' } });
   const world = new DataWorld([large('db:1')]);
   const notes = world.start([large('db:2')]).notes.map(({ message }) => message);
-  expect(notes).toContainEqual(expect.stringContaining('too large for "ruche stack rollback --data"'));
+  expect(notes).toContainEqual(expect.stringContaining('too large for "ruche rollback --data"'));
   expect(notes).toContainEqual(expect.stringContaining('not rolled back automatically, because it has more than 32'));
   world.finish();
   const [snapshot = expect.unreachable()] = dataRollbackTarget(world.stack, undefined).snapshots;

@@ -21,7 +21,7 @@ import { isDirty, isLive, slotKeyOf } from '../../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { holdCreation, holdReduction, holdStatus } from '../../../volumes/holds/index.ts';
 import { findOperation } from '../../../volumes/records/index.ts';
-import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { stopDeployment, withNote } from './fail-deployment.ts';
 import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { activeProgress, withDeployment, withPause } from './progress.ts';
@@ -94,14 +94,15 @@ function awaitRestore(stack: StoredStack, { OperationID = '', ...data }: DataRol
   // In the phase `starting`, the data is in place. The rollout decides whether the services work with it.
   if (Phase !== 'starting' && Phase !== 'complete')
     return withPause(stack, problem === undefined ? `restoring ${volumes}` : `restoring ${volumes}: ${problem}`);
-  const noted = withNote(stack, describeRestore(operation));
+  const noted = withNote(stack, describeRestore(operation, latestRecord(stack).Origin === 'rollback'));
   return withDeployment(noted, { Data: { ...data, Remaining: data.Remaining.slice(1) } });
 }
 
-function describeRestore(operation: VolumeOperation): string {
+/** After an automatic rollback, the replaced data is that of a failed release, so no command leads back to it. */
+function describeRestore(operation: VolumeOperation, isManual: boolean): string {
   const copies = oldCopiesOf(operation);
   const kept = copies.filter(({ IsTrashed }) => !IsTrashed).map(({ Name }) => Name);
-  const undo = undoCommandOf(operation);
+  const undo = isManual ? undoCommandOf(operation) : undefined;
   const sentences = [`The data of ${describeVolumes(volumesOfOperation(operation))} is back as before the release.`];
   if (kept.length > 0) sentences.push(`The replaced data stays in ${describeVolumes(kept)} until you remove it.`);
   else if (copies.length > 0) sentences.push('The replaced data stays in the trash for seven days.');

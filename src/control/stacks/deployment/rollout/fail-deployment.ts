@@ -4,12 +4,14 @@ import {
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
+  describeVolumes,
   desiredReplicas,
   isJob,
   isScheduled,
   type PreReleaseSnapshot,
   type RevisionContent,
   type StoredStack,
+  volumesOfSnapshot,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
@@ -81,17 +83,41 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   );
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
-  if (Data === undefined) return withDeployment(noted, { Rollback, ProgressAt: now });
-  const limit = `The rollback does not undo what ${formatList(Data.Services)} changed in other services, such as a database.`;
-  return withDeployment(withNote(noted, limit), { Rollback, Data, ProgressAt: now });
+  const advised = describeRemainingData(stack, Data, Rollback.length > 0).reduce(withNote, noted);
+  return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
+}
+
+/**
+ * Says which data an automatic rollback leaves as the failed release has left it. Only a person can decide to restore
+ * that, because unchanged services may have written to it too.
+ */
+function describeRemainingData(stack: StoredStack, restore: DataRollback | undefined, hasChanges: boolean): string[] {
+  const restored = new Set(restore?.Remaining.flatMap(volumesOfSnapshot));
+  const { Snapshots = [] } = latestRecord(stack);
+  const isLeft = Snapshots.flatMap(volumesOfSnapshot).some((volume) => !restored.has(volume));
+  const command = hasChanges && isLeft ? describeDataRollback(stack) : undefined;
+  if (command !== undefined) return [command];
+  if (restore === undefined) return [];
+  return [
+    `The rollback does not undo what ${formatList(restore.Services)} changed in other services, such as a database.`,
+  ];
+}
+
+/** Names the one command that returns all volumes with snapshots to the start of the release, if that is possible. */
+function describeDataRollback(stack: StoredStack): string | undefined {
+  const { RollbackTo, Snapshots = [] } = latestRecord(stack);
+  const taken = Snapshots.filter((snapshot) => snapshot.State === 'taken');
+  if (taken.length === 0 || taken.length < Snapshots.length) return undefined;
+  const volumes = describeVolumes(taken.flatMap(volumesOfSnapshot));
+  const command = `ruche rollback ${stack.Spec.Name} ${RollbackTo} --data`;
+  return `If the release has damaged data, run "${command}". That discards all writes to ${volumes} since the release started.`;
 }
 
 /** Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. */
 export function describeManualRollback(stack: StoredStack): string {
-  const { RollbackTo, Snapshots } = latestRecord(stack);
-  const advice = `Deploy a fix, or roll back anyway with "ruche stack rollback ${stack.Spec.Name} ${RollbackTo}".`;
-  const hasSnapshots = Snapshots?.every((snapshot) => snapshot.State === 'taken');
-  return hasSnapshots ? `${advice} Add --data to discard the writes since the start of the release.` : advice;
+  const advice = `Deploy a fix, or roll back anyway with "ruche rollback ${stack.Spec.Name} ${latestRecord(stack).RollbackTo}".`;
+  const withData = describeDataRollback(stack);
+  return withData === undefined ? advice : `${advice} ${withData}`;
 }
 
 /** Warns, in the plan, of the services that would not be rolled back automatically if the release failed. */

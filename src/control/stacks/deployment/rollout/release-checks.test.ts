@@ -223,7 +223,7 @@ describe('a release that has replaced the old task, and responds with errors', (
     expect(world.deploy([web('bad:1', STOP_FIRST)])).toMatchObject({
       Number: 3,
       RollbackTo: 1,
-      Notes: [expect.stringContaining('"ruche stack rollback shop 1"')],
+      Notes: [expect.stringContaining('"ruche rollback shop 1"')],
     });
   });
 

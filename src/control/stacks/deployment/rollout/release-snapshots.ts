@@ -76,10 +76,10 @@ function haveCommonWriter(a: VolumeRecord, b: VolumeRecord): boolean {
 export function describeSnapshot(snapshot: ReleaseSnapshot): string {
   const volumes = describeVolumes(volumesOfSnapshot(snapshot));
   if (snapshot.State === 'unusable')
-    return `There is no snapshot of ${volumes} for "ruche stack rollback --data": ${snapshot.Reason}.`;
+    return `There is no snapshot of ${volumes} for "ruche rollback --data": ${snapshot.Reason}.`;
   if (snapshot.Volumes.length > MAX_OPERATION_VOLUMES)
-    return `A snapshot of ${volumes} is taken first. It is too large for "ruche stack rollback --data", which restores at most ${MAX_OPERATION_VOLUMES} volumes of a group.`;
-  return `A snapshot of ${volumes} is taken first, for "ruche stack rollback --data".`;
+    return `A snapshot of ${volumes} is taken first. It is too large for "ruche rollback --data", which restores at most ${MAX_OPERATION_VOLUMES} volumes of a group.`;
+  return `A snapshot of ${volumes} is taken first, for "ruche rollback --data".`;
 }
 
 /** Returns a snapshot that must be taken before the release writes any service. */

@@ -252,7 +252,7 @@ describe('a failure', () => {
   test('does not return a database to an older image once the new one has run', () => {
     const world = deployedShop();
     const record = world.deploy(shop({ db: 'db:2', migrate: 'job:bad' }));
-    expect(record).toMatchObject({ State: 'failed', Notes: [expect.stringContaining('ruche stack rollback shop 1')] });
+    expect(record).toMatchObject({ State: 'failed', Notes: [expect.stringContaining('ruche rollback shop 1')] });
     expect(world.images.db).toBe('db:2');
     // The next failure must not do what this one refused.
     expect([world.deploy(shop({ db: 'db:2', migrate: 'job:bad' })).State, world.images.db]).toEqual(['failed', 'db:2']);

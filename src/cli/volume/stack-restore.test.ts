@@ -1,0 +1,73 @@
+import { expect, test } from 'vitest';
+import type { VolumeRecordInfo } from '../../contract/index.ts';
+import type { BackupSnapshot } from '../../model/index.ts';
+import { requireRecent } from './restore.ts';
+import { describeState, findGroupInstant, mergeSteps } from './stack-restore.ts';
+
+const time = (clock: string) => `2030-01-31T${clock}:00.000Z`;
+const record = (Name: string, service: string): VolumeRecordInfo => ({
+  ...{ ID: Name, Name, NodeID: 'node1', Hostname: 'node1', Stack: 'shop', Replicas: [`${service}.1`] },
+  ...{ CreatedAt: time('00:00'), Generation: 1, IsRequired: true },
+});
+const [files, rows, cache] = [record('files', 'app'), record('rows', 'db'), record('cache', 'redis')];
+
+const backup = (Volume: string, Service: string, clock: string): BackupSnapshot => ({
+  ...{ ID: `${Volume}@${clock}`, Time: time(clock), Volume, VolumeIDs: [Volume], Path: `/${Volume}.tar`, Service },
+  ...{ Kind: 'files', ClusterID: 'cluster', NodeID: 'node1', Hostname: 'node1', Slot: 1, SizeBytes: 1 },
+});
+
+function local(volume: string, clock: string, unchangedUntil = clock): BackupSnapshot {
+  const Local = { Reason: 'scheduled', Generation: 1, UnchangedUntil: time(unchangedUntil) };
+  return { ...backup(volume, '', clock), Local } as BackupSnapshot;
+}
+
+const idsOf = (snapshots: readonly BackupSnapshot[] = []) => snapshots.map(({ ID }) => ID);
+
+test('finds the newest instant that all volumes with snapshots share', () => {
+  const snapshots = ['10:00', '10:05', '10:15'].flatMap((clock) => [local('files', clock), local('rows', clock)]);
+  snapshots.splice(4, 0, local('rows', '10:08'), local('other', '10:09'));
+  expect(idsOf(findGroupInstant(snapshots, [files, rows, cache], time('10:10')))).toEqual([
+    'files@10:05',
+    'rows@10:05',
+  ]);
+  expect(findGroupInstant(snapshots, [files, rows], time('09:00'))).toBeUndefined();
+  expect(
+    findGroupInstant([local('files', '10:00'), local('rows', '10:01')], [files, rows], time('10:10')),
+  ).toBeUndefined();
+});
+
+test('restores a shared volume once, from its newest snapshot', () => {
+  const steps = mergeSteps([
+    [backup('files', 'app', '10:00')],
+    [backup('files', 'worker', '10:02')],
+    [local('rows', '10:05')],
+  ]);
+  expect(steps.map(idsOf)).toEqual([['files@10:02'], ['rows@10:05']]);
+});
+
+test('names the services that are left out', () => {
+  const { warnings } = describeState(
+    [[local('files', '10:00'), local('rows', '10:00')]],
+    [files, rows, cache],
+    new Map(),
+  );
+  expect(warnings).toEqual([expect.stringMatching(/^redis keeps its current data in cache; .*ruche restore redis/)]);
+});
+
+test('says how far apart the snapshots are, unless the older volume was idle', () => {
+  const warningsFor = (older: BackupSnapshot) =>
+    describeState([[older], [local('rows', '10:05')]], [files, rows], new Map()).warnings.join();
+  expect(warningsFor(local('files', '10:00', '10:02'))).toMatch(/are 3 ?m.* apart, from .*10:02:00Z to .*10:05:00Z/);
+  expect(warningsFor(local('files', '10:00', '10:06'))).not.toContain('apart');
+});
+
+test('refuses a state that is much older than requested, and says how to accept it', () => {
+  expect(() => requireRecent([backup('rows', 'db', '10:00')], time('11:00'))).not.toThrow();
+  expect(() => requireRecent([local('rows', '01:00', '11:50')], time('12:00'))).not.toThrow();
+  const nightly = [
+    backup('files', 'app', '01:00'),
+    { ...backup('rows', 'db', '01:02'), Time: '2030-01-31T01:02:03.400Z' },
+  ];
+  expect(() => requireRecent(nightly, time('12:00'))).toThrow('use --at 2030-01-31T01:02:04Z');
+  expect(() => requireRecent([...nightly, local('cache', '11:55')], time('12:00'))).toThrow('name it with --snapshot');
+});
