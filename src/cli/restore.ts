@@ -6,7 +6,7 @@ import { lastStatesOf, type StackRestorePlan, type TrashedStackInfo, v1 } from '
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { collect, parseTime } from './options.ts';
 import { formatUtcTime, printNote, printPlain } from './output.ts';
-import { requireStack } from './project.ts';
+import { requireStack, selectedStack } from './project.ts';
 import { confirm } from './prompt.ts';
 import { planAndApply } from './stack/submit.ts';
 import { usageError } from './volume/errors.ts';
@@ -63,7 +63,9 @@ async function restoreByName(
         : 'choose a time, as in "ruche restore --at 10m", or undo a removal with --from-trash',
     );
   }
-  const stack = await requireStack(typed, 'a stack, a service or a volume');
+  // A short name from the project must never reach another stack that happens to have that name.
+  const meansStack = fullName === typed || typed === (await selectedStack(undefined));
+  const stack = await requireStack(meansStack ? typed : fullName, 'a stack, a service or a volume');
   const daemon = await resolveDaemon(flags);
   if (flags.fromTrash || flags.at === undefined) return await restoreFromTrash(daemon, stack, fullName ?? stack, flags);
   if (await restoreIfStack(daemon, stack, flags.at, flags)) return;

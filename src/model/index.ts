@@ -830,6 +830,7 @@ export { effectiveTaskSpec } from './stack/preview-task.ts';
 export {
   canBackUp,
   declinesGroup,
+  describeLostProtection,
   describeProtectionGaps,
   findGroupObstacles,
   type ProtectionKey,

@@ -1,6 +1,6 @@
 // The data that `x-ruche` protects must be on one node. The command moves it there itself, with the user's permissions.
 import { clientError, type DaemonAddress, formatAddress } from '../../client/index.ts';
-import type { Plan } from '../../contract/index.ts';
+import { type Plan, planObstacle } from '../../contract/index.ts';
 import { printNote } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { moveReplica } from '../volume/move.ts';
@@ -19,7 +19,8 @@ export async function planAfterMoves(
   let plan = await makePlan();
   const { DataMoves } = plan;
   if (DataMoves === undefined) throw clientError('daemon-too-old', { address: formatAddress(daemon) });
-  if (DataMoves.length === 0) return plan;
+  // No service should stop for a deployment that would then be refused.
+  if (DataMoves.length === 0 || planObstacle(plan) !== undefined) return plan;
   printNote('To be protected as of one instant, the data must first be on one node:');
   for (const { Service, From, To } of DataMoves)
     printNote(`  ${Service} moves from ${From} to ${To} with its volumes. It stops briefly, and loses no write.`);

@@ -10,10 +10,7 @@ import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
 import { chooseSnapshots, currentUntil, listSnapshots, type SnapshotChoice } from './snapshots.ts';
-import { chooseStackState, recordsOfStack, type StackState } from './stack-restore.ts';
-
-/** `--at` does not choose a state that is older than the requested time by more than this. */
-const MAX_STATE_AGE_MS = 3_600_000;
+import { chooseStackState, findStackData, MAX_STATE_AGE_MS, type StackState } from './stack-restore.ts';
 
 interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly toStack?: string;
@@ -61,11 +58,11 @@ export async function restoreIfStack(
   at: string,
   flags: RestoreFlags,
 ): Promise<boolean> {
-  const records = await recordsOfStack(daemon, stack);
-  if (records.length === 0) return false;
+  const data = await findStackData(daemon, stack);
+  if (data === undefined) return false;
   if ((flags.as ?? flags.volume ?? flags.output) !== undefined)
     throw usageError(`${stack} is a stack, but --as, --volume and --output need a volume or a service`);
-  await restoreState(daemon, await chooseStackState(daemon, stack, records, at), flags);
+  await restoreState(daemon, await chooseStackState(daemon, data, at), flags);
   return true;
 }
 

@@ -122,7 +122,7 @@ export function currentUntil({ Time, Local }: BackupSnapshot): string {
 }
 
 /** Reports whether the local snapshots of one instant are so close to a time that the repository need not be searched. */
-export function isCloseEnough([first]: readonly BackupSnapshot[], at: string): boolean {
+function isCloseEnough([first]: readonly BackupSnapshot[], at: string): boolean {
   return first !== undefined && Date.parse(at) - Date.parse(currentUntil(first)) <= CLOSE_ENOUGH_MS;
 }
 

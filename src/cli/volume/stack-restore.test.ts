@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
+import { serveJson } from '../../../test/support/json-server.ts';
 import type { VolumeRecordInfo } from '../../contract/index.ts';
-import type { BackupSnapshot } from '../../model/index.ts';
+import { type BackupSnapshot, STACK_LABEL } from '../../model/index.ts';
 import { requireRecent } from './restore.ts';
-import { describeState, findGroupInstant, mergeSteps } from './stack-restore.ts';
+import { describeState, findGroupInstant, findStackData, mergeSteps } from './stack-restore.ts';
 
 const time = (clock: string) => `2030-01-31T${clock}:00.000Z`;
 const record = (Name: string, service: string): VolumeRecordInfo => ({
@@ -70,4 +71,14 @@ test('refuses a state that is much older than requested, and says how to accept 
   ];
   expect(() => requireRecent(nightly, time('12:00'))).toThrow('use --at 2030-01-31T01:02:04Z');
   expect(() => requireRecent([...nightly, local('cache', '11:55')], time('12:00'))).toThrow('name it with --snapshot');
+});
+
+test("a stack's data includes its external volumes, and not those of other stacks", async () => {
+  const serviceOf = (Name: string, stack: string) => ({ Spec: { Name, Labels: { [STACK_LABEL]: stack } } });
+  const services = [serviceOf('app', 'shop'), serviceOf('db', 'shop'), serviceOf('redis', 'blog')];
+  const { Stack: _stack, ...external } = rows;
+  const shared = { ...files, Replicas: ['app.1', 'redis.1'] };
+  const daemon = await serveJson(({ url }) => (url === '/services' ? services : [shared, external, cache]));
+  expect(await findStackData(daemon, 'shop')).toEqual({ stack: 'shop', records: [shared, external], shared: [shared] });
+  expect(await findStackData(daemon, 'db')).toBeUndefined();
 });

@@ -2,18 +2,11 @@
 import { formatList, formatMs, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { type BackupSnapshot, isInHistory } from '../../model/index.ts';
+import { type BackupSnapshot, isInHistory, type Service, STACK_LABEL } from '../../model/index.ts';
 import { formatUtcTime } from '../output.ts';
 import { usageError } from './errors.ts';
 import { hasOtherData, recordsLiveAt } from './live-records.ts';
-import {
-  chooseByTime,
-  currentUntil,
-  isCloseEnough,
-  listLocalSnapshots,
-  newestCommonInstant,
-  requireAllNodes,
-} from './snapshots.ts';
+import { chooseByTime, currentUntil, listLocalSnapshots, newestCommonInstant, requireAllNodes } from './snapshots.ts';
 
 export interface StackState {
   /** Each list of snapshots is restored in one operation. */
@@ -22,10 +15,28 @@ export interface StackState {
   readonly warnings: readonly string[];
 }
 
-/** Returns the records of the data that the services of a stack write to. It is empty for a name that is no stack. */
-export async function recordsOfStack(daemon: DaemonAddress, stack: string): Promise<VolumeRecordInfo[]> {
-  const records = await fetchApi(daemon, v1('GET /volume-records'));
-  return records.filter(({ Stack, Replicas }) => Stack === stack && Replicas.length > 0);
+/** `--at` does not choose a state that is older than the requested time by more than this. */
+export const MAX_STATE_AGE_MS = 3_600_000;
+
+/** The data that the services of a stack write to. An external volume counts too, although its record names no stack. */
+export interface StackData {
+  readonly stack: string;
+  readonly records: readonly VolumeRecordInfo[];
+  /** The records to which services of other stacks write too. */
+  readonly shared: readonly VolumeRecordInfo[];
+}
+
+/** Returns `undefined` if no stack with data has this name. */
+export async function findStackData(daemon: DaemonAddress, stack: string): Promise<StackData | undefined> {
+  const services = await fetchApi<Service[]>(daemon, '/services');
+  const names = new Set(
+    services.filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === stack).map(({ Spec }) => Spec.Name),
+  );
+  if (names.size === 0) return undefined;
+  const all = await fetchApi(daemon, v1('GET /volume-records'));
+  const records = all.filter((record) => usersOf(record).some((name) => names.has(name)));
+  const shared = records.filter((record) => usersOf(record).some((name) => !names.has(name)));
+  return records.length === 0 ? undefined : { stack, records, shared };
 }
 
 /**
@@ -36,18 +47,25 @@ export async function recordsOfStack(daemon: DaemonAddress, stack: string): Prom
  */
 export async function chooseStackState(
   daemon: DaemonAddress,
-  stack: string,
-  records: readonly VolumeRecordInfo[],
+  { stack, records, shared }: StackData,
   at: string,
 ): Promise<StackState> {
   const { Snapshots, Missing } = await listLocalSnapshots(daemon);
   requireAllNodes(records, Missing, 'ruche volume snapshot ls');
-  const instant = findGroupInstant(Snapshots, records, at);
-  if (instant !== undefined && isCloseEnough(instant, at)) return describeState([instant], records, new Map());
+  // A service could not work with data from two times, so one that shares a volume with another stack is left out as a whole.
+  const obstacles = new Map<string, string>(
+    shared.flatMap((record) =>
+      usersOf(record).map((service) => [service, `another stack writes to ${record.Name} too`] as const),
+    ),
+  );
+  const own = records.filter((record) => !usersOf(record).some((service) => obstacles.has(service)));
+  const instant = findGroupInstant(Snapshots, own, at);
+  const isRecent = (snapshot: BackupSnapshot) =>
+    Date.parse(at) - Date.parse(currentUntil(snapshot)) <= MAX_STATE_AGE_MS;
+  if (instant?.every(isRecent)) return describeState([instant], records, obstacles);
 
   const chosen: BackupSnapshot[][] = [];
-  const obstacles = new Map<string, string>();
-  for (const service of new Set(records.flatMap(usersOf))) {
+  for (const service of new Set(own.flatMap(usersOf))) {
     try {
       chosen.push(await chooseByTime(daemon, service, at));
     } catch (error) {

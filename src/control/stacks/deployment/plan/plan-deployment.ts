@@ -7,6 +7,7 @@ import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effect
 import { emptiedVariables } from './emptied-variables.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { emptyRevision, type ProposedRevision, proposeRollback, withFindings } from './proposed-revision.ts';
+import { describeLostProtections } from './protection.ts';
 import { rollbackTarget } from './rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
 import { decideSubmission, type Submission } from './submit.ts';
@@ -110,7 +111,7 @@ function describeData(view: View, proposed: ProposedRevision, { changes }: Submi
     ...findingsAbout('note', stack, { data: describePlannedData(proposed.view, changes) }),
     ...findingsAbout('question', stack, {
       'data-left-behind': dataLeftBehind(view, stack, changes),
-      'data-at-risk': dataAtRisk(proposed.view, stack, changes),
+      'data-at-risk': [...dataAtRisk(proposed.view, stack, changes), ...describeLostProtections(changes)],
       'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
     }),
   ];

@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { stackOf } from '../../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../../test/support/control/operation-world.ts';
 import { stackRequestOf } from '../../../../compose/index.ts';
-import { protectionLabels } from '../../../../model/index.ts';
+import { protectionLabels, type StackRequest } from '../../../../model/index.ts';
 import { runToCompletion } from '../../../runtime/steps.ts';
 import { acceptStackRequest } from './accept-request.ts';
 import { unrestrictedCaller } from './inputs.ts';
@@ -24,10 +24,10 @@ function requestOf(services: object, protection?: object) {
   return stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
 }
 
-function plan(services: object, protection?: object) {
-  const sent = requestOf(services, protection);
+function plan(services: object, protection?: object, fields: StackRequest = {}) {
+  const sent = { ...requestOf(services, protection), ...fields };
   const accepted = runToCompletion(acceptStackRequest('shop', sent));
-  const { proposed } = planDeployment(
+  const { proposed, findings } = planDeployment(
     world.view,
     { kind: 'deploy', accepted, sent },
     { ...world.context, caller: unrestrictedCaller('alice') },
@@ -46,6 +46,7 @@ function plan(services: object, protection?: object) {
     groups: byKey((labels) => labels['ruche.placement.with']),
     warnings: messagesOf('warning'),
     notes: messagesOf('note').join('\n'),
+    questions: findings.filter(({ severity }) => severity === 'question').map(({ message }) => message),
     moves: proposed.dataMoves,
   };
 }
@@ -113,6 +114,25 @@ test('a placement that excludes the others keeps a service apart, with its own s
   expect(warnings).toEqual([
     expect.stringMatching(/one instant, but shop_app is not kept with shop_db .*its own placement/),
   ]);
+});
+
+test('warns if no service can be protected', () => {
+  const { warnings } = plan({ db: service(['/srv/db:/data']) }, { standby: '10s' });
+  expect(warnings).toContainEqual(expect.stringMatching(/^x-ruche gives shop_db no standby.* a host path at \/data/));
+});
+
+test('asks before a protection ends, unless the label is off', () => {
+  const { Services = [], ...rest } = requestOf({ db }, { backup: '@daily' });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+  expect(plan({ db }, { backup: '@daily' }).questions).toEqual([]);
+  expect(plan({ db }).questions).toEqual(['shop_db: its data will no longer have this protection: scheduled backups']);
+  expect(plan({ db: labeled(['data:/data'], { 'ruche.backup.schedule': 'off' }) }).questions).toEqual([]);
+});
+
+test('a partial deployment considers the services that it leaves out', () => {
+  const { Services = [], ...rest } = requestOf({ app, worker: service(['files:/files', '/srv/a:/a']) });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+  expect(plan({ app }, ALL, { Partial: true, Unselected: ['shop_worker'] }).labels.app).toBe('- - @daily');
 });
 
 test('services with the same constraints form a group', () => {

@@ -3,6 +3,7 @@ import { compareText } from '../../../../base/index.ts';
 import {
   canBackUp,
   declinesGroup,
+  describeLostProtection,
   describeProtectionGaps,
   findGroupObstacles,
   hasSnapshots,
@@ -16,7 +17,8 @@ import {
   type ServiceSpec,
   type StackProtection,
 } from '../../../../model/index.ts';
-import { finding, warning } from '../../../runtime/write-context.ts';
+import { type Finding, finding, warning } from '../../../runtime/write-context.ts';
+import type { ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { constraintsOf, GroupBuilder } from './group-builder.ts';
 import { type DataMove, type ProposedRevision, withFindings } from './proposed-revision.ts';
@@ -29,9 +31,14 @@ const isSet = (value: string | undefined): value is string => Boolean(value) && 
 export function withProtectionLabels(
   proposed: ProposedRevision,
   protection: StackProtection | undefined,
+  isPartial: boolean,
 ): ProposedRevision {
   if (protection === undefined) return proposed;
-  const obstacles = findGroupObstacles(specsOf(proposed));
+  // A partial deployment must give its services the same labels as a complete one.
+  const selected = new Set(specsOf(proposed).map(nameOfSpec));
+  const live = isPartial ? [...servicesOfStack(proposed.view, proposed.stack).values()] : [];
+  const others = live.map(({ Spec }) => Spec).filter((spec) => !selected.has(nameOfSpec(spec)));
+  const obstacles = findGroupObstacles([...specsOf(proposed), ...others]);
   const Services = proposed.content.Services.map((service) => {
     const { Spec } = service;
     const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);
@@ -43,7 +50,30 @@ export function withProtectionLabels(
     const added = Object.fromEntries(values.filter(([, value]) => isSet(value)));
     return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
   });
-  return { ...proposed, content: { ...proposed.content, Services } };
+  const labeled = { ...proposed, content: { ...proposed.content, Services } };
+  const asksForGroup = isSet(protection.Standby) || isSet(protection.Snapshots);
+  // Otherwise, `withProtectionWarnings` names the services that lack what the others have.
+  const hasNoMember = asksForGroup && ![...specsOf(labeled), ...others].some(hasSnapshots);
+  return hasNoMember ? withFindings(labeled, warnAboutObstacles(obstacles)) : labeled;
+}
+
+function warnAboutObstacles(obstacles: ReadonlyMap<ServiceSpec, string>): Finding[] {
+  return [...obstacles]
+    .filter(([spec]) => potentialDataMounts(spec).length > 0 && !declinesGroup(spec) && !rebuildsVolumes(spec))
+    .map(([spec, obstacle]) =>
+      warning(
+        'half-protected',
+        nameOfSpec(spec),
+        `x-ruche gives ${spec.Name} no standby and no snapshots, because it ${obstacle}`,
+      ),
+    );
+}
+
+/** Lists the services whose protection ends, as when a file has lost its `x-ruche`, or a rollback returns to the time before it. */
+export function describeLostProtections(changes: readonly ServiceChange[]): string[] {
+  return changes.flatMap(
+    ({ live, desired }) => (live && desired && describeLostProtection(live.Spec, desired.Spec)) ?? [],
+  );
 }
 
 /** Returns the need of the protected services for one node, without which their snapshots would not show one instant. */

@@ -32,7 +32,10 @@ export interface PlanStep {
  */
 export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
-  { name: 'apply-protection', run: (proposed, { sent }) => withProtectionLabels(proposed, sent.Protection) },
+  {
+    name: 'apply-protection',
+    run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted.isPartial),
+  },
   { name: 'resolve-names', run: resolveNames },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
   { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
