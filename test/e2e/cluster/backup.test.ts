@@ -39,7 +39,7 @@ test('restores a swarm from a backup on a new host, and its workers reconnect', 
   const container = await running();
   await manager.stop();
   const address = ['--advertise-addr', manager.address, '--listen-addr', manager.address];
-  const restore = ['restore', file, '--state', join(directory, 'state'), ...address, ...key];
+  const restore = ['cluster', 'restore', '--offline', file, '--state', join(directory, 'state'), ...address, ...key];
   expect(await ruche(...restore)).toMatchObject({ status: 0, stderr: expect.stringContaining('did not encrypt') });
   expect((await ruche(...restore)).stderr).toContain('already part of a swarm');
   restored = await Daemon.start({ engine: 'embedded', directory, configuration: { hostname: 'node9' } });

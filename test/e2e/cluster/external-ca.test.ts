@@ -214,7 +214,7 @@ test('restores a backup that has no CA key', async () => {
   await manager.stop();
   const state = join(manager.directory, 'state');
   await rm(join(state, 'swarm'), { recursive: true });
-  await ruche('restore', path('backup'), '--state', state, ...manager.addressFlags);
+  await ruche('cluster', 'restore', '--offline', path('backup'), '--state', state, ...manager.addressFlags);
   await manager.launch();
   await expect.poll(async () => (await statuses()).match(/Ready\/Ready/g)?.length, POLL).toBe(2);
   await expect.poll(() => workerInfo('LocalNodeState'), POLL).toBe('active');

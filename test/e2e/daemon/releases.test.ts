@@ -65,7 +65,7 @@ describe.each(releases)('an upgrade from version %s', (release) => {
 
   test('restores its backup', async () => {
     const { shell } = await startAfter(
-      `echo "$PASSWORD" | ruche restore ${fixture}/swarm.backup --passphrase-file - --state "$PWD/state" --advertise-addr 127.0.0.1`,
+      `echo "$PASSWORD" | ruche cluster restore --offline ${fixture}/swarm.backup --passphrase-file - --state "$PWD/state" --advertise-addr 127.0.0.1`,
     );
     expect(await shell('docker network inspect backend --format {{.Attachable}}')).toBe('true');
   });

@@ -93,7 +93,7 @@ test('a release that breaks the page of its visitors fails, and the command that
   const { status, output } = await withVisitors(['/cgi-bin/page', '/cgi-bin/bug'], { VERSION: 2, PAGE: 500 });
   expect(output).toContain("failed: shop_web: most of the visitors' requests for shop.test/ fail");
   expect([status, await visit('/cgi-bin/page')]).toEqual([1, 500]);
-  const [, command] = /"ruche (stack rollback [^"]+)"/.exec(output) ?? [];
+  const [, command] = /"ruche (rollback [^"]+)"/.exec(output) ?? [];
   expect(await cluster.ruche(`${command} --yes`)).toMatchObject({ status: 0 });
   expect(await visit('/cgi-bin/page')).toBe(200);
 });

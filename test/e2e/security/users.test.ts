@@ -202,7 +202,9 @@ test('a restored cluster accepts earlier certificates and passwords, and single 
   await swarm?.down();
   swarm = undefined;
   const addresses = '--advertise-addr 127.0.0.1 --listen-addr 127.0.0.1';
-  await ok(`${RUCHE} restore swarm.backup --state $PWD/restored/state ${addresses} --passphrase-file password`);
+  await ok(
+    `${RUCHE} cluster restore --offline swarm.backup --state $PWD/restored/state ${addresses} --passphrase-file password`,
+  );
   const daemon = await Daemon.start({ engine: 'embedded', directory: join(directory, 'restored') });
   onTestFinished(() => daemon.dispose());
   socket = daemon.socket;

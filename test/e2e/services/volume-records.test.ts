@@ -291,7 +291,7 @@ describe('in a cluster', () => {
     const address = await docker('info -f {{.Swarm.NodeAddr}}');
     const { configuration } = hostPaths(swarm.lab, { name: 'node1' });
     await labOk(['wipe', '--lab', swarm.lab.name, '--yes', 'node1']);
-    const restore = `dist/ruche.mjs restore ${stateBackup} --config ${configuration} --advertise-addr ${address}`;
+    const restore = `dist/ruche.mjs cluster restore --offline ${stateBackup} --config ${configuration} --advertise-addr ${address}`;
     await succeed('env', [...swarm.nsenterPrefix('node1'), process.execPath, ...restore.split(' ')]);
     await swarm.start('node1');
 
