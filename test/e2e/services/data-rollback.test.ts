@@ -73,8 +73,10 @@ describe('rolling back data', requiresBtrfs, () => {
     expect(State, Notes.join('\n')).toBe('rolled-back');
     expect(await checksums()).toBe(original);
     expect(await inside('echo $V; cat /log/stops')).toBe('1\nstopped');
-    const [failedState] = /--snapshot \w+/.exec(Notes.join('\n')) ?? [];
-    expect(await exported('db', failedState)).toBe('migrated\n');
+    // The data of the failed release is kept, but the result offers no command that returns to it.
+    expect(Notes.join('\n')).not.toContain('--snapshot');
+    const [, trashedId] = /^shop_data +\w+ +(\w+)/m.exec(await ruche('volume ls --trash')) ?? [];
+    expect(await exported('db', `--snapshot ${trashedId}`)).toBe('migrated\n');
   });
 
   test('a release that has served a write is not rolled back', async () => {
