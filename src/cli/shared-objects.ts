@@ -36,7 +36,7 @@ export function registerPayloadCommands(parent: Command, kind: PayloadKind): voi
     .description(`Create a ${kind}, which Compose files can use with "external: true"`)
     .argument('<name>', `Name of the ${kind}`)
     .argument('<file>', 'File with the content, or - for standard input')
-    .option('--stack <name>', `Give the ${kind} to this stack, which is then removed with it`)
+    .option('--stack <name>', `Stack that owns the ${kind}. Removing the stack also removes it`)
     .action(async (Name: string, file: string, flags: CreateFlags) => {
       const daemon = await resolveDaemon(flags);
       const Data = (await readPayload(file)).toString('base64');

@@ -133,7 +133,7 @@ async function openListed(root: FileHandle, path: string): Promise<FileHandle | 
   return await openDirect(root, path);
 }
 
-/** Returns the offset of the first chunk from `offset` on that has any data, if there is one. */
+/** Returns the offset of the first chunk at or after `offset` that contains data, if there is one. */
 async function skipHole(file: FileHandle, offset: number): Promise<number | undefined> {
   const start = await findNextExtent(file.fd, offset);
   // A sparse file can have data at offsets that a number cannot represent. That data is not compared.

@@ -332,7 +332,7 @@ export class VolumeTransport {
     await resultOf(this.#call(to, { operation: 'standby-receive', ...request }, signal, counted(stream, onBytes)));
   }
 
-  /** Relays the checksums of a snapshot from a primary to its standby. The standby's inventory then has any difference. */
+  /** Relays the checksums of a snapshot from a primary to its standby. The standby reports a mismatch in its inventory. */
   async compareSnapshot(
     { from, to }: { readonly from: NodeId; readonly to: NodeId },
     request: ComparisonRequest,
