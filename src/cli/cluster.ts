@@ -34,6 +34,7 @@ import { NodeReplacement, type ReplaceFlags } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
 import { usageError } from './volume/errors.ts';
 import { moveReplica } from './volume/move.ts';
+import { confirmSnapshotLoss } from './volume/node-snapshots.ts';
 import { withCredentials } from './volume/repository.ts';
 
 interface InstallFlags extends ConnectionOptions, PackageFlags {
@@ -170,7 +171,7 @@ export function registerCluster(
     )
     // This is the old spelling of `ruche node replace`.
     .addOption(new Option('--restore').conflicts(['force', 'moveTo']).hideHelp())
-    .option('-y, --yes', 'Do not prompt before a move')
+    .option('-y, --yes', 'Do not prompt before a move, or before snapshots are lost')
     .action(remove);
   withConnection(node.command('replace <node> [user@host]'))
     .description('Give up a node that is down, restore its data on the others, and add a new machine in its place')
@@ -251,7 +252,8 @@ async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlag
     moveReplica(daemon, { Service: ServiceID, Slot, Node: target }, { yes });
   await withSession(async (session) => {
     const node = await getNode(daemon, name);
-    await removeNode(session, daemon, node.ID, { force: force === true, moveTo, moveData });
+    const confirmRemoval = () => confirmSnapshotLoss(daemon, node, { yes });
+    await removeNode(session, daemon, node.ID, { force: force === true, moveTo, moveData, confirmRemoval });
     await withdrawManager(daemon, node);
   });
 }

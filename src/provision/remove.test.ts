@@ -30,7 +30,12 @@ async function removeLostNode(records: readonly object[]): Promise<string[]> {
   const socket = join(tmpdir(), `ruche-remove-${randomUUID()}`);
   await once(server.listen(socket), 'listening');
   const session = { connect: () => Promise.reject(new Error('no route to host')), report: () => undefined };
-  const options = { force: false, moveTo: undefined, moveData: () => expect.unreachable() };
+  const options = {
+    force: false,
+    moveTo: undefined,
+    moveData: () => expect.unreachable(),
+    confirmRemoval: () => Promise.resolve(),
+  };
   await removeNode(session as unknown as SshSession, socket, 'lost', options);
   return deleted;
 }
@@ -51,7 +56,12 @@ test('with force, demotes and removes a manager that is down and unreachable', a
     return responses[request.url ?? ''] ?? [];
   });
   const session = { connect: () => Promise.reject(new Error('no route to host')), report: () => undefined };
-  const options = { force: true, moveTo: undefined, moveData: () => expect.unreachable() };
+  const options = {
+    force: true,
+    moveTo: undefined,
+    moveData: () => expect.unreachable(),
+    confirmRemoval: () => Promise.resolve(),
+  };
   await removeNode(session as unknown as SshSession, socket, 'lost', options);
   expect(writes).toMatchObject([{ Availability: 'drain' }, { Role: 'worker' }, '/nodes/lost?force=true']);
 });

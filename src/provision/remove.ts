@@ -25,6 +25,8 @@ export interface RemoveOptions {
   readonly moveTo: string | undefined;
   /** Moves a replica to another node with its data. */
   readonly moveData: (replica: DataReplica, target: string) => Promise<void>;
+  /** Runs after all checks and before the first change. It throws to keep the node. */
+  readonly confirmRemoval: () => Promise<void>;
 }
 
 /**
@@ -34,7 +36,7 @@ export async function removeNode(
   session: SshSession,
   cluster: DaemonAddress,
   reference: string,
-  { force, moveTo, moveData }: RemoveOptions,
+  { force, moveTo, moveData, confirmRemoval }: RemoveOptions,
 ): Promise<void> {
   const node = await getNode(cluster, reference);
   const name = nameOf(node);
@@ -55,6 +57,7 @@ export async function removeNode(
     session.report(name, 'warning: it cannot be reached; before you reuse it, run there: ruche leave --force');
     return undefined;
   });
+  await confirmRemoval();
 
   // One move can take several replicas along, so the list is read again each time.
   for (const { Name } of moving) {

@@ -44,6 +44,7 @@ export function describeReplacement(
       "what was written after these backups is lost; other services' data will be newer, and may refer to it",
     );
   }
+  if (Items.length + Failovers.length > 0) warnings.push(`the snapshots and the trash on ${name} are lost with it`);
   if (target !== undefined) {
     steps.push(`Add ${target} as a ${settings.role}${labels && `, with the labels ${labels}`}.`);
     if (NeedNode.length > 0) steps.push(`Start the missing replicas of ${formatList(NeedNode)} there.`);
