@@ -8,6 +8,7 @@ import { get, send, v1 } from '../data/api.ts';
 import type { Application } from '../data/applications.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, dateTime, number, sum } from '../data/format.ts';
+import { denial } from '../data/session.ts';
 import { revisionState, stackHref } from '../data/stacks.ts';
 import type { IngressStatus, RevisionInfo, StackSummary, Traffic } from '../data/types.ts';
 import { useProtection } from '../data/volumes.ts';
@@ -15,6 +16,7 @@ import { Ago, Badge } from './basics.tsx';
 import { DataLoss, VolumeLink } from './protection.tsx';
 import { Findings } from './remedies.tsx';
 import { RouteAddress } from './traffic.tsx';
+import { UndoActions } from './undo.tsx';
 
 const FIRST_APPLICATIONS = 10;
 /** The page of the stack has the rest of each list. */
@@ -139,6 +141,11 @@ function ApplicationCard({ application, ingress, protection }: ApplicationProps 
         )}
       </dl>
       <Findings findings={findings.filter(({ tone }) => tone === 'idle')} />
+      {name !== undefined && !denial.operate(name) && (
+        <footer className="row">
+          <UndoActions stack={name} latest={summary?.Latest} />
+        </footer>
+      )}
     </article>
   );
 }

@@ -175,7 +175,62 @@ export function Restore({
     // A replica that moves would otherwise start without its other volumes.
     if (id !== '') setIncludesSiblings(true);
   };
-  const snapshots = includesSiblings ? [snapshot, ...siblings] : [snapshot];
+  return (
+    <RestoreSnapshots
+      name={volume}
+      snapshots={includesSiblings ? [snapshot, ...siblings] : [snapshot]}
+      nodeId={nodeId}
+      emptiedVolumes={Volumes}
+    >
+      <Select
+        label="Restore on"
+        value={nodeId}
+        onChange={selectNode}
+        options={{
+          '': 'The node that has the volume',
+          ...Object.fromEntries(targets.map(({ ID, Name }) => [ID, Name])),
+        }}
+      />
+      {dumpTargets.map((name) => (
+        <Checkbox
+          key={name}
+          label={`Empty ${name}, because the dump replaces it`}
+          checked={Volumes.includes(name)}
+          onChange={(checked) => setVolumes(checked ? [...Volumes, name] : Volumes.filter((other) => other !== name))}
+        />
+      ))}
+      {siblings.length > 0 && (
+        <Checkbox
+          label={`Also restore ${formatList(siblings.flatMap(({ Volume }) => Volume ?? []))}, so that the volumes match`}
+          checked={includesSiblings}
+          onChange={setIncludesSiblings}
+        />
+      )}
+    </RestoreSnapshots>
+  );
+}
+
+/**
+ * Restores snapshots of one instant in one operation.
+ *
+ * @param name What the user types to accept the loss.
+ * @param nodeId The node to restore on. If it is empty, the data stays on its node.
+ * @param emptiedVolumes The volumes that a dump replaces.
+ */
+export function RestoreSnapshots({
+  name,
+  snapshots,
+  nodeId = '',
+  emptiedVolumes: Volumes = [],
+  children,
+}: {
+  name: string;
+  snapshots: readonly [BackupSnapshot, ...BackupSnapshot[]];
+  nodeId?: string;
+  emptiedVolumes?: string[];
+  children: ReactNode;
+}) {
+  const [snapshot] = snapshots;
   const Snapshots = snapshots.map(({ ID }) => ID);
   const submit = (options: Partial<RestoreRequest>) =>
     send(
@@ -202,7 +257,7 @@ export function Restore({
   return (
     <PlannedAction
       verb="Restore"
-      name={volume}
+      name={name}
       command={['ruche volume restore', ...flags].join(' ')}
       fetchPlan={() => submit({ ...(nodeId && { Node: nodeId }), DryRun: true })}
       describe={describe}
@@ -214,30 +269,7 @@ export function Restore({
         />
       )}
     >
-      <Select
-        label="Restore on"
-        value={nodeId}
-        onChange={selectNode}
-        options={{
-          '': 'The node that has the volume',
-          ...Object.fromEntries(targets.map(({ ID, Name }) => [ID, Name])),
-        }}
-      />
-      {dumpTargets.map((name) => (
-        <Checkbox
-          key={name}
-          label={`Empty ${name}, because the dump replaces it`}
-          checked={Volumes.includes(name)}
-          onChange={(checked) => setVolumes(checked ? [...Volumes, name] : Volumes.filter((other) => other !== name))}
-        />
-      ))}
-      {siblings.length > 0 && (
-        <Checkbox
-          label={`Also restore ${formatList(siblings.flatMap(({ Volume }) => Volume ?? []))}, so that the volumes match`}
-          checked={includesSiblings}
-          onChange={setIncludesSiblings}
-        />
-      )}
+      {children}
     </PlannedAction>
   );
 }

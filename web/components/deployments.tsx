@@ -243,9 +243,15 @@ function Changes({ name, number }: { name: string; number: number }) {
   );
 }
 
-function RollBack({ name, number }: { name: string; number: number }) {
+/** Returns a stack to a revision. Without a number, it undoes the last release. */
+export function RollBack({ name, number }: { name: string; number?: number }) {
   const [Data, setData] = useState(false);
-  const change: StackChange = { name, action: 'rollback', body: { Revision: number, ...(Data && { Data }) } };
+  const change: StackChange = {
+    name,
+    action: 'rollback',
+    body: { ...(number !== undefined && { Revision: number }), ...(Data && { Data }) },
+  };
+  const words = [quote(name), number, Data && '--data'].filter(Boolean);
   // The plan must not change while it is shown, because the button applies exactly what the user has read.
   const { data: plan, error } = useQuery({
     queryKey: ['rollback plan', name, number, Data],
@@ -256,7 +262,7 @@ function RollBack({ name, number }: { name: string; number: number }) {
   return (
     <Confirm
       verb="Roll back"
-      command={`ruche rollback ${quote(name)} ${number}${Data ? ' --data' : ''}`}
+      command={`ruche rollback ${words.join(' ')}`}
       run={async () => plan && applyPlan(change, plan)}
       typedName={Data && plan ? name : undefined}
       isDestructive={plan !== undefined && planRisks(plan).length > 0}

@@ -64,3 +64,29 @@ export function dumpTargetsOf(
   if (Kind !== 'dump' || ofService.length < 2) return [];
   return ofService.map(({ Name }) => Name).filter((name) => !isHostPath(name));
 }
+
+/** The snapshots or the file backups that show some volumes at the same time. */
+export interface Instant {
+  readonly id: string;
+  readonly snapshots: readonly [BackupSnapshot, ...BackupSnapshot[]];
+  /** The IDs of the volume records that it covers. */
+  readonly volumeIds: ReadonlySet<string>;
+}
+
+/** Returns the times to which some volumes can be restored, newest first. The trash and the copies on standbys are left out. */
+export function instantsOf(records: readonly VolumeRecordInfo[], all: readonly BackupSnapshot[]): Instant[] {
+  // The files of one member of a replicated database cannot be restored.
+  const restorable = new Set(records.filter(({ IsReplicated }) => !IsReplicated).map(({ ID }) => ID));
+  const recordOf = ({ VolumeIDs = [] }: BackupSnapshot) => VolumeIDs.find((id) => restorable.has(id));
+  const isInHistory = ({ Kind, Local }: BackupSnapshot) =>
+    Kind === 'files' && Local?.TrashedAt === undefined && !Local?.IsStandbyCopy;
+  const usable = all.filter((snapshot) => isInHistory(snapshot) && recordOf(snapshot) !== undefined);
+  const byInstant = Map.groupBy(usable, ({ Time, NodeID, Local }) => `${Time} ${NodeID} ${Local ? 'local' : 'backup'}`);
+  const instants = [...byInstant].flatMap(([id, taken]): Instant | [] => {
+    // Services that share a volume can each have a backup of it.
+    const byRecord = new Map(taken.map((snapshot) => [recordOf(snapshot) ?? '', snapshot]));
+    const [first, ...others] = byRecord.values();
+    return first === undefined ? [] : { id, snapshots: [first, ...others], volumeIds: new Set(byRecord.keys()) };
+  });
+  return instants.sort((a, b) => Date.parse(b.snapshots[0].Time) - Date.parse(a.snapshots[0].Time));
+}

@@ -8,6 +8,7 @@ import { Logs, Tasks } from '../components/objects.tsx';
 import { DataCard } from '../components/protection.tsx';
 import { Findings } from '../components/remedies.tsx';
 import { Traffic } from '../components/traffic.tsx';
+import { UndoActions } from '../components/undo.tsx';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { findingsOf } from '../data/findings.ts';
 import { count, quote } from '../data/format.ts';
@@ -79,9 +80,12 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
       about={summary?.Current === undefined ? 'Stack' : `Stack at revision ${summary.Current}`}
       actions={
         !denial.operate(stack) && (
-          <Link className="button" href={`/deploy?name=${encodeURIComponent(stack)}`}>
-            Deploy a new revision
-          </Link>
+          <>
+            <UndoActions stack={stack} latest={latest} />
+            <Link className="button" href={`/deploy?name=${encodeURIComponent(stack)}`}>
+              Deploy a new revision
+            </Link>
+          </>
         )
       }
     >

@@ -215,6 +215,53 @@ describe('remedies', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEOU
     expect(await checksums('wiki')).toEqual(saved);
   });
 
+  test('an application shows its missing protection, and is restored and rolled back as a whole', async () => {
+    const file = join(root, 'diary.yaml');
+    const service = (volume: string, labels = {}) => ({
+      image: 'busybox',
+      command: ['sleep', '1d'],
+      stop_signal: 'SIGKILL',
+      volumes: [`${volume}:/data`],
+      deploy: {
+        labels,
+        placement: { constraints: ['node.hostname==node1'] },
+        update_config: { monitor: SHORT_WAITS.monitor },
+      },
+    });
+    const deployDiary = async (labels: object, extension: object) => {
+      const services = { app: service('uploads', labels), db: service('rows') };
+      await writeFile(
+        file,
+        JSON.stringify({ name: 'diary', services, volumes: { uploads: {}, rows: {} }, ...extension }),
+      );
+      await ruche(`deploy --yes -f ${file}`);
+    };
+    const inBoth = (script: string) =>
+      Promise.all(['app', 'db'].map((name) => ruche(`exec diary_${name} sh -c`, [script])));
+
+    await deployDiary({ 'ruche.volume.snapshots': '24h' }, {});
+    await using page = await logInAs('ada');
+    await see(card(page, 'diary'), 'has no snapshots, unlike diary_app');
+
+    await deployDiary({}, { 'x-ruche': { snapshots: '24h' } });
+    await inBoth('echo saved > /data/note');
+    await ruche('volume snapshot create diary_app');
+    await inBoth('echo damaged > /data/note');
+    await button(page, 'Restore the data of diary').click();
+    await see(page, /This undoes all writes to diary_\w+ and diary_\w+ after/);
+    await checkView(page, 'application-restore');
+    await confirm(page, 'Restore', 'diary');
+    await see(page, 'Restored volumes');
+    expect(await inBoth('cat /data/note')).toEqual(['saved', 'saved']);
+    await button(page, 'Done').click();
+
+    await button(page, 'Roll back diary').click();
+    await see(page, 'diary_db: its data will no longer have this protection');
+    await button(page, 'Roll back').click();
+    await see(card(page, 'diary'), 'Revision 3');
+    await ruche('stack rm --yes diary');
+  });
+
   test('the errors of a canary are counted, and the canary is canceled', async () => {
     const script = `mkdir /cgi-bin; printf '#!/bin/sh\\necho "Status: %s X"; echo' $STATUS > /cgi-bin/page; chmod +x /cgi-bin/page; exec httpd -f -h /`;
     await createService(
