@@ -78,7 +78,7 @@ export function pastFailovers(view: View): Array<ClusterProblem & { readonly At:
     const [kept] = OldCopies;
     const advice =
       kept &&
-      `; when ${kept.Hostname} is back, it keeps them for seven days in a superseded snapshot, which you can export; see: ruche volume snapshot ls ${kept.Name}`;
+      `; when ${kept.Hostname} is back, it keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${kept.Name}`;
     const Message = summary + (advice ?? '');
     return { Key: `failover/${operation.ID}`, Message, ...(Stack && { Stack }), At: timeOfDay(view, PromotedAt) };
   });

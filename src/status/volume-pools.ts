@@ -63,7 +63,7 @@ export function conversionFindings(
       };
     if (conversion.state !== 'failed') return [];
     // The reason can name a file in the volume.
-    const reason = permissions?.operates(Stack) === false ? 'converting its volumes failed' : conversion.reason;
+    const reason = permissions?.operates(Stack) === false ? 'copying its volumes failed' : conversion.reason;
     return {
       ...owner,
       Key: `conversion/${service.ID}`,

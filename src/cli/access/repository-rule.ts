@@ -1,4 +1,4 @@
-/** Turns the options of `ruche sso trust add` into the issuer and the claims of a rule. See docs/guides/ci.md. */
+/** Turns the options of `ruche sso trust add` into the issuer and the claims of a rule. See docs/reference/ci.md. */
 import { messageOf } from '../../base/index.ts';
 import { GITHUB_ISSUER, type TrustRule } from '../../model/index.ts';
 import { cliError } from '../errors.ts';

@@ -254,7 +254,6 @@ function formatSummary(
   const mayRestart = hasChanges || WarningDetails.some(({ Code }) => Code === 'outage' || Code === 'data-at-risk');
   const hasHidden = [...detailed, ...ManualChanges].some(({ Fields }) => Fields.some(({ Redacted }) => Redacted));
   const hasSummarized = Changes.some(isCreation) && !detailed.some(isCreation);
-  const fits = hasChanges && Fit?.State === 'fits' ? ' All tasks fit.' : '';
   const omitted = [
     hasSummarized && 'all fields and notes',
     omittedWarnings > 0 && plural(omittedWarnings, 'earlier warning'),
@@ -262,7 +261,7 @@ function formatSummary(
   return [
     omitted.length > 0 && paint('dim', `To see ${omitted.join(', and ')}, add --verbose.`),
     hasHidden && paint('dim', 'Values that may contain a password are hidden. To see them, add --show-values.'),
-    `Services: ${counts.join(', ')}.${fits}`,
+    `Services: ${counts.join(', ')}.`,
     !mayRestart && 'The deployment restarts nothing. It records the revision once all services are ready.',
     Fit?.Reason !== undefined && paint('yellow', `It is unknown whether the tasks fit: ${printable(Fit.Reason)}.`),
   ].filter((line) => line !== false);

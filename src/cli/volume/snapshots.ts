@@ -258,8 +258,9 @@ export function selectSnapshots(
 
 function describeLocation(local: BackupSnapshot['Local']): string {
   if (local === undefined) return 'repository';
-  if (local.TrashedAt !== undefined) return `trash (${local.IsStandbyCopy ? 'standby' : local.Reason})`;
-  return local.IsStandbyCopy ? 'standby' : `local (${local.Reason})`;
+  const reason = local.Reason === 'superseded' ? 'left behind' : local.Reason;
+  if (local.TrashedAt !== undefined) return `trash (${local.IsStandbyCopy ? 'standby' : reason})`;
+  return local.IsStandbyCopy ? 'standby' : `local (${reason})`;
 }
 
 function printSnapshots(snapshots: readonly BackupSnapshot[]): void {

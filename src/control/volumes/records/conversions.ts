@@ -70,7 +70,7 @@ export function conversionState(view: View, service: Service): ConversionState {
     const attempt = findAttempt(view, record);
     if (attempt === undefined) continue;
     const cause = attempt.Status.Error ?? 'the node still has it in its old place';
-    return { state: 'failed', reason: `converting volume ${record.Name} failed: ${cause}` };
+    return { state: 'failed', reason: `copying volume ${record.Name} failed: ${cause}` };
   }
   return { state: 'due', records: [first, ...others.filter(({ NodeID }) => NodeID === first.NodeID)] };
 }

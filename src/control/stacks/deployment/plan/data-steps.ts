@@ -52,5 +52,5 @@ export function dataStopsOf(
 ): Map<string, string> {
   if (restores !== undefined) return new Map(changes.map(({ name }) => [name, 'the data is restored']));
   const stopped = plannedConversions(view, stack, changes).flatMap((conversion) => conversion.stopped);
-  return new Map(stopped.map((name) => [name, 'its volumes are converted']));
+  return new Map(stopped.map((name) => [name, 'its volumes are copied']));
 }

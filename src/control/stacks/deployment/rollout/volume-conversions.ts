@@ -73,7 +73,7 @@ export function conversionWarnings(conversions: readonly PlannedConversion[]): s
     if (first === undefined) return [];
     const { record, stopped } = first;
     const volumes = describeVolumes([...new Set(group.map((each) => each.record.Name))]);
-    const copy = `the copy of ${volumes} ${record.IsPooled ? 'out of' : 'into'} the volume pool`;
+    const copy = `the copy of ${volumes} to storage ${record.IsPooled ? 'without' : 'with'} snapshots`;
     const outage = `${formatList(stopped)} ${stopped.length === 1 ? 'stops' : 'stop'} while ${copy} is completed and verified`;
     return `${stopped.length === 0 ? `the deployment waits for ${copy}` : outage}; the old copy goes to the trash`;
   });
@@ -89,15 +89,15 @@ export function withConversion(view: View, service: Service, readiness: Readines
       return message === undefined ? readiness : { ...readiness, message };
     }
     case 'due':
-      return { message: 'waiting to convert its volumes', ...readiness, state: 'pending' };
+      return { message: 'waiting to copy its volumes', ...readiness, state: 'pending' };
     case 'running': {
       const { Phase, ProgressBytes, TotalBytes = 0, Error: problem } = conversion.operation.Status;
       const user = Phase === 'staging' ? findUnheldTask(view, conversion.operation) : undefined;
       if (user !== undefined)
-        return { ...readiness, state: 'pending', message: `waiting to convert its volumes until task ${user.ID} ends` };
+        return { ...readiness, state: 'pending', message: `waiting to copy its volumes until task ${user.ID} ends` };
       const progress =
         ProgressBytes === undefined ? Phase : `${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
-      const message = `converting ${subjectOfOperation(conversion.operation)}: ${problem ?? progress}`;
+      const message = `copying ${subjectOfOperation(conversion.operation)}: ${problem ?? progress}`;
       // The deployment's deadline does not run while data is copied. That time depends on the size of the data, and has
       // its own limits.
       const suspendsDeadline = Phase === 'staging' || Phase === 'finishing';
