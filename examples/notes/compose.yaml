@@ -1,11 +1,11 @@
+x-ruche:
+  standby: 10s                            # Keep a copy of all data on another server.
 services:
   web:
     build: .
     volumes: [data:/data]
-    deploy:
-      labels:
-        ruche.http.host: notes.example.com  # Serve this domain with HTTPS.
-        ruche.http.port: "3000"
-        ruche.volume.standby: 10s           # Keep a copy of the data on another server.
+    labels:
+      ruche.http.host: notes.example.com  # Serve this domain with HTTPS.
+      ruche.http.port: "3000"
 volumes:
   data:

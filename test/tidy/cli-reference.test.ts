@@ -37,7 +37,7 @@ the remote command. \`ruche run\` exits with 125 if that command has no result.
 
 ## Connection options
 
-Commands that call the API [select a daemon](../guides/tasks.md#connect-from-another-machine) as the docker CLI does. They
+Commands that call the API [select a daemon](tasks.md#connect-from-another-machine) as the docker CLI does. They
 accept one of these options:`;
 
 const connectionOptions = withConnection(new Command()).options;

@@ -27,9 +27,10 @@ function row([name, rule]: readonly [string, LabelRule]): string {
 /** Returns `http` for `ruche.http.host`. The labels of one topic keep the order of the registry. */
 const topicOf = (name: string) => name.split(/[.-]/)[1] ?? '';
 
+/** @param scope A scope of labels, or `internal`. */
 function table(scope: string): string {
   const rows = Object.entries<LabelRule>(labelRegistry)
-    .filter(([, rule]) => rule.scope === scope)
+    .filter(([, rule]) => (rule.isInternal ? 'internal' : rule.scope) === scope)
     .sort(([a], [b]) => topicOf(a).localeCompare(topicOf(b)))
     .map(row);
   if (rows.length === 0) return `This version defines no ${scope} labels.`;
@@ -40,7 +41,7 @@ function table(scope: string): string {
 
 test('the label reference matches the registry (regenerate it with --update)', async () => {
   let page = readFileSync(PAGE, 'utf8');
-  for (const scope of ['service', 'container', 'cluster']) {
+  for (const scope of ['service', 'container', 'cluster', 'internal']) {
     const section = new RegExp(`(?<=<!-- ${scope}:start -->).*(?=<!-- ${scope}:end -->)`, 's');
     expect(page).toMatch(section);
     page = page.replace(section, () => `\n\n${table(scope)}\n\n`);

@@ -58,7 +58,7 @@ const privilegeLevels: Readonly<Record<ValuedPrivilegeName | (typeof plainPrivil
   'volume-options': LEVEL_0_5,
 };
 
-/** Something that an operator may do only with an explicit grant. docs/guides/users.md describes each one. */
+/** Something that an operator may do only with an explicit grant. docs/reference/access.md describes each one. */
 export type Privilege = `${ValuedPrivilegeName}:${string}` | (typeof plainPrivileges)[number];
 
 /** The label with which `docker stack deploy` marks the objects of a stack. */

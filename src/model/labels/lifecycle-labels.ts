@@ -70,6 +70,7 @@ export const lifecycleLabels = {
   'ruche.may-complete': {
     ...common,
     scope: 'service',
+    isInternal: true,
     type: booleanType,
     default: 'false',
     description:
@@ -78,6 +79,7 @@ export const lifecycleLabels = {
   'ruche.startup': {
     ...common,
     scope: 'service',
+    isInternal: true,
     type: choiceType(['swarm', 'compose']),
     default: 'swarm',
     description:

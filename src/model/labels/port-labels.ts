@@ -30,6 +30,7 @@ const portRangesType: LabelType<readonly PortRange[]> = {
 export const portLabels = {
   'ruche.ports.yield': {
     scope: 'service',
+    isInternal: true,
     type: choiceType(['true']),
     level: LEVEL_0_5,
     privilege: 'none',

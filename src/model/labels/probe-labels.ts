@@ -43,7 +43,7 @@ const thresholdType: LabelType<number> = {
 
 const probe = { scope: 'container', level: LEVEL_0_5, privilege: 'none' } as const;
 
-/** The part of the label registry that defines probes. See docs/guides/probes.md. */
+/** The part of the label registry that defines probes. See docs/reference/updates.md. */
 export const probeLabels = {
   'ruche.probe.liveness': {
     ...probe,

@@ -45,6 +45,7 @@ const directoriesType: LabelType<readonly ProjectDirectory[]> = {
 export const projectLabels = {
   [PROJECT_DIRECTORIES_LABEL]: {
     scope: 'container',
+    isInternal: true,
     type: directoriesType,
     level: LEVEL_0_5,
     privilege: 'none',
@@ -53,6 +54,7 @@ export const projectLabels = {
   },
   [UNTRACKED_FILES_LABEL]: {
     scope: 'service',
+    isInternal: true,
     type: textType,
     level: LEVEL_0_5,
     privilege: 'none',

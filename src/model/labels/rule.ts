@@ -27,6 +27,8 @@ export interface LabelRule {
    * so a label that can lead to root needs another privilege. Only administrators can set cluster labels.
    */
   readonly privilege: 'none' | 'label' | Privilege | ValuePrivilege;
+  /** Only Ruche sets the label, so the reference lists it in its appendix. */
+  readonly isInternal?: true;
   /** Allows a group name before the last part of the label: `ruche.a.b` then also defines `ruche.a.NAME.b`. */
   readonly hasGroups?: true;
   /** Accepts the value `off`, which counts as absent, but keeps a deployment from adding the label. It needs version 0.6. */

@@ -43,7 +43,7 @@ export interface Notification {
   readonly OpenProblems: number;
 }
 
-/** A webhook that receives notifications. See docs/guides/notifications.md. */
+/** A webhook that receives notifications. See docs/reference/monitoring.md. */
 export interface Destination extends Meta {
   /** The result of `destinationId`. */
   readonly ID: string;

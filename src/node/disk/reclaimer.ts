@@ -33,7 +33,7 @@ export interface ReclaimerOptions {
   readonly oldRevisions: Reclaim;
 }
 
-/** Frees disk space, and starts with what is easiest to replace. See docs/guides/disk-pressure.md. */
+/** Frees disk space, and starts with what is easiest to replace. See docs/reference/nodes.md. */
 export class Reclaimer {
   readonly #context: MemberContext;
   readonly #options: ReclaimerOptions;

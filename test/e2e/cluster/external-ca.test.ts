@@ -49,7 +49,7 @@ const cfsslKey = async (command: string[], request: object): Promise<{ cert: str
 
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-cfssl-'));
-  const guide = await readFile('docs/guides/external-ca.md', 'utf8');
+  const guide = await readFile('docs/reference/external-ca.md', 'utf8');
   const [, commands = ''] = /```sh(.*?)```/s.exec(guide) ?? [];
   await succeed('env', [`--chdir=${directory}`, 'sh', '-ec', commands.replace('ca.example.com', host)]);
   root = await readFile(path('ca.pem'), 'utf8');

@@ -96,14 +96,14 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
     expect(await inBoth(observed[0] ?? expect.unreachable(), 'xargs < /journal/setup')).toEqual(['1 2', '1 1 1 2']);
   });
 
-  test('the guide moves a running project with all its data, also after a rehearsal', async () => {
+  test('the guides move a running project with all its data, also after a rehearsal, and then move it back', async () => {
     const guide = readFileSync('docs/guides/from-compose.md', 'utf8');
     const project = dirname(writeProjectFile(root, 'shop/compose.yaml', firstBlock(guide, 'yaml')));
     writeProjectFile(project, '.env', 'POSTGRES_PASSWORD=secret');
     writeProjectFile(project, 'config/settings', 'settings');
     const idle = [`CMD ${JSON.stringify(['sh', '-c', IDLE])}`];
     for (const engine of [reference.dockerd, { socket: socket() }])
-      await importImages(engine, { 'postgres:17': idle, 'example/shop:latest': idle });
+      await importImages(engine, { 'postgres:17': idle, 'example/shop:latest': idle, 'busybox:latest': idle });
     const preamble = `cd ${project}; ruche() { '${process.execPath}' '${resolve('dist/ruche.mjs')}' "$@"; }`;
     const bash = (script: string) => ['-eo', 'pipefail', '-c', `${preamble}; exec 2>&1\n${script}`];
     const shell = (script: string) => succeed('bash', bash(script), { env: reference.env });
@@ -135,5 +135,19 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
       if (round === 'rehearsal') await shell(steps.slice(-1).join());
     }
     expect(await shell('rm -r uploads; ruche deploy --context ruche')).toContain('is unchanged');
+
+    // The old server still has its volumes, so the deletion shows whether files of two times get mixed.
+    const change = (paths: string) => `for path in ${paths}; do mv $path/final $path/newer; done; ${list(paths)}`;
+    const onCluster = await Array.fromAsync(data, ([service, paths]) =>
+      succeed('docker', ['-H', `unix://${socket()}`, 'exec', `shop_${service}.1`, 'sh', '-ec', change(paths)]),
+    );
+    const [printVariables, ...laterSteps] = parseSteps(readFileSync('docs/guides/back-to-compose.md', 'utf8'));
+    expect(await shell(`rm .env; ${printVariables?.script}`)).toMatch(/POSTGRES_PASSWORD .* secret/);
+    writeProjectFile(project, '.env', 'POSTGRES_PASSWORD=secret');
+    await shell(laterSteps.map(({ script }) => script).join('\n'));
+    const underCompose = await Array.fromAsync(data, ([service, paths]) =>
+      runInContainer(reference.dockerd.socket, `com.docker.compose.service=${service}`, list(paths)),
+    );
+    expect(underCompose).toEqual(onCluster);
   });
 });

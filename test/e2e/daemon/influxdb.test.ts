@@ -1,4 +1,4 @@
-// Follows "Store metrics in InfluxDB" in the monitoring guide.
+// Follows "Store metrics in InfluxDB" in the monitoring reference.
 import { spawn } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -29,7 +29,7 @@ test('InfluxDB receives the metrics of a node through Prometheus', async () => {
   start('influxd', '-config', 'influxdb.conf');
   await expect.poll(() => query('CREATE DATABASE ruche')).toEqual({ statement_id: 0 });
 
-  const guide = await readFile('docs/guides/monitoring.md', 'utf8');
+  const guide = await readFile('docs/reference/monitoring.md', 'utf8');
   const remoteWrite = /^remote_write:[^`]+/m.exec(guide)?.[0] ?? expect.unreachable();
   const scraping =
     'scrape_configs: [{job_name: ruche, scrape_interval: 1s, static_configs: [{targets: ["127.0.0.1:9323"]}]}]';

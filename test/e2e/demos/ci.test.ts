@@ -369,7 +369,7 @@ describe('deployments from Git', requiresReferenceDocker, () => {
       `git -c protocol.file.allow=always submodule add -b theme ../shop theme
       sed -i 's|COPY page|COPY theme/page|' Dockerfile; git commit -qam 'Take the page from a submodule'`,
     );
-    const commands = firstBlock(readFileSync('docs/guides/pull.md', 'utf8'), 'sh')
+    const commands = firstBlock(readFileSync('examples/ci/pull/README.md', 'utf8'), 'sh')
       .replace('--allow', '--allow images --allow')
       .replace('https://git.example.com/acme/shop.git', path('shop'))
       .replace('https://192.0.2.10:2378', vars.RUCHE_URL ?? '')

@@ -1,5 +1,5 @@
 // Builds the same Dockerfiles on the embedded engine and on Docker 26 with BuildKit. The tests build on each other.
-// docs/guides/build.md lists the known differences, which the scenarios avoid.
+// docs/reference/builds.md lists the known differences, which the scenarios avoid.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';

@@ -433,7 +433,7 @@ function testForwardAuth(): void {
     const provider = await startIdentityProvider({ alice: { email: 'alice@example.com' } }, callback);
     onTestFinished(provider.stop);
     const [, , authPort = 0] = await freePorts(3);
-    // Apart from the addresses and the cookie without TLS, these are the settings in docs/guides/ingress.md.
+    // Apart from the addresses and the cookie without TLS, these are the settings in docs/reference/ingress.md.
     const settings = {
       PROVIDER: 'oidc',
       OIDC_ISSUER_URL: provider.issuer,

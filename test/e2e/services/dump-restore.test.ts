@@ -1,4 +1,4 @@
-// The commands of the databases come from docs/guides/volume-backups.md.
+// The commands of the databases come from docs/reference/backups.md.
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import { importPostgres, requiresPostgres } from '../../support/postgres.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
 
-const guide = await readFile('docs/guides/volume-backups.md', 'utf8');
+const guide = await readFile('docs/reference/backups.md', 'utf8');
 const documented = Object.assign(
   {},
   ...Array.from(guide.matchAll(/```yaml\n(.*?)```/gs), ([, text = '']) => parse(text).services),

@@ -125,7 +125,7 @@ describe('an append-only repository', { ...requirements, timeout: 3 * OPERATION_
   });
 
   test("the guide's script gives forged snapshots no effect for 30 days, and then prunes", async () => {
-    const guide = await readFile('docs/guides/volume-backups.md', 'utf8');
+    const guide = await readFile('docs/reference/backups.md', 'utf8');
     const [, script = ''] = /### Prune an append-only repository.*?```sh\n(.*?)```/s.exec(guide) ?? [];
     const prune = () => shell(`export RESTIC_CACHE_DIR=cache\n${script.replace('/srv/backups', 'repository')}`);
     const add = (time: string) =>

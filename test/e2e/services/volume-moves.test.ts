@@ -1,4 +1,4 @@
-// This test follows docs/guides/volume-moves.md.
+// This test follows docs/reference/volumes.md.
 import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-// This test follows docs/guides/stateful-services.md.
+// This test follows docs/reference/volumes.md.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Generates histories of changes to the variables of a stack, with the results that docs/guides/variables.md promises.
+// Generates histories of changes to the variables of a stack, with the results that docs/reference/variables.md promises.
 // The model works on parsed references and shares no code with the loader.
 import { SeededRandom } from '../base/seeded-random.ts';
 

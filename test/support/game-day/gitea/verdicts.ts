@@ -26,7 +26,7 @@ export interface LossWindow extends Period {
   readonly kind: 'lost in a failover' | 'discarded by a rollback';
 }
 
-/** See "What a failover can lose" in docs/guides/protect-data.md. */
+/** See "What a failover can lose" in docs/reference/standbys.md. */
 const MAX_COPY_AGE_MS = 60_000;
 const LEASE_MS = 20_000;
 
