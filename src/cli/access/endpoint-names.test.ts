@@ -40,6 +40,7 @@ async function run(line: string, target: string, Names: readonly string[], Role 
     '/nodes': [manager('other', 'root@192.0.2.2')],
     '/ruche/v1/session': { User: { Grants: [{ Role }] } },
     '/ruche/v1/endpoint': { Version: 7, Enabled: true, Names },
+    '/ruche/v1/local-snapshots': { Snapshots: [], Missing: [] },
   };
   const updates: unknown[] = [];
   const socket = await serveJson(async (request) => {

@@ -50,9 +50,14 @@ test.each([
     'removes the service with snapshots',
     [app, side],
     [side],
-    'shop_side stops while the copy of volume shop_data out of',
+    'shop_side stops while the copy of volume shop_data to storage without snapshots',
   ],
-  ['adds a service with snapshots', [side], [app, side], 'shop_side stop while the copy of volume shop_data into'],
+  [
+    'adds a service with snapshots',
+    [side],
+    [app, side],
+    'shop_side stop while the copy of volume shop_data to storage with snapshots',
+  ],
 ])('a plan that %s announces the stop of the other users', (_case, before, after, warning) => {
   const world = new StackWorld();
   world.deploy([migrate(), ...before]);
