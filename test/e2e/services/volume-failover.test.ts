@@ -148,7 +148,11 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
       .poll(async () => (await history()).every(({ Phase }) => Phase === 'complete'), { timeout: OPERATION_TIMEOUT_MS })
       .toBe(true);
     primary = (await runningTask('shop_db')).node;
-    for (const service of ['shop_app', 'shop_reader']) expect((await runningTask(service)).node).toBe(primary);
+    expect((await runningTask('shop_app')).node).toBe(primary);
+    // A failover stops only the writers. If the old node is still up, its reader follows them a few seconds later.
+    await expect
+      .poll(async () => (await runningTask('shop_reader')).node, { timeout: OPERATION_TIMEOUT_MS })
+      .toBe(primary);
     const since = Date.now();
     const hasNewCopy = async (host: string) => {
       const file = join(hostPaths(swarm.lab, { name: host }).state, 'standby.json');

@@ -99,6 +99,15 @@ describe('a dead pool', () => {
     expect(world.node(world.primary).Internal.RevokedLeases).toBeUndefined();
   });
 
+  test('restarts a service that only reads the volume beside the promoted data', () => {
+    const reader = { image: 'app:1', restart: 'always', volumes: ['data:/data:ro'] };
+    const world = new FailoverWorld({ others: { reader } });
+    expect(world.runningOn('reader')).toEqual([world.primary]);
+    world.report(world.primary, { PoolHealth: 'dead' });
+    world.work(20);
+    expect(world.runningOn('reader')).toEqual([world.standby]);
+  });
+
   test('waits for the revoked lease if its node confirms nothing', () => {
     const world = new FailoverWorld();
     const { ID } = world.task;
