@@ -248,7 +248,7 @@ describe('remedies', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEOU
     await ruche('volume snapshot create diary_app');
     await inBoth('echo damaged > /data/note');
     await button(page, 'Restore the data of diary').click();
-    await see(page, /This undoes all writes to diary_\w+ and diary_\w+ after/);
+    await see(page, /This undoes all writes to diary_\w+, diary_\w+ after/);
     await checkView(page, 'application-restore');
     await confirm(page, 'Restore', 'diary');
     await see(page, 'Restored volumes');
@@ -259,6 +259,7 @@ describe('remedies', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEOU
     await see(page, 'diary_db: its data will no longer have this protection');
     await button(page, 'Roll back').click();
     await see(card(page, 'diary'), 'Revision 3');
+    await ruche('stack wait diary');
     await ruche('stack rm --yes diary');
   });
 
