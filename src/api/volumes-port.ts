@@ -75,7 +75,7 @@ export interface VolumesPort {
   ): Promise<string>;
   /** Streams a tar archive of a volume as of one instant. The stream is complete, or it throws. */
   exportVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Takes manual snapshots of those of a node's volumes that are in its pool, in one pause. */
+  /** Takes manual snapshots of those of a node's volumes that are in its pool, and of their groups, in one pause. */
   takeSnapshots(
     nodeId: NodeId,
     volumes: readonly VolumeReference[],

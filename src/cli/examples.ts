@@ -176,7 +176,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche volume reset': ['ruche volume reset shop_data', 'ruche volume reset shop_data --to node3'],
   'ruche volume move': ['ruche volume move shop_db node3', 'ruche volume move shop_queue.2 node4 --dry-run'],
   'ruche volume snapshot ls': ['ruche volume snapshot ls shop_data'],
-  'ruche volume snapshot create': ['ruche volume snapshot create shop_db'],
+  'ruche volume snapshot create': ['ruche volume snapshot create shop', 'ruche volume snapshot create shop_db'],
   'ruche restore': [
     'ruche restore --at 10m',
     'ruche restore db --at 2030-01-31T08:00Z',

@@ -132,6 +132,9 @@ const backupStatusSchema = Type.Object(
     Name: Type.String(),
     Stack: Type.Optional(Type.String()),
     Schedule: Type.Optional(Type.String()),
+    SavedWith: Type.Optional(
+      Type.Array(text('Another service whose volumes each backup saves as of the same instant.')),
+    ),
     State: choice(
       ['none', 'complete', 'failed', 'overdue', 'no-repository'],
       'The result of the last attempt, or why the next one is missing.',
@@ -224,7 +227,7 @@ const localSnapshotsSchema = Type.Object(
 );
 
 const snapshotRequestSchema = Type.Object(
-  { Name: Type.String({ minLength: 1, maxLength: 255, description: 'the name of a volume or a service' }) },
+  { Name: Type.String({ minLength: 1, maxLength: 255, description: 'the name of a volume, a service or a stack' }) },
   strict('SnapshotRequest', 'Name'),
 );
 
@@ -656,7 +659,7 @@ export const volumeOperations = {
   },
   'POST /local-snapshots': {
     id: 'createLocalSnapshots',
-    summary: 'Take a snapshot of a volume, or of all volumes of a service',
+    summary: 'Take snapshots of a volume, a service or a stack. The result includes the other volumes of their groups.',
     permission: ['snapshot', 'create'],
     deadline: 'unbounded',
     request: snapshotRequestSchema,

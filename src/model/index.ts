@@ -41,6 +41,7 @@ export {
   userIdOfAudience,
 } from './access/trust.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
+export { areOfOneBackup, describeSpread, matchOlderBackup } from './backup/common-instant.ts';
 export {
   BACKUP_REPOSITORY_ID,
   type BackupRecord,

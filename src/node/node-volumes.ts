@@ -32,6 +32,7 @@ import {
   standbySteps,
   TaskMounts,
   TaskUsers,
+  takeGroupSnapshots,
   takeSnapshots,
   VolumeHost,
   VolumePool,
@@ -174,7 +175,7 @@ export async function openNodeVolumes(
       stageImport: (...request) => transport.stageImport(...request),
       exportVolume: (...request) => exportVolume(options, manager().view(), ...request),
       takeSnapshots: (nodeId, volumes, signal) =>
-        takeSnapshots(options, manager().view(), { nodeId, volumes, reason: 'manual' }, signal),
+        takeGroupSnapshots(options, manager().view(), { nodeId, volumes, reason: 'manual' }, signal),
       describeStandby: (...request) => transport.describeStandby(...request),
       async readStandbys() {
         const view = swarm?.manager()?.view();

@@ -2,6 +2,7 @@ import { formatBytes, type Instant } from '../base/index.ts';
 import type { BackupStatus, ClusterStatus } from '../contract/index.ts';
 import {
   type BackupState,
+  backupGroupOf,
   backupStateOf,
   backupSubjects,
   findRepository,
@@ -59,6 +60,7 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
     recovery,
     findRepository(view)?.Internal.Damage && DAMAGE,
   ].filter((text) => text !== undefined);
+  const peers = service === undefined ? [] : backupGroupOf(view, service).filter(({ ID }) => ID !== service.ID);
   const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
   return {
     ...(service && { ServiceID: service.ID }),
@@ -66,6 +68,7 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
     ...(Warnings.length > 0 && { Warnings }),
     ...(Stack !== undefined && { Stack }),
     ...(schedule && { Schedule: zone + schedule.expression }),
+    ...(peers.length > 0 && { SavedWith: peers.map((peer) => nameOf('service', peer)).sort() }),
     ...healthOf(view, state, now, timeOf),
     ...(record?.SucceededAt !== undefined && { SucceededAt: timeOf(record.SucceededAt) }),
     ...(dueAt !== undefined && { NextAt: timeOf(dueAt) }),

@@ -39,7 +39,7 @@ export { StandbyMonitor } from './standby/monitor.ts';
 export { StandbyRunner, type StandbyTransport } from './standby/runner.ts';
 export { standbySteps } from './standby/steps.ts';
 export { resultOf } from './streams.ts';
-export { isInPool, takeSnapshots } from './take-snapshots.ts';
+export { isInPool, takeGroupSnapshots, takeSnapshots } from './take-snapshots.ts';
 export { prepareTask } from './task-preview.ts';
 export { isSnapshotRequest, isStandbyRequest, type RunOperation } from './transport/operations.ts';
 export { VolumeTransport } from './transport/transport.ts';

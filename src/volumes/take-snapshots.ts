@@ -23,20 +23,38 @@ export function canReadWithoutSnapshot(error: unknown): boolean {
   return error instanceof RucheError && isNestedSubvolume(error.cause);
 }
 
+interface SnapshotOptions {
+  readonly clock: Clock;
+  readonly transport: Pick<VolumeTransport, 'check' | 'takeSnapshots'>;
+}
+
+interface SnapshotsRequest {
+  readonly nodeId: NodeId;
+  readonly volumes: readonly VolumeReference[];
+  readonly reason: SnapshotReason;
+}
+
+/** Like `takeGroupSnapshots`, but it returns only the snapshots of the requested volumes. */
+export async function takeSnapshots(
+  options: SnapshotOptions,
+  view: View,
+  request: SnapshotsRequest,
+  signal: AbortSignal,
+): Promise<ReportedSnapshot[]> {
+  const taken = await takeGroupSnapshots(options, view, request, signal);
+  return taken.filter(({ volume }) => request.volumes.some(({ Name }) => Name === volume));
+}
+
 /**
- * Has a node take snapshots of those of some volumes that are in its pool, and returns them. The same pause covers the other volumes of
- * their replicas, so that every instant in the history is complete.
+ * Has a node take snapshots of those of some volumes that are in its pool. The same pause covers the other volumes of
+ * their groups, so that every instant in the history is complete. The result has the snapshots of all of them.
  *
  * @throws {RucheError} `volume-operation-refused` if the node lacks the recorded data, or an error of `VolumeTransport`.
  */
-export async function takeSnapshots(
-  options: { readonly clock: Clock; readonly transport: Pick<VolumeTransport, 'check' | 'takeSnapshots'> },
+export async function takeGroupSnapshots(
+  options: SnapshotOptions,
   view: View,
-  {
-    nodeId,
-    volumes,
-    reason,
-  }: { readonly nodeId: NodeId; readonly volumes: readonly VolumeReference[]; readonly reason: SnapshotReason },
+  { nodeId, volumes, reason }: SnapshotsRequest,
   signal: AbortSignal,
 ): Promise<ReportedSnapshot[]> {
   const pooled = new Map(
@@ -48,8 +66,7 @@ export async function takeSnapshots(
   // volume.
   const claimed = group.volumes.map((entry) => ({ ...entry, volume: pooled.get(entry.volume.Name) ?? entry.volume }));
   const deadline = { timeoutMs: TAKE_TIMEOUT_MS, what: 'taking the snapshots', signal };
-  const taken = await withTimeout(options.clock, deadline, (inner) =>
+  return await withTimeout(options.clock, deadline, (inner) =>
     options.transport.takeSnapshots(nodeId, { ...group, volumes: claimed }, reason, inner),
   );
-  return taken.filter(({ volume }) => pooled.has(volume));
 }

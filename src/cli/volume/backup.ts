@@ -48,10 +48,18 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
   }
   const status = await cancelOnInterrupt(cancel, () => follow(daemon, started));
   if (flags.json) printJson(status);
-  if (status.State === 'failed')
-    throw volumeCliError('volume-backup-failed', { service, reason: printable(status.Problem ?? '') });
-  if (flags.json) return;
-  printSaved(status);
+  const results = await withPeers(daemon, status);
+  if (!flags.json) for (const saved of results.filter(({ State }) => State !== 'failed')) printSaved(saved);
+  const failure = results.find(({ State }) => State === 'failed');
+  if (failure !== undefined)
+    throw volumeCliError('volume-backup-failed', { service: failure.Name, reason: printable(failure.Problem ?? '') });
+}
+
+/** Returns the result of a backup for the requested service, and for the others that it has saved too. */
+async function withPeers(daemon: DaemonAddress, status: BackupStatus): Promise<BackupStatus[]> {
+  const { SavedWith = [] } = status;
+  const peers = await Array.fromAsync(SavedWith, (id) => fetchApi(daemon, v1('GET /services/{id}/backup', { id })));
+  return [status, ...peers];
 }
 
 function printSaved(status: BackupStatus): void {
@@ -77,19 +85,25 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
   const allServices = await fetchApi<Service[]>(daemon, '/services');
   const services = allServices.filter(({ Spec }) => isSaved(Spec.Labels?.[STACK_LABEL]));
   const failed: string[] = [];
+  const handled = new Set<string>();
+  const reportFailure = (name: string, problem: string | undefined) => {
+    printNote(`${name}: ${problem}`);
+    failed.push(name);
+  };
   const save = async (name: string, start: ApiTarget<BackupStatus>) => {
     try {
-      const status = await follow(daemon, await fetchApi(daemon, start));
-      if (status.State !== 'failed') return printSaved(status);
-      printNote(`${name}: ${status.Problem}`);
+      for (const status of await withPeers(daemon, await follow(daemon, await fetchApi(daemon, start)))) {
+        handled.add(status.Name);
+        if (status.State === 'failed') reportFailure(status.Name, status.Problem);
+        else printSaved(status);
+      }
     } catch (error) {
-      printNote(`${name}: ${messageOf(error)}`);
+      reportFailure(name, messageOf(error));
     }
-    failed.push(name);
   };
   const stopDetaching = detachOnInterrupt(() => 'The current backup continues, and the others were not started.');
   for (const id of servicesToBackUp(services, records))
-    await save(id, v1('POST /services/{id}/backup', { id, body: {} }));
+    if (!handled.has(id)) await save(id, v1('POST /services/{id}/backup', { id, body: {} }));
   await save('the cluster state', v1('POST /backups/state'));
   stopDetaching();
   printUnprotected(await findUnprotected(daemon, await fetchApi(daemon, v1('GET /backups'))));

@@ -2,13 +2,14 @@ import { type Command, Option } from 'commander';
 import { withConnection } from '../connection.ts';
 import { collect, parseTime, quietOption } from '../options.ts';
 import { type BackupFlags, backUp, listBackups, withBackupOptions } from './backup.ts';
+import { createSnapshots } from './create-snapshots.ts';
 import { usageError } from './errors.ts';
 import { listVolumes } from './list.ts';
 import { move } from './move.ts';
 import { listOperations } from './operation.ts';
 import { discardVolumes, inspectVolumes } from './records.ts';
-import { restore } from './restore.ts';
-import { createSnapshots, listSnapshots } from './snapshots.ts';
+import { restoreAsTyped } from './restore.ts';
+import { listSnapshots } from './snapshots.ts';
 import { exportVolume, importVolume } from './transfer.ts';
 import { listTrash } from './trash.ts';
 
@@ -86,8 +87,8 @@ export function registerVolume(program: Command): void {
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listSnapshots);
-  withConnection(snapshot.command('create <volume-or-service>'))
-    .description('Take a local snapshot now. The service needs the label ruche.volume.snapshots')
+  withConnection(snapshot.command('create <volume-or-service-or-stack>'))
+    .description('Take a local snapshot now, of all volumes that are protected together')
     .option('--json', 'Print the snapshots as JSON')
     .addOption(quietOption('IDs'))
     .action(createSnapshots);
@@ -131,7 +132,7 @@ export function registerVolume(program: Command): void {
       ]),
     )
     .addOption(new Option('--json').hideHelp().conflicts(['snapshot', 'cancel']))
-    .action(restore);
+    .action(restoreAsTyped);
 }
 
 function atOption(): Option {

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import type { Command } from 'commander';
 import { formatBytes, formatMs } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
 import { describeRestorePlan, describeSnapshot, type RestoreRequest, v1 } from '../../contract/index.ts';
@@ -6,6 +7,7 @@ import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { formatUtcTime, printPlain, writeError } from '../output.ts';
+import { selectedStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
@@ -22,6 +24,16 @@ interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly yes?: true;
   readonly cancel?: string;
   readonly json?: true;
+}
+
+/**
+ * Runs `ruche volume restore`. A service or a volume often has the name of its project, such as `wordpress`. That name
+ * means the stack, as it does for `ruche restore`, unless an option applies only to a single volume or service.
+ */
+export async function restoreAsTyped(fullName: string | undefined, flags: RestoreFlags, { args: [typed] }: Command) {
+  const canMeanStack = flags.at !== undefined && (flags.as ?? flags.volume ?? flags.output) === undefined;
+  const meansStack = canMeanStack && typed !== fullName && typed === (await selectedStack(undefined));
+  await restore(meansStack ? typed : fullName, flags);
 }
 
 export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {

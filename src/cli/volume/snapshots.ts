@@ -19,20 +19,6 @@ export interface SnapshotChoice {
   readonly at?: string | undefined;
 }
 
-export async function createSnapshots(Name: string, flags: ConnectionOptions & ListFlags): Promise<void> {
-  const snapshots = await fetchApi(
-    await resolveDaemon(flags),
-    v1('POST /local-snapshots', { body: { Name } }),
-    START_OPTIONS,
-  );
-  if (flags.json) return printJson(snapshots);
-  if (flags.quiet) return printPlain(...snapshots.map(({ ID }) => shortId(ID)));
-  for (const { ID, Volume, Hostname, Local } of snapshots)
-    printPlain(
-      `Created snapshot ${shortId(ID)} of volume ${Volume} on ${Hostname}. It expires at ${formatUtcTime(Local?.ExpiresAt)}.`,
-    );
-}
-
 export async function listSnapshots(name: string | undefined, flags: ConnectionOptions & ListFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const local = await localSnapshotsOf(daemon, name);

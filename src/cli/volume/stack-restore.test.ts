@@ -3,7 +3,7 @@ import { serveJson } from '../../../test/support/json-server.ts';
 import type { VolumeRecordInfo } from '../../contract/index.ts';
 import { type BackupSnapshot, STACK_LABEL } from '../../model/index.ts';
 import { requireRecent } from './restore.ts';
-import { describeState, findGroupInstant, findStackData, mergeSteps } from './stack-restore.ts';
+import { chooseStackState, describeState, findGroupInstant, findStackData, mergeSteps } from './stack-restore.ts';
 
 const time = (clock: string) => `2030-01-31T${clock}:00.000Z`;
 const record = (Name: string, service: string): VolumeRecordInfo => ({
@@ -38,12 +38,26 @@ test('finds the newest instant that all volumes with snapshots share', () => {
 });
 
 test('restores a shared volume once, from its newest snapshot', () => {
-  const steps = mergeSteps([
-    [backup('files', 'app', '10:00')],
-    [backup('files', 'worker', '10:02')],
-    [local('rows', '10:05')],
-  ]);
-  expect(steps.map(idsOf)).toEqual([['files@10:02'], ['rows@10:05']]);
+  const chosen = [backup('files', 'app', '10:00'), backup('files', 'worker', '10:02'), local('rows', '10:05')];
+  expect(mergeSteps(chosen, [files, rows]).map(idsOf)).toEqual([['files@10:02'], ['rows@10:05']]);
+});
+
+test('restores the backup of a group in one step, unless its services are on different nodes now', () => {
+  const chosen = [backup('files', 'app', '10:00'), backup('rows', 'db', '10:00')];
+  expect(mergeSteps(chosen, [files, rows])).toEqual([chosen]);
+  expect(mergeSteps(chosen, [files, { ...rows, NodeID: 'node2' }])).toHaveLength(2);
+});
+
+test('chooses the last complete backup of a group over a newer one that was interrupted', async () => {
+  const complete = [backup('files', 'app', '10:00'), backup('rows', 'db', '10:00')];
+  const responses: Record<string, unknown> = {
+    'local-snapshots': { Snapshots: [], Missing: [] },
+    'volume-records': [files, rows],
+    snapshots: [...complete, backup('files', 'app', '10:30')],
+  };
+  const daemon = await serveJson(({ url = '' }) => responses[url.split('/').at(-1) ?? '']);
+  const state = await chooseStackState(daemon, { stack: 'shop', records: [files, rows], shared: [] }, time('10:40'));
+  expect(state).toEqual({ steps: [complete], warnings: [] });
 });
 
 test('names the services that are left out', () => {

@@ -1,9 +1,15 @@
 /** Returns all data of a stack to an earlier time. See "The whole application" in docs/design/standby.md. */
-import { formatList, formatMs, messageOf, RucheError } from '../../base/index.ts';
+import { formatList, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { type BackupSnapshot, isInHistory, type Service, STACK_LABEL } from '../../model/index.ts';
-import { formatUtcTime } from '../output.ts';
+import {
+  type BackupSnapshot,
+  describeSpread,
+  isInHistory,
+  matchOlderBackup,
+  type Service,
+  STACK_LABEL,
+} from '../../model/index.ts';
 import { usageError } from './errors.ts';
 import { hasOtherData, recordsLiveAt } from './live-records.ts';
 import { chooseByTime, currentUntil, listLocalSnapshots, newestCommonInstant, requireAllNodes } from './snapshots.ts';
@@ -41,7 +47,7 @@ export async function findStackData(daemon: DaemonAddress, stack: string): Promi
 
 /**
  * Chooses the snapshots that show a stack at a time. It prefers one instant of all volumes with local snapshots. Without
- * a recent one, each service gets its own best snapshot or backup.
+ * a recent one, each service gets its own best snapshot or backup, which is the same backup for the services of a group.
  *
  * @throws {RucheError} If no service has a snapshot from that time, or if a node with data does not respond.
  */
@@ -73,8 +79,17 @@ export async function chooseStackState(
       obstacles.set(service, messageOf(error));
     }
   }
-  if (chosen.length > 0) return describeState(mergeSteps(chosen), records, obstacles);
-  throw usageError(`nothing of the stack ${stack} can be restored: ${[...obstacles.values()].join('; ')}`);
+  if (chosen.length === 0)
+    throw usageError(`nothing of the stack ${stack} can be restored: ${[...obstacles.values()].join('; ')}`);
+  return describeState(mergeSteps(await withCompleteBackups(daemon, chosen.flat()), records), records, obstacles);
+}
+
+/** Replaces the archives of a group's incomplete backup with those of its last complete one. */
+async function withCompleteBackups(daemon: DaemonAddress, chosen: BackupSnapshot[]): Promise<BackupSnapshot[]> {
+  const hasBackup = chosen.some(({ Local }) => Local === undefined);
+  if (!hasBackup || describeSpread(chosen) === undefined) return chosen;
+  const available = await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
+  return chosen.map((snapshot) => matchOlderBackup(snapshot, chosen, available));
 }
 
 /** Returns the newest snapshots up to a time that show all volumes with a local history at one instant. */
@@ -96,12 +111,19 @@ export function findGroupInstant(
   return newestCommonInstant(earlier, withHistory);
 }
 
-/** Restores each volume once, although several services may share it, and local snapshots of one instant together. */
-export function mergeSteps(chosen: readonly (readonly BackupSnapshot[])[]): BackupSnapshot[][] {
-  const oldestFirst = chosen.flat().sort((a, b) => Date.parse(a.Time) - Date.parse(b.Time));
+/** Restores each volume once, although several services may share it, and the volumes of one instant together. */
+export function mergeSteps(
+  chosen: readonly BackupSnapshot[],
+  records: readonly VolumeRecordInfo[],
+): BackupSnapshot[][] {
+  const oldestFirst = chosen.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time));
   const newest = new Map(oldestFirst.map((snapshot) => [snapshot.Volume ?? snapshot.ID, snapshot]));
-  const stepOf = ({ Local, NodeID, Time, Service, Kind }: BackupSnapshot) =>
-    Local === undefined ? `${Service} ${Kind} ${Time}` : `${NodeID} ${Time}`;
+  const stepOf = ({ ID, Kind, Local, NodeID, Time, Volume }: BackupSnapshot) => {
+    if (Kind === 'dump') return ID;
+    // An operation restores to one node, so services that are on different nodes now need separate steps to stay there.
+    const current = records.find(({ Name }) => Name === Volume)?.NodeID;
+    return `${Local === undefined ? 'backup' : 'local'} ${NodeID} ${Time} ${current}`;
+  };
   return [...Map.groupBy(newest.values(), stepOf).values()];
 }
 
@@ -131,11 +153,7 @@ export function describeState(
   });
   if (steps.length <= 1) return { steps, warnings };
 
-  // A snapshot shows its volume for as long as nothing wrote to it, so two snapshots can show the same instant.
-  const newest = Math.max(...snapshots.map(({ Time }) => Date.parse(Time)));
-  const oldest = Math.min(...snapshots.map((snapshot) => Date.parse(currentUntil(snapshot))));
-  const period = `from ${formatUtcTime(new Date(oldest).toISOString())} to ${formatUtcTime(new Date(newest).toISOString())}`;
-  const spread = `the snapshots are ${formatMs(newest - oldest)} apart, ${period}, so the services may disagree afterward`;
+  const spread = describeSpread(snapshots);
   const order = `the restore has ${steps.length} steps, and the other services keep running during each`;
-  return { steps, warnings: [...(newest > oldest ? [spread] : []), order, ...warnings] };
+  return { steps, warnings: [...(spread === undefined ? [] : [`the snapshots are ${spread}`]), order, ...warnings] };
 }

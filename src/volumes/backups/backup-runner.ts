@@ -5,6 +5,7 @@ import {
   type BackupIo,
   type BackupResult,
   type BackupTarget,
+  backupGroupOf,
   backupProgress,
   backupStateOf,
   currentImages,
@@ -35,6 +36,7 @@ import {
   timestamp,
   type VerificationRequest,
   type VolumeRecord,
+  type VolumeReference,
 } from '../../model/index.ts';
 import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
@@ -70,18 +72,25 @@ export interface RunnerOptions {
   readonly exportImage: (id: string, signal: AbortSignal) => AsyncIterable<Uint8Array>;
 }
 
-/** One backup in progress. */
+/** One backup in progress. Each service of a group has its own, with the same time. */
 interface Run {
   readonly access: RepositoryAccess;
   readonly origin: Pick<SnapshotOrigin, 'ClusterID' | 'Time' | 'Stack' | 'Service' | 'ServiceID'>;
   readonly startedAt: number;
   readonly snapshots: SavedSnapshot[];
+  readonly errors: string[];
   readonly onBytes: (bytes: number) => void;
   readonly signal: AbortSignal;
 }
 
 type Origin = Omit<SnapshotOrigin, keyof Run['origin']>;
-type FilesOrigin = (volume: string) => Origin & { readonly Kind: 'files' };
+
+/** A replica to save, with the run of its service. */
+interface Part extends BackupTarget {
+  readonly run: Run;
+  /** The records of its volumes. Its node has confirmed that it has their data. */
+  readonly records: readonly VolumeRecord[];
+}
 
 /** Opens the content of a snapshot. */
 type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
@@ -231,16 +240,17 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     await this.#requireUnlocked(access, signal);
     const view = manager.view();
     const origin = { ClusterID: view.cluster()?.ID ?? '', Time: timestamp(manager.storeNow() + clockOffsetMs(view)) };
-    const snapshots: SavedSnapshot[] = [];
     const progress = (bytes: number) => backupProgress(manager.view(), subject, bytes, manager.storeNow());
-    const errors = await withProgress(clock, manager, progress, async (onBytes) => {
-      const run = { access, origin, startedAt, snapshots, onBytes, signal };
-      if (subject === CLUSTER_BACKUP) return await this.#backUpCluster(run);
+    return await withProgress(clock, manager, progress, async (onBytes) => {
+      const run: Run = { access, origin, startedAt, snapshots: [], errors: [], onBytes, signal };
+      if (subject === CLUSTER_BACKUP) {
+        const errors = await this.#backUpCluster(run);
+        return { startedAt, snapshots: run.snapshots, errors };
+      }
       const service = view.get('service', subject);
       if (service === undefined) throw failed('the service was removed');
-      return await this.#backUpService(service, copiesFiles, run);
+      return await this.#backUpGroup(service, copiesFiles, run);
     });
-    return { startedAt, snapshots, errors };
   }
 
   /**
@@ -285,155 +295,175 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     }
   }
 
-  /** Saves each replica of a service, and returns the errors. If one replica fails, the others are still saved. */
-  async #backUpService(service: Service, copiesFiles: boolean, run: Run): Promise<string[]> {
-    const plan = planBackup(this.#options.manager().view(), service, copiesFiles);
-    const Stack = service.Spec.Labels?.[STACK_LABEL];
-    const origin = {
-      ...run.origin,
-      Service: nameOf('service', service),
-      ServiceID: service.ID,
-      ...(Stack !== undefined && { Stack }),
-    };
-    const errors = [...plan.errors];
-    for (const target of plan.targets) {
-      try {
-        await this.#backUpReplica(target, { ...run, origin });
-      } catch (error) {
-        run.signal.throwIfAborted();
-        errors.push(messageOf(error));
-      }
-    }
-    return errors;
+  /** Saves each replica of a service and of its peers. If one replica fails, the others are still saved. */
+  async #backUpGroup(service: Service, copiesFiles: boolean, common: Run): Promise<BackupResult> {
+    const view = this.#options.manager().view();
+    const own = runOf(service, common);
+    const members = backupGroupOf(view, service).map((member) => {
+      const run = member.ID === service.ID ? own : runOf(member, common);
+      const { targets, errors } = planBackup(view, member, copiesFiles);
+      run.errors.push(...errors);
+      return { subject: member.ID, run, targets: targets.map((target) => ({ ...target, run })) };
+    });
+    const targets = members.flatMap((member) => member.targets);
+    // The replicas of a single service are saved in turn, so that they are not all paused at once.
+    const batches = Map.groupBy(targets, (target) => (members.length > 1 ? target.node.ID : target));
+    for (const batch of batches.values()) await this.#backUpTogether(batch, common);
+
+    const peers = members
+      .filter(({ run }) => run !== own)
+      .map(({ subject, run: { snapshots, errors } }) => ({ subject, snapshots, errors }));
+    return { startedAt: own.startedAt, snapshots: own.snapshots, errors: own.errors, peers };
   }
 
-  async #backUpReplica(target: BackupTarget, run: Run): Promise<void> {
-    const { node, slot, volumes, dump, owners } = target;
-    const { transport } = this.#options;
-    const replica = { NodeID: node.ID, Hostname: nameOf('node', node), Slot: slot };
-    const names = volumes.map(({ Name }) => Name);
+  /** Saves one replica, or the files of several replicas on one node. It adds the errors to their runs. */
+  async #backUpTogether(targets: ReadonlyArray<Omit<Part, 'records'>>, common: Run): Promise<void> {
     const view = this.#options.manager().view();
-    const records = await requireRecordedData(this.#options, view, node.ID, names, run.signal);
-    if (dump !== undefined) {
-      let isUnchecked = false;
-      const source: Source = async function* (signal) {
-        isUnchecked = (yield* transport.dump(node.ID, dump, signal)).hasUncheckedPipeline;
-      };
-      const origin = { ...replica, ...identityOf(owners ?? records), Kind: 'dump' } as const;
-      const saved = await this.#save(run, origin, names, source);
-      run.snapshots.push(isUnchecked ? { ...saved, HasUncheckedPipeline: true } : saved);
-      return;
-    }
+    const parts: Part[] = [];
+    for (const target of targets)
+      await collectingErrors([target], async () => {
+        const names = target.volumes.map(({ Name }) => Name);
+        const records = await requireRecordedData(this.#options, view, target.node.ID, names, common.signal);
+        parts.push({ ...target, records });
+      });
+    const [first] = parts;
+    if (first === undefined) return;
 
-    const originOf = (Volume: string) => {
-      const own = records.filter(({ Name }) => Name === Volume);
-      const Hostnames = own.flatMap((record) => record.Hostnames ?? []);
-      return { ...replica, ...identityOf(own), Hostnames, Kind: 'files', Volume } as const;
+    const nodeId = first.node.ID;
+    await collectingErrors(parts, async () => {
+      if (first.dump !== undefined) return await this.#backUpDump(first, first.dump);
+      try {
+        await this.#backUpFiles(nodeId, parts, (volume) => isInPool(view, nodeId, volume), common);
+      } catch (error) {
+        if (!canReadWithoutSnapshot(error)) throw error;
+        // Nothing has been saved yet, because the snapshots come first. The status reports their failure.
+        await this.#backUpFiles(nodeId, parts, () => false, common);
+      }
+    });
+  }
+
+  async #backUpDump(part: Part, dump: NonNullable<Part['dump']>): Promise<void> {
+    const { node, volumes, owners, records, run } = part;
+    const { transport } = this.#options;
+    let isUnchecked = false;
+    const source: Source = async function* (signal) {
+      isUnchecked = (yield* transport.dump(node.ID, dump, signal)).hasUncheckedPipeline;
     };
-    const pooled = volumes.filter((volume) => isInPool(view, node.ID, volume));
-    try {
-      await this.#backUpFiles(target, pooled, originOf, run);
-    } catch (error) {
-      if (!canReadWithoutSnapshot(error)) throw error;
-      // Nothing has been saved yet, because the snapshots come first. The status reports their failure.
-      await this.#backUpFiles(target, [], originOf, run);
-    }
+    const names = volumes.map(({ Name }) => Name);
+    const saved = await this.#save(run, { ...originOf(part, owners ?? records), Kind: 'dump' }, names, source);
+    run.snapshots.push(isUnchecked ? { ...saved, HasUncheckedPipeline: true } : saved);
   }
 
   /**
-   * Saves all volumes of a replica as of one instant. Those in `pooled` are read from snapshots, and the tasks stay
-   * paused only while the others are read.
+   * Saves all volumes of some replicas on one node as of one instant. Pooled volumes are read from snapshots. A replica
+   * that has other volumes too is paused before the snapshots, and stays paused while those volumes are read.
    */
   async #backUpFiles(
-    { node, slot, volumes, untracked = [] }: BackupTarget,
-    pooled: BackupTarget['volumes'],
-    originOf: FilesOrigin,
-    run: Run,
+    nodeId: NodeId,
+    parts: readonly Part[],
+    isPooled: (volume: VolumeReference) => boolean,
+    common: Run,
   ): Promise<void> {
     const { clock, transport, manager } = this.#options;
     const view = manager().view();
-    const plain = volumes.filter((volume) => !pooled.includes(volume));
+    const pooled = parts.flatMap(({ volumes }) => volumes.filter(isPooled));
+    const plain = parts.flatMap((part) =>
+      part.volumes.filter((volume) => !isPooled(volume)).map((volume) => ({ part, volume })),
+    );
     // A manager of version 0.5 would not report the omission.
     const omitsLongPaths = hasFeatureLevel(view, LEVEL_0_6);
     using held = new DisposableStack();
     const takeAndHold = async (signal: AbortSignal) => {
-      const request = { nodeId: node.ID, volumes: pooled, reason: 'automatic' } as const;
-      const taken = await takeSnapshots(this.#options, view, request, signal);
+      const taken = await takeSnapshots(this.#options, view, { nodeId, volumes: pooled, reason: 'automatic' }, signal);
       const ids = taken.map(({ id }) => id);
-      held.use(await transport.holdSnapshots(node.ID, ids, run.signal));
+      held.use(await transport.holdSnapshots(nodeId, ids, common.signal));
       return taken;
     };
     // The tasks resume at the latest when this function returns or throws, because that aborts its signal.
     const takeAndSavePlain = () =>
       withStallTimeout(
         clock,
-        { timeoutMs: PAUSED_STALL_MS, signal: run.signal },
+        { timeoutMs: PAUSED_STALL_MS, signal: common.signal },
         async (signal, onProgress, stopWatching) => {
-          const resume = await transport.pause(node.ID, volumes, signal);
+          const paused = parts.flatMap(({ volumes }) => (volumes.every(isPooled) ? [] : volumes));
+          const resume = await transport.pause(nodeId, paused, signal);
           const taken = await takeAndHold(signal);
           const onBytes = (bytes: number) => {
             onProgress();
-            run.onBytes(bytes);
+            common.onBytes(bytes);
           };
-          for (const volume of plain) {
+          for (const entry of plain) {
+            const { part, volume } = entry;
             async function* source(inner: AbortSignal) {
-              const snapshot = { hasUntracked: untracked.includes(volume.Name) };
-              const omittedPath = yield* transport.read(node.ID, volume, inner, { snapshot, omitsLongPaths });
+              const snapshot = { hasUntracked: part.untracked?.includes(volume.Name) === true };
+              const omittedPath = yield* transport.read(nodeId, volume, inner, { snapshot, omitsLongPaths });
               // The task need not wait while restic uploads the rest.
-              if (volume === plain.at(-1)) {
+              if (entry === plain.at(-1)) {
                 await resume();
                 stopWatching();
               }
               return omittedPath;
             }
-            run.snapshots.push(await this.#saveFiles({ ...run, onBytes, signal }, originOf, volume.Name, source));
+            const run = { ...part.run, onBytes, signal };
+            run.snapshots.push(await this.#saveFiles({ ...part, run }, volume.Name, source));
           }
           return taken;
         },
       );
 
-    const local = plain.length === 0 ? await takeAndHold(run.signal) : await takeAndSavePlain();
-    const unchanged = plain.length === 0 ? await this.#findSaved(local, slot, run) : undefined;
-    if (unchanged !== undefined) {
-      run.snapshots.push(...unchanged.map((saved) => ({ ...saved, At: run.startedAt })));
-      return;
-    }
-    for (const { id, volume } of local) {
-      const request = { id, listsProjectFiles: true, omitsLongPaths };
-      const source: ArchiveSource = (signal) => transport.readSnapshot(node.ID, request, signal);
-      run.snapshots.push({ ...(await this.#saveFiles(run, originOf, volume, source)), LocalID: id });
-    }
+    const local = plain.length === 0 ? await takeAndHold(common.signal) : await takeAndSavePlain();
+    if (plain.length === 0 && (await this.#reuseUnchanged(parts, local, common))) return;
+    for (const part of parts)
+      await collectingErrors([part], async () => {
+        for (const { id, volume } of snapshotsOf(part, local)) {
+          const request = { id, listsProjectFiles: true, omitsLongPaths };
+          const source: ArchiveSource = (signal) => transport.readSnapshot(nodeId, request, signal);
+          part.run.snapshots.push({ ...(await this.#saveFiles(part, volume, source)), LocalID: id });
+        }
+      });
   }
 
-  async #saveFiles(run: Run, originOf: FilesOrigin, volume: string, source: ArchiveSource): Promise<SavedSnapshot> {
+  async #saveFiles(part: Part, Volume: string, source: ArchiveSource): Promise<SavedSnapshot> {
+    const records = part.records.filter(({ Name }) => Name === Volume);
+    const Hostnames = records.flatMap((record) => record.Hostnames ?? []);
+    const origin = { ...originOf(part, records), Hostnames, Kind: 'files', Volume } as const;
     let OmittedPath: string | undefined;
-    const saved = await this.#save(run, originOf(volume), [volume], async function* (signal) {
+    const saved = await this.#save(part.run, origin, [Volume], async function* (signal) {
       OmittedPath = yield* source(signal);
     });
     return OmittedPath === undefined ? saved : { ...saved, OmittedPath };
   }
 
   /**
-   * Returns the replica's newest backup if it was made from exactly these local snapshots, which means that the data is
-   * unchanged and need not be uploaded again. Either all volumes are reused or none, because a restore recognizes the
-   * archives of one backup by their common time.
+   * Reports the newest backup of some replicas again and returns true, if it was made from exactly these local snapshots.
+   * The data is unchanged then, and need not be uploaded again. Either all volumes are reused or none, because a restore
+   * recognizes the archives of one backup by their common time.
    */
-  async #findSaved(local: readonly ReportedSnapshot[], slot: number, run: Run): Promise<SavedSnapshot[] | undefined> {
+  async #reuseUnchanged(parts: readonly Part[], local: readonly ReportedSnapshot[], common: Run): Promise<boolean> {
     const { manager, restic } = this.#options;
-    const { ClusterID, ServiceID = '' } = run.origin;
     const view = manager().view();
-    const earlier = backupStateOf(view, ServiceID)?.record?.Snapshots ?? [];
-    const saved = local.flatMap(({ id }) => earlier.find(({ LocalID }) => LocalID === id) ?? []);
-    if (saved.length < local.length || requireRepository(view).Internal.Damage !== undefined) return undefined;
-    const stored = (await restic.listOrigins(run.access, ClusterID, run.signal)).filter(
-      (snapshot) => snapshot.ServiceID === ServiceID && snapshot.Slot === slot,
+    const reusable: Array<{ readonly run: Run; readonly saved: SavedSnapshot }> = [];
+    for (const part of parts) {
+      const earlier = backupStateOf(view, part.run.origin.ServiceID ?? '')?.record?.Snapshots ?? [];
+      for (const { id } of snapshotsOf(part, local)) {
+        const saved = earlier.find(({ LocalID }) => LocalID === id);
+        if (saved === undefined) return false;
+        reusable.push({ run: part.run, saved });
+      }
+    }
+    if (requireRepository(view).Internal.Damage !== undefined) return false;
+
+    const stored = (await restic.listOrigins(common.access, common.origin.ClusterID, common.signal)).filter(
+      ({ ServiceID, Slot }) => parts.some(({ run, slot }) => run.origin.ServiceID === ServiceID && slot === Slot),
     );
     const newestTime = stored
       .map(({ Time }) => Time)
       .sort()
       .at(-1);
     const newest = stored.filter(({ Time }) => Time === newestTime);
-    return saved.every(({ ID }) => newest.some((snapshot) => snapshot.ID.startsWith(ID))) ? saved : undefined;
+    if (!reusable.every(({ saved }) => newest.some(({ ID }) => ID.startsWith(saved.ID)))) return false;
+    for (const { run, saved } of reusable) run.snapshots.push({ ...saved, At: run.startedAt });
+    return true;
   }
 
   async #store(run: Run, origin: Origin, source: Source): Promise<Pick<SavedSnapshot, 'ID' | 'SizeBytes'>> {
@@ -471,8 +501,33 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   }
 }
 
-function identityOf(records: readonly VolumeRecord[]): Pick<SnapshotOrigin, 'VolumeIDs' | 'IsAfterReset'> {
+function runOf(service: Service, common: Run): Run {
+  const Stack = service.Spec.Labels?.[STACK_LABEL];
+  const names = { Service: nameOf('service', service), ServiceID: service.ID, ...(Stack !== undefined && { Stack }) };
+  return { ...common, origin: { ...common.origin, ...names }, snapshots: [], errors: [] };
+}
+
+/** Does some work, and adds its error to the run of each replica that depends on it. It throws only after an abort. */
+async function collectingErrors(parts: ReadonlyArray<Pick<Part, 'run'>>, work: () => Promise<void>): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    for (const run of new Set(parts.map((part) => part.run))) {
+      run.signal.throwIfAborted();
+      run.errors.push(messageOf(error));
+    }
+  }
+}
+
+function snapshotsOf({ volumes }: Part, local: readonly ReportedSnapshot[]): ReportedSnapshot[] {
+  return local.filter(({ volume }) => volumes.some(({ Name }) => Name === volume));
+}
+
+function originOf({ node, slot }: Part, records: readonly VolumeRecord[]): Omit<Origin, 'Kind'> {
   return {
+    NodeID: node.ID,
+    Hostname: nameOf('node', node),
+    Slot: slot,
     VolumeIDs: records.map(({ ID }) => ID).sort(),
     IsAfterReset: records.some(({ Replaces }) => Replaces !== undefined),
   };

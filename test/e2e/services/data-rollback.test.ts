@@ -98,17 +98,20 @@ describe('rolling back data', requiresBtrfs, () => {
     expect(await inside('echo $V')).toBe('1');
   });
 
-  test('rollback --data warns that a volume without snapshots may not match the restored ones', async () => {
+  test('rollback --data warns that an external volume, or one without snapshots, may not match the restored ones', async () => {
     const file = join(root, 'wiki.yaml');
     const idle = 'trap exit TERM; touch /tmp/ready; sleep 9999 & wait';
     const db = { ...serviceOf('app:1', idle, ['rows:/data']), deploy: {} };
+    const media = serviceOf('app:1', idle, ['photos:/data']);
+    const volumes = { rows: {}, files: {}, photos: { external: true } };
     for (const image of ['app:1', 'app:2']) {
-      const services = { db, web: serviceOf(image, idle, ['files:/data']) };
-      writeFileSync(file, JSON.stringify({ name: 'wiki', services, volumes: { rows: {}, files: {} } }));
+      const services = { db, media, web: serviceOf(image, idle, ['files:/data']) };
+      writeFileSync(file, JSON.stringify({ name: 'wiki', services, volumes }));
       await ruche(`deploy --yes --pull never -f ${file}`);
     }
     const plan = await ruche('stack rollback wiki --data --dry-run');
     expect(plan).toMatch(/wiki_rows keeps its current data.*may no longer match the restored data/);
+    expect(plan).toContain('photos keeps its current data');
     await ruche('stack rm wiki --yes');
   });
 

@@ -1,5 +1,6 @@
 import { baseError, RucheError, sleep } from '../../../src/base/index.ts';
 import {
+  backupGroupOf,
   planBackup,
   type StepInput,
   type StepResult,
@@ -18,6 +19,7 @@ import {
   type Node,
   type NodeId,
   nameOf,
+  type Service,
   STACK_LABEL,
   sourceAs,
   stackId,
@@ -243,17 +245,31 @@ export class ClusterData {
         if (subject === CLUSTER_BACKUP) return { startedAt, snapshots: [], errors: [] };
         const service = view().get('service', subject);
         if (service === undefined) throw new Error('the service was removed');
-        const { targets, errors } = planBackup(view(), service, true);
-        const origin = { Service: nameOf('service', service), Stack: service.Spec.Labels?.[STACK_LABEL] ?? '' };
         const ClusterID = view().cluster()?.ID ?? '';
         const unused = { Time: new Date(startedAt).toISOString(), ClusterID, Hostname: '', Path: '', SizeBytes: 1 };
-        for (const { node, slot: Slot, volumes } of targets)
-          for (const { Name: Volume } of volumes) {
-            const content = await read(node.ID, Volume, signal);
-            const ID = String(this.snapshots.length);
-            this.snapshots.push({ ID, Kind: 'files', NodeID: node.ID, Slot, Volume, ...origin, ...unused, ...content });
-          }
-        return { startedAt, snapshots: [], errors };
+        const save = async (member: Service) => {
+          const { targets, errors } = planBackup(view(), member, true);
+          const origin = { Service: nameOf('service', member), Stack: member.Spec.Labels?.[STACK_LABEL] ?? '' };
+          for (const { node, slot: Slot, volumes } of targets)
+            for (const { Name: Volume } of volumes) {
+              const content = await read(node.ID, Volume, signal);
+              const ID = String(this.snapshots.length);
+              this.snapshots.push({
+                ID,
+                Kind: 'files',
+                NodeID: node.ID,
+                Slot,
+                Volume,
+                ...origin,
+                ...unused,
+                ...content,
+              });
+            }
+          return { subject: member.ID, snapshots: [], errors };
+        };
+        const others = backupGroupOf(view(), service).filter(({ ID }) => ID !== subject);
+        const { errors } = await save(service);
+        return { startedAt, snapshots: [], errors, peers: await Array.fromAsync(others, save) };
       },
     };
     return {

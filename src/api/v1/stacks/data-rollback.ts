@@ -1,6 +1,12 @@
 import { formatMs, formatTimestamp, type Instant } from '../../../base/index.ts';
 import type { DeploymentPlan } from '../../../control/index.ts';
-import { controlError, type Finding, findingsAbout, planDataRollback } from '../../../control/index.ts';
+import {
+  controlError,
+  type Finding,
+  findingsAbout,
+  planDataRollback,
+  recordsWrittenBy,
+} from '../../../control/index.ts';
 import { describeVolumes, volumesOfSnapshot } from '../../../model/index.ts';
 import { authorizeOperation } from '../../access/backup-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -35,8 +41,8 @@ export async function checkDataRollback(
     return `this discards ${formatMs(now - snapshot.At)} of writes to ${volumes}, back to ${formatTimestamp(first.Time)}`;
   });
   const restored = restores.flatMap(({ Volumes }) => Volumes.map(({ RecordID }) => RecordID));
-  const others = [...view.find('volumeRecord', 'stack', stack)]
-    .filter(({ ID, Claims }) => Claims.length > 0 && !restored.includes(ID))
+  const others = recordsWrittenBy(view, stack)
+    .filter(({ ID }) => !restored.includes(ID))
     .map(({ Name }) => describeUnrestored(Name));
   return findingsAbout('question', stack, { 'data-at-risk': losses, 'data-not-restored': [...new Set(others)] });
 }

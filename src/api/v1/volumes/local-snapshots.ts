@@ -21,6 +21,7 @@ import {
   type Permissions,
   parseReplicaHostnames,
   type ReportedSnapshot,
+  type Service,
   STACK_NAME,
   TRASH_MS,
   VOLUME_NAME,
@@ -198,7 +199,7 @@ async function createSnapshots(ports: ApiPorts, exchange: Exchange, name: string
   for (const [nodeId, onNode] of Map.groupBy(targets, ({ record }) => record.NodeID)) {
     const volumes = onNode.map(({ volume }) => volume);
     const taken = await requireVolumes(ports).takeSnapshots(nodeId, volumes, exchange.signal);
-    if (taken.length < volumes.length)
+    if (!volumes.every(({ Name }) => taken.some(({ volume }) => volume === Name)))
       throw controlError('volume-refused', {
         reason: `the volumes of ${name} have changed in the meantime; try again`,
       });
@@ -207,18 +208,27 @@ async function createSnapshots(ports: ApiPorts, exchange: Exchange, name: string
   return snapshots;
 }
 
-/** Returns the records of the volumes with a name, and those of the service with that name. */
+/**
+ * Returns the records of the volumes with a name, and those of the service with that name. Of a stack with that name,
+ * it returns the records that can have snapshots, because a cache without them must not prevent the others.
+ */
 function findRecords(view: View, permissions: Permissions | undefined, name: string): VolumeRecord[] {
   const isOperated = (stack: string | undefined) => permissions?.operates(stack) ?? true;
-  const ofService = [...view.byName('service', name)]
-    .filter((service) => isOperated(stackOf(service)))
-    .flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)]);
+  const isCurrentVolume = (record: VolumeRecord) => !isHostPath(record.Name) && !isLeftBehind(record);
+  const recordsOf = (services: Iterable<Service>) =>
+    [...services]
+      .filter((service) => isOperated(stackOf(service)))
+      .flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)])
+      .filter(isCurrentVolume);
   const named = [...view.find('volumeRecord', 'volume', name)].filter(({ Stack }) => isOperated(Stack));
-  const records = [...new Set([...named, ...ofService])].filter(
-    (record) => !isHostPath(record.Name) && !isLeftBehind(record),
-  );
-  if (records.length === 0) throw controlError('object-not-found', { object: 'volume', id: name });
-  return records;
+  const ofStack = recordsOf(view.find('service', 'stack', name));
+  const pooledOfStack = ofStack.filter(({ IsPooled, State }) => IsPooled && State !== 'new');
+  const records = [...named.filter(isCurrentVolume), ...recordsOf(view.byName('service', name)), ...pooledOfStack];
+  if (records.length > 0) return [...new Set(records)];
+  if (ofStack.length === 0) throw controlError('object-not-found', { object: 'volume', id: name });
+  throw controlError('volume-refused', {
+    reason: `the stack ${name} has no local snapshots; deploy it with "snapshots: 24h" under x-ruche, or run: ruche backup now`,
+  });
 }
 
 function describeObstacle(view: View, record: VolumeRecord): string {

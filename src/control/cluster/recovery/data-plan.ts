@@ -1,14 +1,17 @@
-import { formatBytes } from '../../../base/index.ts';
+import { formatBytes, formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  describeSpread,
   describeVolumes,
   type LostVolume,
+  matchOlderBackup,
   type Recovery,
   type Service,
   STACK_LABEL,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { backupGroupOf } from '../../data/backups/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
 import {
@@ -16,6 +19,7 @@ import {
   isLeftBehind,
   replicatingService,
   servicesOfRecord,
+  writersOfRecord,
 } from '../../volumes/records/index.ts';
 
 export type PlannedRecovery = Pick<Recovery, 'Stack' | 'Volumes'>;
@@ -26,7 +30,7 @@ export interface DataPlan {
 }
 
 /**
- * Chooses the newest snapshot for each of some records whose nodes are lost, and groups them by the stack that needs them.
+ * Chooses the newest complete backup for each of some records whose nodes are lost, and groups them by the stack that needs them.
  *
  * @param snapshots The snapshots of this cluster, oldest first.
  * @param isIrreplaceable Selects records that are restored although no replicated service needs them.
@@ -43,7 +47,8 @@ export function planRecoveries(
     const { ID: RecordID, Name, NodeID: FormerNodeID, Hostname, Claims } = record;
     const replicating = replicatingService(view, record);
     const history = replicating ? dumpsOfMembers(view, replicating, snapshots) : snapshotsOfRecord(record, snapshots);
-    const Snapshot = history.at(-1);
+    const newest = history.at(-1);
+    const Snapshot = newest && matchPeers(view, record, newest, records, snapshots);
     const reason = replicating
       ? reasonToRebuild(view, replicating, record, records, Snapshot)
       : reasonToSkip(record, Snapshot);
@@ -64,9 +69,41 @@ export function planRecoveries(
     group.Volumes.push({ RecordID, Name, FormerNodeID, ...(Snapshot && { Snapshot }) });
     groups.set(key, group);
     warnings.push(...warningsAbout(Name, { 'backup-doubtful': sizeWarnings(Name, history) }));
+    if (newest !== undefined && Snapshot !== newest) {
+      const message = `the backup of ${Name} from ${formatTimestamp(newest.Time)} is not used, because it lacks other volumes of its group`;
+      warnings.push(warning('backup-doubtful', Name, message));
+    }
   }
   const recoveries = [...groups.values()];
-  return { recoveries, warnings: [...warnings, ...recoveries.flatMap((recovery) => laterJobWarnings(view, recovery))] };
+  const ofStacks = recoveries.flatMap((recovery) => [...spreadWarnings(recovery), ...laterJobWarnings(view, recovery)]);
+  return { recoveries, warnings: [...warnings, ...ofStacks] };
+}
+
+/**
+ * Returns the previous backup of a volume if the newest one lacks other lost volumes of its group, and else the newest one.
+ * It goes back no further, so that one volume whose backups keep failing does not cost the others all their newer data.
+ */
+function matchPeers(
+  view: View,
+  record: VolumeRecord,
+  newest: BackupSnapshot,
+  lost: readonly VolumeRecord[],
+  snapshots: readonly BackupSnapshot[],
+): BackupSnapshot {
+  const members = writersOfRecord(view, record).flatMap((writer) => backupGroupOf(view, writer));
+  const memberIds = new Set(members.map(({ ID }) => ID));
+  const peers = lost.filter(
+    (other) => other !== record && other.Claims.some(({ ServiceID }) => memberIds.has(ServiceID)),
+  );
+  const chosen = peers.flatMap((peer) => snapshotsOfRecord(peer, snapshots).at(-1) ?? []);
+  const previous = snapshotsOfRecord(record, snapshots).findLast(({ Time }) => Time !== newest.Time);
+  return matchOlderBackup(newest, chosen, previous === undefined ? [] : [previous]);
+}
+
+function spreadWarnings({ Stack, Volumes }: PlannedRecovery): Warning[] {
+  const spread = describeSpread(Volumes.flatMap(({ Snapshot }) => Snapshot ?? []));
+  if (Stack === undefined || spread === undefined) return [];
+  return [warning('backup-doubtful', Stack, `the backups of the stack ${Stack} are ${spread}`)];
 }
 
 /** Returns the backups that have the data of a record, in the given order. */

@@ -9,12 +9,14 @@ import {
   STACK_LABEL,
 } from '../../../model/index.ts';
 import type { Changed, Commit, Transaction, View } from '../../../store/index.ts';
+import { nodesAffectedBy } from '../../placement/groups/index.ts';
 import { needsPrimary } from '../../replicas/tasks/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { activeDumpRestores, changedOperation, isInRecovery } from '../../volumes/records/index.ts';
+import { backupGroupOf } from './backup-group.ts';
 import { storedError } from './errors.ts';
-import { backupStateOf, backupSubjects, findRepository } from './state.ts';
+import { type BackupState, backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
 
 const HOUR_MS = 3_600_000;
@@ -34,6 +36,8 @@ export interface BackupResult {
   readonly startedAt: Instant;
   readonly snapshots: readonly SavedSnapshot[];
   readonly errors: readonly string[];
+  /** The same for the other services in the subject's `backupGroupOf`. */
+  readonly peers?: ReadonlyArray<Pick<BackupResult, 'snapshots' | 'errors'> & { readonly subject: string }>;
 }
 
 /** The I/O of backups. It reads the repository's settings and the plan when it starts, and it limits its own concurrency. */
@@ -52,7 +56,13 @@ type BackupInput =
       readonly copiesFiles: boolean;
     };
 
-/** Runs the scheduled and the requested backups, and deletes the records of removed services. A key is a service ID or `CLUSTER_BACKUP`. */
+/**
+ * Runs the scheduled and the requested backups, and deletes the records of removed services. A key is a service ID or
+ * `CLUSTER_BACKUP`.
+ *
+ * An attempt for a service saves its whole `backupGroupOf`, and updates the record of each member. Any member can have a
+ * request, but only the first one runs the schedule, so that the group is saved once.
+ */
 export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | undefined> {
   return {
     name: 'backups',
@@ -68,11 +78,13 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
       const repository = findRepository(view);
       const request = state.record?.Request;
       if (repository === undefined || (state.schedule === undefined && request === undefined)) return undefined;
-      if (state.service !== undefined && awaitsRestore(view, state.service)) return undefined;
+      const members = state.service === undefined ? [] : backupGroupOf(view, state.service);
+      if (members.some((member) => awaitsRestore(view, member))) return undefined;
+      if (!state.pendingRequest && (members[0]?.ID ?? subject) !== subject) return undefined;
       // A restored state is incomplete until the new nodes have the labels of the lost ones.
       if (view.get('clusterRestore', CLUSTER_RESTORE_ID)?.IsStarted === false) return undefined;
       // A scheduled backup waits until a recovery has restored the data. A requested one runs, and fails with the reason.
-      if (state.service && !state.pendingRequest && awaitsRecovery(view, state.service)) return undefined;
+      if (!state.pendingRequest && members.some((member) => awaitsRecovery(view, member))) return undefined;
       // Recording the result resets `copiesFiles`, and so changes the input. That is harmless, because the attempt is over.
       const copiesFiles = state.pendingRequest?.CopiesFiles ?? false;
       const repositoryVersion = repository.Version.Index;
@@ -80,7 +92,10 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
     },
     dueAt(view, subject) {
       const state = backupStateOf(view, subject);
-      return state === undefined || state.pendingRequest !== undefined ? 0 : state.dueAt;
+      if (state === undefined || state.pendingRequest !== undefined) return 0;
+      // A member's own failure needs a retry too.
+      const times = subjectsSavedWith(view, subject).flatMap((each) => backupStateOf(view, each)?.dueAt ?? []);
+      return times.length === 0 ? undefined : Math.min(...times);
     },
     perform: async (input, signal) =>
       input.kind === 'forget' ? undefined : await io.backUp(input.subject, input.copiesFiles, signal),
@@ -88,15 +103,37 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
   };
 }
 
+/** Returns a subject, and the other services that its backup saves. */
+function subjectsSavedWith(view: View, subject: string): string[] {
+  const service = view.get('service', subject);
+  return service === undefined ? [subject] : backupGroupOf(view, service).map(({ ID }) => ID);
+}
+
 function* changedSubjects({ changes }: Commit, view: View): Generator<string> {
-  if (findRepository(view) !== undefined && changes.some(affectsStateBackup)) yield CLUSTER_BACKUP;
+  if (findRepository(view) !== undefined) {
+    if (changes.some(affectsStateBackup)) yield CLUSTER_BACKUP;
+    yield* regroupedServices(view, changes);
+  }
   for (const changed of changes) {
     const { before, after } = changedOperation(changed) ?? {};
     const isNewPhase = before?.Status.Phase !== after?.Status.Phase;
     if (['backupRepository', 'clusterRestore', 'recovery'].includes(changed.table) || isNewPhase)
       yield* backupSubjects(view);
-    else if (changed.table === 'backupRecord' && changed.after !== undefined) yield changed.after.Spec.Subject;
+    else if (changed.table === 'backupRecord' && changed.after !== undefined)
+      yield* subjectsSavedWith(view, changed.after.Spec.Subject);
     else if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec) yield changed.id;
+  }
+}
+
+/** Returns the services for which `backupGroupOf` may have a new result. */
+function* regroupedServices(view: View, changes: readonly Changed[]): Generator<string> {
+  const relevant = changes.filter(({ table }) => table === 'service' || table === 'volumeRecord');
+  for (const nodeId of new Set(relevant.flatMap((changed) => nodesAffectedBy(view, changed))))
+    for (const { Claims } of view.find('volumeRecord', 'node', nodeId)) yield* Claims.map(({ ServiceID }) => ServiceID);
+  // A service that has lost a claim, or that has got a volume on another node, has left its group.
+  for (const { table, before, after } of relevant) {
+    if (table !== 'volumeRecord') continue;
+    for (const { ServiceID } of [...(before?.Claims ?? []), ...(after?.Claims ?? [])]) yield ServiceID;
   }
 }
 
@@ -116,33 +153,67 @@ function recordAttempt(
   if (state === undefined)
     return { preconditions: [], changes: [{ kind: 'remove', table: 'backupRecord', id: backupRecordId(subject) }] };
   const Location = findRepository(view)?.Spec.Location;
-  const result =
-    outcome.kind === 'failed'
-      ? { startedAt: now, snapshots: [], errors: [storedError(outcome.error)] }
-      : outcome.result;
+  const result = outcome.kind === 'failed' ? failureOf(view, subject, outcome.error, now) : outcome.result;
   if (Location === undefined || result === undefined) return undefined;
 
-  const { Request, Attempt: previous, SucceededAt: lastSuccess, Snapshots: earlier = [] } = state.record ?? {};
+  const attempt = { Location, startedAt: result.startedAt, now, isRequested: state.pendingRequest !== undefined };
+  const own = updateOfRecord(view, state, result, { ...attempt, requestId: state.record?.Request?.ID });
+  const others = (result.peers ?? []).flatMap((peer) => {
+    const peerState = backupStateOf(view, peer.subject);
+    // A request for a peer may be newer than the snapshot, so it stays pending.
+    const requestId = peerState?.record?.Attempt?.RequestID;
+    return peerState === undefined ? [] : updateOfRecord(view, peerState, peer, { ...attempt, requestId });
+  });
+  const updates = [own, ...others];
+  const covering = updates.flatMap((each) => each.covering);
+  return allOf([...updates.map(({ update }) => update), ...lastBackupUpdates(view, Location, covering)]);
+}
+
+/** Returns the result of an attempt that has saved nothing. */
+function failureOf(view: View, subject: string, error: unknown, now: Instant): BackupResult {
+  const failure = { snapshots: [], errors: [storedError(error)] };
+  const peers = subjectsSavedWith(view, subject).filter((other) => other !== subject);
+  return { startedAt: now, ...failure, peers: peers.map((peer) => ({ subject: peer, ...failure })) };
+}
+
+interface FinishedAttempt {
+  readonly Location: string;
+  readonly startedAt: Instant;
+  readonly now: Instant;
+  readonly isRequested: boolean;
+  /** The subject's last request that counts as served. */
+  readonly requestId: string | undefined;
+}
+
+/** Returns the update of one subject's backup record, and its new snapshots with all volumes that they cover. */
+function updateOfRecord(
+  view: View,
+  { subject, service, record }: BackupState,
+  result: Pick<BackupResult, 'snapshots' | 'errors'>,
+  { Location, startedAt, now, isRequested, requestId }: FinishedAttempt,
+): { readonly update: Transaction; readonly covering: readonly SavedSnapshot[] } {
+  const { Request, Attempt: previous, SucceededAt: lastSuccess, Snapshots: earlier = [] } = record ?? {};
   const hasFailed = result.errors.length > 0;
   const Attempt = {
-    ...(Request && { RequestID: Request.ID }),
-    StartedAt: result.startedAt,
+    ...(requestId !== undefined && { RequestID: requestId }),
+    StartedAt: startedAt,
     FinishedAt: now,
     ...(hasFailed && { Error: storedError(result.errors.join('; ')) }),
     Failures: hasFailed ? (previous?.Failures ?? 0) + 1 : 0,
   };
-  const SucceededAt = hasFailed ? lastSuccess : result.startedAt;
+  const SucceededAt = hasFailed ? lastSuccess : startedAt;
   const saved = result.snapshots
     .map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }))
-    .map((one) => withFormerSize(one, earlier, state.pendingRequest !== undefined));
+    .map((one) => withFormerSize(one, earlier, isRequested));
   const keyOf = ({ NodeID, Volumes }: SavedSnapshot) => `${NodeID}/${Volumes}`;
   const superseded = new Set(saved.map(keyOf));
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
   const Snapshots = [...saved, ...kept].slice(0, MAX_RECORDED_SNAPSHOTS);
   const optional = { ...(Request && { Request }), ...(SucceededAt !== undefined && { SucceededAt }) };
-  const update = recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now);
-  const covering = saved.map((snapshot) => withVolumesOfMembers(view, state.service, snapshot));
-  return allOf([update, ...lastBackupUpdates(view, Location, covering)]);
+  return {
+    update: recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now),
+    covering: saved.map((snapshot) => withVolumesOfMembers(view, service, snapshot)),
+  };
 }
 
 /** Attributes the dump of a service that replicates itself to the volumes of all its members, which have the same data. */

@@ -47,7 +47,8 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
   const replicas = replicasWithVolumes(view);
   const origin = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
   const volumes = [{ name, ...(record && { RecordID: record.ID }) }];
-  const plan = planReplacement(view, replicas, { source: { Kind: 'upload' }, node, origin, stack, volumes });
+  const origins = origin === undefined ? [] : [origin];
+  const plan = planReplacement(view, replicas, { source: { Kind: 'upload' }, node, origins, stack, volumes });
   if (record !== undefined || stack !== undefined) return plan;
   const message = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
   return { ...plan, warnings: [...plan.warnings, warning('volume', name, message)] };

@@ -9,6 +9,7 @@
  */
 import { formatList } from '../../../base/index.ts';
 import {
+  areOfOneBackup,
   type BackupSnapshot,
   describeVolumes,
   hasFeatureLevel,
@@ -118,16 +119,11 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   if (first.Kind === 'dump') return planDump(view, replicas, first, request);
   const names = restoredNames(request);
   const [name = ''] = names;
-  const isRenamed = name !== first.Volume;
-  const original = findOriginal(view, first.Volume ?? '', first.VolumeIDs?.[0], first.Stack);
-  const record = isRenamed ? chooseRecord(view, name, request.node) : original;
-  const users = replicas.filter(({ service, slot, nodeId }) =>
-    mountsOfReplica(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
+  const { original, record, users, origin } = findDestination(view, replicas, first, name, request.node);
+  // The services of a group may have moved apart since their snapshots. Each must follow its data to the one node.
+  const origins = snapshots.flatMap(
+    (snapshot, at) => findDestination(view, replicas, snapshot, names[at] ?? '', request.node).origin ?? [],
   );
-  // The service may have been renamed since the backup.
-  const claimant = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
-  const namesake = findNamesake(users, first);
-  const origin = record?.ID === first.VolumeIDs?.[0] || isRenamed ? (claimant ?? namesake) : (namesake ?? claimant);
   const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
   const volumes = snapshots.map((snapshot, at) => ({
     name: names[at] ?? '',
@@ -139,7 +135,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const stack = record?.Stack ?? request.stack ?? first.Stack;
   if (request.stack !== undefined && request.stack !== stack)
     throw impossible(`volume ${name} already exists, and it does not belong to the stack ${request.stack}`);
-  const plan = planReplacement(view, replicas, { source, node, origin, stack, volumes });
+  const plan = planReplacement(view, replicas, { source, node, origins, stack, volumes });
 
   const nodesOfUsers = new Set(users.flatMap(({ nodeId }) => view.get('node', nodeId ?? '') ?? []));
   if (plan.services.length > 0 || nodesOfUsers.size === 0) return plan;
@@ -147,6 +143,27 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
+}
+
+/** Finds the volume with the given name into which a snapshot is restored, its users, and the replica that owns the data. */
+function findDestination(
+  view: View,
+  replicas: readonly Replica[],
+  snapshot: BackupSnapshot,
+  name: string,
+  node: Node | undefined,
+) {
+  const isRenamed = name !== snapshot.Volume;
+  const original = findOriginal(view, snapshot.Volume ?? '', snapshot.VolumeIDs?.[0], snapshot.Stack);
+  const record = isRenamed ? chooseRecord(view, name, node) : original;
+  const users = replicas.filter(({ service, slot, nodeId }) =>
+    mountsOfReplica(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
+  );
+  // The service may have been renamed since the backup.
+  const claimant = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
+  const namesake = findNamesake(users, snapshot);
+  const origin = record?.ID === snapshot.VolumeIDs?.[0] || isRenamed ? (claimant ?? namesake) : (namesake ?? claimant);
+  return { original, record, users, origin };
 }
 
 /**
@@ -172,9 +189,11 @@ function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
     // because services can share volumes.
     if (other.NodeID !== first.NodeID || other.Time !== first.Time)
       throw impossible('the snapshots were not taken together, so restore them one at a time');
-  } else if (other.Stack !== first.Stack || other.Service !== first.Service || other.Slot !== first.Slot) {
-    throw impossible('the snapshots must come from the same replica of one service');
+    return;
   }
+  const isSameReplica = other.Stack === first.Stack && other.Service === first.Service && other.Slot === first.Slot;
+  if (!isSameReplica && !areOfOneBackup(first, other))
+    throw impossible('the snapshots must come from the same replica of one service, or from one backup of a group');
 }
 
 function sourceOf(view: View, first: BackupSnapshot, snapshots: readonly BackupSnapshot[]): VolumeSource {
@@ -201,7 +220,7 @@ function planDump(
   const plan = planSwap(view, replicas, {
     source,
     node,
-    origin: replica,
+    origins: [replica],
     stack,
     volumes: names.map((name) => ({
       name,
@@ -244,8 +263,8 @@ function dumpInStack(dump: BackupSnapshot, stack: string): BackupSnapshot {
 interface Replacement {
   readonly source: VolumeSource;
   readonly node: Node;
-  /** The replica that the data belongs to. */
-  readonly origin: Replica | undefined;
+  /** The replicas that the data belongs to. */
+  readonly origins: readonly Replica[];
   readonly stack: string | undefined;
   readonly volumes: ReadonlyArray<{
     readonly name: string;
@@ -286,7 +305,7 @@ function nodeOfData(view: View, { key, nodeId }: Replica, names: readonly string
 function planSwap(
   view: View,
   replicas: readonly Replica[],
-  { source, node, origin, stack, volumes }: Replacement,
+  { source, node, origins, stack, volumes }: Replacement,
 ): RestorePlan {
   const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
@@ -301,15 +320,13 @@ function planSwap(
     (replica) => replica.nodeId === node.ID && volumeMountsOn(replica, node).some(isRestored),
   );
   const writes = (replica: Replica) => replica.slot !== undefined && dataMountsOn(replica, node).some(isRestored);
-  const sourceId = origin && nodeOfData(view, origin, names);
-  const isElsewhere = sourceId !== undefined && sourceId !== node.ID;
-  const sharesData = (replica: Replica) => isElsewhere && nodeOfData(view, replica, names) === sourceId;
-  const mustMove = origin !== undefined && origin.nodeId !== node.ID && writes(origin);
-  const writers = mustMove
-    ? replicas.filter((replica) => replica === origin || (sharesData(replica) && writes(replica)))
-    : [];
+  const arriving = origins.filter((origin) => origin.nodeId !== node.ID && writes(origin));
+  const sourceIds = new Set(arriving.flatMap((origin) => nodeOfData(view, origin, names) ?? []));
+  sourceIds.delete(node.ID);
+  const sharesData = (replica: Replica) => sourceIds.has(nodeOfData(view, replica, names) ?? '');
+  const writers = replicas.filter((replica) => arriving.includes(replica) || (sharesData(replica) && writes(replica)));
   for (const replica of writers) checkMove(replica, node, local);
-  const readers = mustMove ? replicas.filter((replica) => sharesData(replica) && readsOnly(view, replica, names)) : [];
+  const readers = replicas.filter((replica) => sharesData(replica) && readsOnly(view, replica, names));
   const moved = [...writers, ...readers.filter((reader) => canFollow(view, reader, node))];
   const movedKeys = moved.map(({ key }) => key);
   const obstacle = arrivalObstacle(view, node, movedKeys);

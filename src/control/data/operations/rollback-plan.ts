@@ -37,7 +37,7 @@ export function planDataRollback(view: View, stack: string, snapshot: TakenSnaps
     RecordID,
     ...(hasFeatureLevel(view, LEVEL_0_6) && { SavedState: { Time, Generation } }),
   }));
-  const plan = planReplacement(view, replicasWithVolumes(view), { source, node, origin: undefined, stack, volumes });
+  const plan = planReplacement(view, replicasWithVolumes(view), { source, node, origins: [], stack, volumes });
   if (plan.services.some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack))
     throw impossible(`a service outside the stack uses ${subject}; see "ruche volume restore --help"`);
   return plan;

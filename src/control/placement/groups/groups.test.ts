@@ -5,6 +5,9 @@ import { stackOf } from '../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { stackRequestOf } from '../../../compose/index.ts';
 import { hasStandby, isExclusive, type Service, volumesOfSnapshot } from '../../../model/index.ts';
+import type { Commit } from '../../../store/index.ts';
+import { planRecoveries } from '../../cluster/recovery/index.ts';
+import { type BackupResult, backupGroupOf, backupJob, backupRequest, backupStateOf } from '../../data/backups/index.ts';
 import {
   findFailoverObstacle,
   operationCreation,
@@ -17,7 +20,7 @@ import { planDataRollback } from '../../data/operations/rollback-plan.ts';
 import { snapshotJob } from '../../data/snapshots/snapshot-job.ts';
 import { findStandbyGroup, planSync } from '../../data/standby/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
-import { planSnapshots } from '../../stacks/deployment/rollout/release-snapshots.ts';
+import { describeOmittedVolumes, planSnapshots } from '../../stacks/deployment/rollout/release-snapshots.ts';
 import { nodesAffectedBy, SpecRules } from './index.ts';
 
 interface Definition {
@@ -151,6 +154,10 @@ const operations: Record<string, { labels: object; run(world: GroupWorld, key: s
       // A volume in two groups would appear twice.
       return owners.filter((keys) => keys.includes(key)).flat();
     },
+  },
+  'a backup': {
+    labels: SNAPSHOTS,
+    run: (world, key) => keysOf(backupGroupOf(world.view, world.named(key))),
   },
   'a rollback of data': {
     labels: SNAPSHOTS,
@@ -308,6 +315,96 @@ test('a move does not mistake the API socket for data that stays behind', () => 
   expect(world.planMove('db').warnings).toEqual([]);
 });
 
+describe('the backups of a group', () => {
+  const DAILY = { ...SNAPSHOTS, 'ruche.backup.schedule': '@daily' };
+  const job = backupJob({ backUp: () => expect.unreachable() });
+
+  function start(appLabels: Definition['labels'] = {}) {
+    const world = new GroupWorld({
+      db: stateful('db', DAILY),
+      app: stateful('app', { ...DAILY, [WITH]: 'db', ...appLabels }),
+    });
+    const [first = expect.unreachable(), second = expect.unreachable()] = ['db', 'app']
+      .map((key) => world.named(key).ID)
+      .sort();
+    const finish = (subject: string, result: Partial<BackupResult>) => {
+      const complete = { startedAt: world.now, snapshots: [], errors: [], ...result };
+      world.commit(job.record(world.view, subject, { kind: 'succeeded', result: complete }, world.context));
+    };
+    const archive = (key: string, Time: string) => ({ ...world.snapshot(key, 'files'), Volume: `shop_${key}`, Time });
+    return { world, first, second, finish, archive };
+  }
+
+  test('are scheduled once, and repeated if any member has failed', () => {
+    const { world, first, second, finish } = start();
+    expect([job.input(world.view, first)?.kind, job.input(world.view, second)]).toEqual(['back-up', undefined]);
+    finish(first, { peers: [{ subject: second, snapshots: [], errors: ['unreadable'] }] });
+    expect(backupStateOf(world.view, first)?.record?.SucceededAt).toBe(world.now);
+    expect(job.dueAt(world.view, first, undefined)).toBe(world.now + 60_000);
+  });
+
+  test('report a failure for every member', () => {
+    const { world, first, second } = start();
+    const outcome = { kind: 'failed', error: new Error('no repository'), failures: 1 } as const;
+    world.commit(job.record(world.view, first, outcome, world.context));
+    expect(backupStateOf(world.view, second)?.record?.Attempt?.Error).toBe('no repository');
+  });
+
+  test('do not serve a request with the snapshot of an earlier attempt', () => {
+    const { world, first, second, finish } = start();
+    world.commit(backupRequest(world.view, world.service(second), { ID: 'r', CopiesFiles: false }, world.now));
+    finish(first, { peers: [{ subject: second, snapshots: [], errors: [] }] });
+    expect(job.input(world.view, second)).toMatchObject({ requestId: 'r' });
+    finish(second, { peers: [{ subject: first, snapshots: [], errors: [] }] });
+    expect(backupStateOf(world.view, second)?.pendingRequest).toBeUndefined();
+  });
+
+  test('continue when the member that runs the schedule is removed', () => {
+    const { world, first, second } = start();
+    const before = world.service(first);
+    world.removeService(first);
+    const commit = { changes: [{ table: 'service', id: first, before }] } as unknown as Commit;
+    expect([...job.changedKeys(commit, world.view)]).toContain(second);
+    expect(job.input(world.view, second)?.kind).toBe('back-up');
+  });
+
+  test.each([
+    { 'ruche.backup.schedule': '@hourly' },
+    { 'ruche.backup.command': 'dump' },
+  ])('leave a member with %o to its own schedule', (labels) => {
+    const { world, first, second } = start(labels);
+    for (const id of [first, second]) expect(backupGroupOf(world.view, world.service(id))).toHaveLength(1);
+  });
+
+  const [MONDAY, TUESDAY, WEDNESDAY] = ['2030-01-07T00:00:00Z', '2030-01-08T00:00:00Z', '2030-01-09T00:00:00Z'];
+
+  test('are restored in one operation, which also brings back a member that has moved away', () => {
+    const world = new GroupWorld({ db: stateful('db'), app: stateful('app') });
+    const snapshots = ['app', 'db'].map((key) => ({ ...world.snapshot(key, 'files'), Volume: `shop_${key}` }));
+    world.startMove('db');
+    world.work(90);
+    const plan = (chosen = snapshots) =>
+      planRestore(world.view, { snapshots: chosen, node: undefined, name: undefined });
+    expect(plan()).toMatchObject({ restarted: ['shop_app.1'], moved: ['shop_db.1'] });
+    expect(() => plan(snapshots.map((each, at) => ({ ...each, Time: at === 0 ? MONDAY : TUESDAY })))).toThrow(
+      'one backup',
+    );
+  });
+
+  test('give a recovery the last complete one, or else say how far apart they are', () => {
+    const { world, archive } = start();
+    const recover = (...times: string[]) => {
+      const snapshots = [archive('db', MONDAY), ...times.map((time) => archive('app', time))];
+      const { recoveries, warnings } = planRecoveries(world.view, [world.volume('app'), world.volume('db')], snapshots);
+      const chosen = recoveries.flatMap(({ Volumes }) => Volumes.map(({ Snapshot }) => Snapshot?.Time));
+      return [...chosen, ...warnings.map(({ message }) => message)];
+    };
+    expect(recover(MONDAY)).toEqual([MONDAY, MONDAY]);
+    expect(recover(MONDAY, TUESDAY)).toEqual([MONDAY, MONDAY, expect.stringContaining(`${TUESDAY} is not used`)]);
+    expect(recover(MONDAY, TUESDAY, WEDNESDAY)).toEqual([WEDNESDAY, MONDAY, expect.stringContaining('apart')]);
+  });
+});
+
 describe('the exceptions', () => {
   const tied = { db: stateful('db', SNAPSHOTS), app: stateful('app', { ...SNAPSHOTS, [WITH]: 'db' }) };
 
@@ -322,7 +419,11 @@ describe('the exceptions', () => {
 
   test('a rollback of data leaves out a member that writes to a volume of another stack', () => {
     const world = new GroupWorld({ ...tied, app: stateful('app', tied.app.labels, 'media:/media') });
-    expect(planSnapshots(world.view, 'shop').map(volumesOfSnapshot)).toEqual([['shop_db']]);
+    const planned = planSnapshots(world.view, 'shop');
+    expect(planned.map(volumesOfSnapshot)).toEqual([['shop_db']]);
+    expect(describeOmittedVolumes(world.view, 'shop', planned)).toEqual([
+      expect.stringContaining('does not restore volumes media, shop_app'),
+    ]);
   });
 
   test('a reader without a rule is taken along by a move, but does not hold up a failover', () => {

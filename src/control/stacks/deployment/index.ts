@@ -65,7 +65,7 @@ export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { cancelDeployment, stopDeployment } from './rollout/fail-deployment.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './rollout/failure-log.ts';
 export { stackLoop } from './rollout/loop.ts';
-export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
+export { recordsWrittenBy, releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { keptVolumeWarnings, nextRestoreWrite, trashExpiryLoop, trashPurge, volumesRemovedLater } from './trash.ts';

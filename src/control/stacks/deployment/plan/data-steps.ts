@@ -3,7 +3,7 @@
 import { type Deployment, hasSnapshots, type RevisionRecord } from '../../../../model/index.ts';
 import { matchesRevision, type ServiceChange } from '../revisions/compare.ts';
 import { planPreReleaseSnapshots } from '../rollout/pre-release-snapshots.ts';
-import { describeSnapshot, planSnapshots } from '../rollout/release-snapshots.ts';
+import { describeOmittedVolumes, describeSnapshot, planSnapshots } from '../rollout/release-snapshots.ts';
 import { plannedConversions } from '../rollout/volume-conversions.ts';
 import type { Fallback } from './fallback.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
@@ -28,11 +28,12 @@ export function planData(
   // left does not belong to that revision.
   const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
   const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
+  const omissions = runsFallback ? describeOmittedVolumes(view, stack, Snapshots) : [];
   const { preReleaseSnapshots, notes } = planPreReleaseSnapshots(view, changes, Snapshots);
   return {
     record: Snapshots.length > 0 ? { Snapshots } : {},
     deployment: preReleaseSnapshots.length > 0 ? { Checkpoints: preReleaseSnapshots } : {},
-    notes: [...Snapshots.map(describeSnapshot), ...notes],
+    notes: [...Snapshots.map(describeSnapshot), ...omissions, ...notes],
   };
 }
 

@@ -68,6 +68,23 @@ export function planSnapshots(view: View, stack: string): ReleaseSnapshot[] {
   });
 }
 
+/** Returns the records of the data that a stack's services write to. An external volume counts, although it names no stack. */
+export function recordsWrittenBy(view: View, stack: string): VolumeRecord[] {
+  const services = [...view.find('service', 'stack', stack)];
+  return [...new Set(services.flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)]))];
+}
+
+/** Returns the line of a plan about the volumes with snapshots that `planSnapshots` has left out, if there are any. */
+export function describeOmittedVolumes(view: View, stack: string, planned: readonly ReleaseSnapshot[]): string[] {
+  const covered = new Set(planned.flatMap(({ Volumes }) => Volumes.map(({ RecordID }) => RecordID)));
+  const omitted = recordsWrittenBy(view, stack).filter((record) => canSnapshot(record) && !covered.has(record.ID));
+  if (omitted.length === 0) return [];
+  const volumes = describeVolumes([...new Set(omitted.map(({ Name }) => Name))].sort());
+  const reason =
+    'it leaves out each service that has an external volume, shares one with another stack, or replicates itself';
+  return [`"ruche rollback --data" does not restore ${volumes}, because ${reason}. See "ruche restore --at" instead.`];
+}
+
 function haveCommonWriter(a: VolumeRecord, b: VolumeRecord): boolean {
   return a.Claims.some((claim) => findClaim(b, slotOfClaim(a, claim)) !== undefined);
 }
@@ -180,7 +197,9 @@ export function dataRollbackTarget(
       `revision ${number} was replaced by a rollback, which takes no snapshots for --data; if that has restored data, its result has the command that undoes it`,
     );
   if (release?.Snapshots === undefined)
-    throw refuse(`no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots`);
+    throw refuse(
+      `no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots and volumes that are neither external nor shared with another stack`,
+    );
   const snapshots = release.Snapshots.map((snapshot) => {
     if (snapshot.State === 'taken') return snapshot;
     throw refuse(`revision ${release.Number} has no snapshot of ${describeVolumes(volumesOfSnapshot(snapshot))}`);

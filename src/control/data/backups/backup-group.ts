@@ -1,0 +1,33 @@
+/** Decides which services share their backups. See "Backups" in docs/design/snapshots.md. */
+import { isHostPath, labelValue, type Service, STACK_LABEL, type VolumeRecord } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findGroup } from '../../placement/groups/index.ts';
+import { canSnapshot } from '../../volumes/records/index.ts';
+
+/**
+ * Returns the services whose volumes are saved from the same snapshot as those of a service, including that service.
+ * Every member has the same list, which is sorted by ID.
+ *
+ * They are the members of its group that have snapshots, no backup command, and the same stack and schedule. Without
+ * snapshots, a common instant would mean pausing each service until the volumes of all have been copied.
+ */
+export function backupGroupOf(view: View, service: Service): readonly Service[] {
+  const record = findSnapshottedRecord(view, service);
+  if (record === undefined) return [service];
+  const hasSameLabel = ({ Spec }: Service, label: string) => Spec.Labels?.[label] === service.Spec.Labels?.[label];
+  const members = findGroup(view, record).services.filter(
+    (other) =>
+      hasSameLabel(other, STACK_LABEL) &&
+      hasSameLabel(other, 'ruche.backup.schedule') &&
+      findSnapshottedRecord(view, other)?.NodeID === record.NodeID,
+  );
+  // A global service is in no group, although it can share a volume with one.
+  return members.some(({ ID }) => ID === service.ID) ? members : [service];
+}
+
+/** Returns a volume that the backups of a service read from a snapshot, provided that all its data is on one node. */
+function findSnapshottedRecord(view: View, { ID, Spec }: Service): VolumeRecord | undefined {
+  if (labelValue(Spec, 'ruche.backup.command') !== undefined) return undefined;
+  const records = [...view.find('volumeRecord', 'service', ID)].filter(({ Name }) => !isHostPath(Name));
+  return new Set(records.map(({ NodeID }) => NodeID)).size === 1 ? records.find(canSnapshot) : undefined;
+}
