@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterPin, ImageWorld } from '../../../../test/support/control/image-world.ts';
-import { type ImagePin, LEVEL_0_5, LEVEL_0_6, pinOf, type TaskSpec } from '../../../model/index.ts';
+import { type ImagePin, LEVEL_0_5, LEVEL_0_6, type Node, pinOf, type TaskSpec } from '../../../model/index.ts';
 import { imagePrefetchJob, upcomingTemplates } from './prefetch-job.ts';
 
 const job = imagePrefetchJob(() => expect.unreachable('these tests call only the pure methods'));
@@ -41,6 +41,21 @@ test('a node without a task of the service has no claim to the image', () => {
 test('a node that the new constraints exclude has no claim to the image', () => {
   const { world, nodeId } = startUpdate(NEW, { Placement: { Constraints: ['node.labels.trusted==true'] } });
   expect(upcomingTemplates(world.view, nodeId)).toEqual([]);
+});
+
+const DiskPressure = { Path: '/', Resource: 'space' } as const;
+
+test.each<[string, (node: Node) => Node]>([
+  ['is paused', (node) => ({ ...node, Spec: { ...node.Spec, Availability: 'pause' } })],
+  ['is short of disk space', (node) => ({ ...node, Description: { ...node.Description, Internal: { DiskPressure } } })],
+  ['is disconnected', (node) => ({ ...node, Status: { ...node.Status, State: 'unknown' } })],
+])('a node fetches nothing while it %s', (_name, change) => {
+  const { world, pending, nodeId } = startUpdate(NEW);
+  const { Spec, Description, Status } = world.node(nodeId);
+  world.changeNode(nodeId, change);
+  expect(pending()).toEqual([]);
+  world.changeNode(nodeId, (node) => ({ ...node, Spec, Status, ...(Description && { Description }) }));
+  expect(pending().map((input) => input.nodeId)).toEqual([nodeId]);
 });
 
 test('an update that keeps its image fetches nothing', () => {

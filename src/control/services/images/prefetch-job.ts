@@ -1,10 +1,11 @@
 import {
+  conditionsOf,
   hasFeatureLevel,
   isSameImage,
   LEVEL_0_6,
   matchesConstraints,
+  type Node,
   type NodeId,
-  parseConstraints,
   pinOf,
   type Service,
   type ServiceId,
@@ -12,7 +13,7 @@ import {
   type TaskTemplate,
 } from '../../../model/index.ts';
 import type { Commit, View } from '../../../store/index.ts';
-import { isRolling } from '../../replicas/tasks/index.ts';
+import { constraintsOf, isRolling } from '../../replicas/tasks/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 
 /** It is longer than the node's own limit, so that the node's more detailed error is the one logged. */
@@ -53,7 +54,7 @@ export function imagePrefetchJob(prefetch: PrefetchImages): LeaderJob<{ nodeId: 
 export function upcomingTemplates(view: View, nodeId: NodeId): TaskTemplate[] {
   const node = view.get('node', nodeId);
   // A manager of version 0.5 sends an image only to a node that already has a task with it.
-  if (node?.Status.State !== 'ready' || !hasFeatureLevel(view, LEVEL_0_6)) return [];
+  if (!canPrefetch(node) || !hasFeatureLevel(view, LEVEL_0_6)) return [];
   const upcoming = new Set<TaskTemplate>();
   for (const { ServiceID, DesiredState, Internal } of view.tasksOfNode(nodeId)) {
     const service = view.get('service', ServiceID);
@@ -62,10 +63,17 @@ export function upcomingTemplates(view: View, nodeId: NodeId): TaskTemplate[] {
     // A tag without a pin is pulled again for each task, so fetching it early would save nothing.
     if (next === undefined || pinOf(next.Image) === undefined) continue;
     const isNewImage = !isSameImage(view.template(ServiceID, Internal.SpecVersion)?.Image, next.Image);
-    if (isNewImage && matchesConstraints(parseConstraints(next.Spec.Placement?.Constraints ?? []), node))
-      upcoming.add(next);
+    if (isNewImage && matchesConstraints(constraintsOf(next.Spec), node)) upcoming.add(next);
   }
   return [...upcoming];
+}
+
+/**
+ * The scheduler avoids a node that is paused or has a condition, so that node would probably never run the image. Under disk pressure,
+ * it would even delete logs and trashed volumes to make up for the space.
+ */
+function canPrefetch(node: Node | undefined): node is Node {
+  return node?.Status.State === 'ready' && node.Spec.Availability === 'active' && conditionsOf(node).length === 0;
 }
 
 function isRollingOut(service: Service | undefined): service is Service {
@@ -89,6 +97,8 @@ function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
   for (const changed of changes) {
     if (changed.table === 'service' && rolloutOf(changed.before) !== rolloutOf(changed.after))
       yield* keysOfService(view, changed.id as ServiceId);
+    if (changed.table === 'node' && canPrefetch(changed.before) !== canPrefetch(changed.after))
+      yield* [...view.tasksOfNode(changed.id as NodeId)].flatMap(keysOfTask);
     if (changed.table !== 'task' || changed.before?.DesiredState !== 'running') continue;
     const { before, after } = changed;
     const isOutdated = view.get('service', before.ServiceID)?.Internal.SpecVersion !== before.Internal.SpecVersion;
