@@ -61,7 +61,7 @@ export const imageError = defineErrors({
   'image-blob-damaged': {
     kind: 'internal',
     message: ({ digest }: { digest: string }) =>
-      `the blob ${digest} is damaged on this node's disk: remove the images that use it, and pull or load them again`,
+      `the blob ${digest} is damaged on this node's disk: build or load the image again, or remove the images that use it and pull them again`,
   },
   'image-copy-damaged': {
     kind: 'unavailable',

@@ -327,7 +327,7 @@ export class Images {
   }
 
   hasLayer(diffId: string): boolean {
-    return isDigest(diffId) && this.#content.state.layers.has(diffId);
+    return isDigest(diffId) && this.#content.hasIntactLayer(diffId);
   }
 
   /** Exports the image with this ID without some of its layers. It emits no event, because no user requested it. */

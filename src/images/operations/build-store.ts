@@ -29,10 +29,10 @@ export class BuildStore implements Disposable {
     return config;
   }
 
-  /** Returns whether the store has a layer, and keeps it if so. */
+  /** Returns whether the store has an intact layer, and keeps it if so. */
   useLayer(diffId: Digest): boolean {
     this.#lease.pin(diffId);
-    return this.#content.state.layers.has(diffId);
+    return this.#content.hasIntactLayer(diffId);
   }
 
   /**

@@ -155,7 +155,7 @@ async function loadImage(
   for (const [at, layer] of image.layers.entries()) {
     const diffId = config.diffIds[at];
     if (diffId !== undefined) lease.pin(diffId);
-    if (diffId !== undefined && content.state.layers.has(diffId)) continue;
+    if (diffId !== undefined && content.hasIntactLayer(diffId)) continue;
     if (layer === undefined) throw invalidArchive(`it does not contain layer ${diffId}`);
     lease.pin(layer.digest);
     await content.blobs.commit(layer.path, layer.digest, layer.sizeBytes);

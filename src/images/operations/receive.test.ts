@@ -141,3 +141,21 @@ test("a damaged file of the engine does not become a manager's copy", async () =
   await expect(copyFromEngine()).rejects.toThrow('is damaged');
   expect(await replicas.find(id)).toBeUndefined();
 });
+
+test.each([
+  ['load', () => images.load(inChunks(saved.archive), { signal })],
+  ['import', () => images.import(inChunks(top), { signal })],
+])("the next %s repairs a damaged file that the engine shares with a manager's copy", async (_name, supplyAgain) => {
+  await images.load(inChunks(saved.archive), { signal });
+  await copyFromEngine();
+  await writeFile(replicaFile(top), layer('owl'));
+  clock.advance(VERIFIED_FOR_MS);
+  const readCopy = async () =>
+    Buffer.concat(await Array.fromAsync(replicas.source(id).read(computeDigest(top), signal)));
+  await expect(readCopy()).rejects.toThrow('was damaged');
+  await expect(copyFromEngine()).rejects.toThrow('build or load the image again');
+
+  await supplyAgain();
+  await copyFromEngine();
+  expect([await readCopy(), await topFile()]).toEqual([top, 'one']);
+});

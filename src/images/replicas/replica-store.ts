@@ -1,13 +1,12 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, RucheError } from '../../base/index.ts';
-import { errorCode } from '../../os/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { imageError, invalidArchive } from '../errors.ts';
 import { decompress } from '../layers/decompress.ts';
 import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
-import { BlobStore, type SpooledFile } from '../store/blobs.ts';
+import { BlobStore, isBlobDamage, type SpooledFile } from '../store/blobs.ts';
 import { emptyDirectory } from '../store/files.ts';
 import { createMemoryLock } from '../store/keyed-lock.ts';
 import { Lease, Pins } from '../store/lease.ts';
@@ -276,8 +275,7 @@ export class ReplicaStore {
 
   /** Deletes a damaged blob, so that the image is incomplete and is copied again. Returns the error to throw. */
   async #handleReadError(digest: Digest, error: unknown): Promise<unknown> {
-    const isCorrupt = error instanceof RucheError && error.code === 'image-blob-damaged';
-    if (!isCorrupt && errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EIO') return error;
+    if (!isBlobDamage(error)) return error;
     if (this.hasBlob(digest)) {
       await this.#remove([digest]);
       this.#options.onDamaged(digest);

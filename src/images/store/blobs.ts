@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, statSync } from 'node:fs';
 import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert, type Clock, formatBytes, type Instant, Semaphore } from '../../base/index.ts';
+import { assert, type Clock, formatBytes, type Instant, RucheError, Semaphore } from '../../base/index.ts';
 import { errorCode, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
@@ -43,6 +43,8 @@ export class BlobStore {
   readonly #options: BlobStoreOptions;
   /** When this process last verified each blob, and the modification time that its file had then. */
   readonly #verifications = new Map<Digest, { readonly at: Instant; readonly modifiedAtMs: number }>();
+  /** The blobs that this process has failed to read or to verify. */
+  readonly #damaged = new Set<Digest>();
   /** Keeps a removal from deleting the file of a blob that was added again. */
   readonly #fileChanges = new Semaphore(1);
   #nextTemporaryId = 0;
@@ -110,6 +112,11 @@ export class BlobStore {
     return file?.mtimeMs === verification.modifiedAtMs && file.size === this.#sizes.get(digest);
   }
 
+  /** Reports whether a read has found a blob to be damaged. The next `commit` or `link` of that digest replaces its file. */
+  isDamaged(digest: Digest): boolean {
+    return this.#damaged.has(digest);
+  }
+
   /**
    * Yields the chunks of a blob, and verifies them unless that has happened recently.
    *
@@ -117,10 +124,18 @@ export class BlobStore {
    */
   async *stream(digest: Digest, signal?: AbortSignal): AsyncGenerator<Buffer> {
     const path = this.pathOf(digest);
-    if (await this.isVerified(digest)) return yield* readChunks(path, signal);
-    const { mtimeMs } = await stat(path);
-    yield* verifyBlob(readChunks(path, signal), digest);
-    this.#recordVerification(digest, mtimeMs);
+    try {
+      if (await this.isVerified(digest)) return yield* readChunks(path, signal);
+      const { mtimeMs } = await stat(path);
+      yield* verifyBlob(readChunks(path, signal), digest);
+      this.#recordVerification(digest, mtimeMs);
+    } catch (error) {
+      if (isBlobDamage(error) && this.#sizes.has(digest)) {
+        this.#damaged.add(digest);
+        this.#verifications.delete(digest);
+      }
+      throw error;
+    }
   }
 
   /**
@@ -152,13 +167,18 @@ export class BlobStore {
   }
 
   #recordVerification(digest: Digest, modifiedAtMs: number): void {
+    this.#damaged.delete(digest);
     const at = this.#options.clock?.now();
     if (at !== undefined && this.#sizes.has(digest)) this.#verifications.set(digest, { at, modifiedAtMs });
   }
 
+  #isIntact(digest: Digest): boolean {
+    return this.sizeOf(digest) !== undefined && !this.isDamaged(digest);
+  }
+
   async put(bytes: Uint8Array): Promise<Digest> {
     const digest = computeDigest(bytes);
-    if (this.sizeOf(digest) !== undefined) return digest;
+    if (this.#isIntact(digest)) return digest;
     const path = this.temporaryPath();
     await this.#cleanUpOnError(path, async () => {
       const handle = await open(path, 'wx', 0o600);
@@ -192,7 +212,7 @@ export class BlobStore {
 
   /** Moves a complete temporary file into the store. The caller must have verified the digest. */
   async commit(path: string, digest: Digest, sizeBytes: number): Promise<void> {
-    if (this.sizeOf(digest) !== undefined) return await rm(path, { force: true });
+    if (this.#isIntact(digest)) return await rm(path, { force: true });
     const { mtimeMs } = await this.#cleanUpOnError(path, async () => {
       const stats = await stat(path);
       const handle = await open(path, 'r+');
@@ -212,6 +232,7 @@ export class BlobStore {
     for (const digest of digests) {
       assert(this.#sizes.delete(digest), 'cannot remove a blob that is not in the store', { digest });
       this.#verifications.delete(digest);
+      this.#damaged.delete(digest);
     }
     await this.#fileChanges.run(async () => {
       for (const digest of digests) await rm(this.pathOf(digest), { force: true });
@@ -226,6 +247,12 @@ export class BlobStore {
       throw explainDiskFull(error, this.directory);
     }
   }
+}
+
+/** Reports whether a read of a blob has failed because its file is corrupt, unreadable or missing. */
+export function isBlobDamage(error: unknown): boolean {
+  const isCorrupt = error instanceof RucheError && error.code === 'image-blob-damaged';
+  return isCorrupt || errorCode(error) === 'ENOENT' || errorCode(error) === 'EIO';
 }
 
 export function readChunks(path: string, signal: AbortSignal | undefined): AsyncIterable<Buffer> {

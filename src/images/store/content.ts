@@ -151,6 +151,15 @@ export class ContentStore {
     return layer;
   }
 
+  /**
+   * Reports whether the store has a layer that it can also export. If only the archive is damaged, containers can still use the unpacked
+   * files, but no other node can get the image. A build or a load then has to supply the archive again.
+   */
+  hasIntactLayer(diffId: Digest): boolean {
+    const layer = this.state.layers.get(diffId);
+    return layer !== undefined && !this.blobs.isDamaged(layer.blob);
+  }
+
   /** Returns the lower directories for overlayfs, topmost first. */
   lowerDirectories(config: Pick<ImageConfig, 'diffIds'>): string[] {
     const paths: string[] = [];

@@ -1,9 +1,10 @@
 // The key `build` in `ruche deploy`, with the client's own Docker and on the cluster.
 
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { hostPaths } from '../../../src/lab/index.ts';
 import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, waitFor } from '../../support/command.ts';
 import { type Dockerd, requiresDockerd, SYSTEM_DOCKER, startDockerd } from '../../support/dockerd.ts';
@@ -152,6 +153,33 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(second).toMatch(/Sent the build context \([\d.]+ ?(k|Ki)B\)/);
     expect(first).toContain('so the cluster builds the images');
     expect(first).not.toContain('Uploaded');
+  });
+
+  test('again if the only archive of a layer is corrupt', slow, async () => {
+    const deployOn = async (host: string, ...flags: string[]) => {
+      const deploy = {
+        placement: { constraints: [`node.hostname==${host}`] },
+        update_config: { monitor: SHORT_WAITS.monitor },
+      };
+      const web = { build: 'app', command: ['sleep', '1000'], stop_signal: 'KILL', deploy };
+      await write('compose.yaml', JSON.stringify({ services: { web } }));
+      await ok('root', 'ruche', ...deployment('news'), ...flags);
+    };
+    const blobs = join(hostPaths(swarm.lab, { name: 'node1' }).state, 'swarm/images/blobs/sha256');
+    const earlier = await readdir(blobs);
+    await write('app/version', 'corrupted\n');
+    await deployOn('node1');
+    // The manager's copy, its engine and its build cache share these files.
+    const added = (await readdir(blobs)).filter((name) => !earlier.includes(name)).map((name) => join(blobs, name));
+    const shared = [];
+    for (const path of added) if ((await stat(path)).nlink > 1) shared.push(path);
+    expect(shared).not.toEqual([]);
+    for (const path of shared) await writeFile(path, 'corrupt');
+    const id = (await ok('root', 'docker', 'images', '-q', 'news-web')).trim();
+    expect((await as('root', 'docker', 'save', '-o', join(directory, 'image.tar'), id)).status).not.toBe(0);
+
+    await deployOn('node2', '--build');
+    expect(await served('news')).toContain('corrupted');
   });
 
   test('on the cluster without a docker CLI, with secrets, mounts and .dockerignore', slow, async () => {

@@ -142,7 +142,10 @@ export class Backend implements BuildBackend {
     if (store.useLayer(diffId)) return true;
     if (archive === undefined) return false;
     try {
-      await store.addLayer(await hashFile(archive, signal), signal, diffId);
+      const file = await hashFile(archive, signal);
+      // The cache shares its file with the image store, so damage to one is damage to both.
+      if (file.digest !== diffId) return false;
+      await store.addLayer(file, signal, diffId);
       return true;
     } catch (cause) {
       signal.throwIfAborted();
