@@ -29,6 +29,7 @@ const packages = {
     ['conntrack', 'removes connections to failed tasks', ['/usr/sbin/conntrack', '/usr/bin/conntrack']],
     ['wireguard-tools', 'configures encrypted overlay networks', ['/usr/bin/wg']],
     ['wireguard-go', 'provides WireGuard if the kernel does not', ['/usr/bin/wireguard-go']],
+    ['btrfs-progs', 'takes snapshots of volumes', ['/usr/bin/btrfs', '/bin/btrfs']],
   ],
   test: [
     ['docker.io', 'provides the Docker Engine and CLI for tests', ['/usr/sbin/dockerd', '/usr/bin/dockerd']],
@@ -43,7 +44,6 @@ const packages = {
   ],
   full: [
     ...imageTools,
-    ['btrfs-progs', 'manages the volume pool', ['/usr/bin/btrfs', '/bin/btrfs']],
     ['keepalived', 'moves the floating address of the ingress', ['/usr/sbin/keepalived']],
     ['gdnsd', 'serves the DNS zone of the ingress', ['/usr/sbin/gdnsd']],
     ['unbound', 'runs as a recursive resolver in tests', ['/usr/sbin/unbound']],

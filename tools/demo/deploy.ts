@@ -1,11 +1,14 @@
 // The demo that `npm start` runs on its lab. It loads the images of examples/slip-poule, runs `ruche deploy` and
 // prints commands to try.
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { callApi, uploadTo } from '../../src/client/index.ts';
+import { checkBtrfs } from '../../src/diagnostics/host/kernel.ts';
 import { type ApiImage, hasCurrentImages, sourceFingerprint } from './image-list.ts';
 
 const PORT = 8080;
+const NOTES_PORT = 8082;
 const POLL_INTERVAL_MS = 100;
 /** A busy host needs about half of this time. */
 const TIMEOUT_MS = 120_000;
@@ -15,6 +18,7 @@ const TIMEOUT_MS = 120_000;
  */
 const PORT_TIMEOUT_MS = 5_000;
 const COMPOSE_FILE = 'examples/slip-poule/compose.yaml';
+const NOTES_FILE = 'examples/slip-poule/notes.yaml';
 
 /** The fields of `GET /nodes` and `GET /tasks` that the demo uses. */
 interface ApiNode {
@@ -31,8 +35,17 @@ const nodes = await callApi(socket, '/nodes');
 // Skip the demo if the lab was started without a swarm.
 if (nodes.ok) {
   await step('images', loadImages);
+  const btrfs = await checkBtrfs();
+  const notesObstacle = btrfs.state === 'ok' ? undefined : `To get it: ${btrfs.fix}`;
+  // Both stacks start at the same time, so that the notes add little to the wait.
+  const notesSubmission = notesObstacle === undefined ? submitNotes() : undefined;
   deploy();
-  process.stdout.write(await step('page', () => buildInstructions(nodes.body as readonly ApiNode[])));
+  await notesSubmission;
+  process.stdout.write(await step('page', () => buildInstructions(nodes.body as readonly ApiNode[], notesObstacle)));
+}
+
+function submitNotes() {
+  return promisify(execFile)(process.execPath, ['dist/ruche.mjs', 'deploy', '--yes', '--detach', '-f', NOTES_FILE]);
 }
 
 /** Prints the name of a step and how long it took. */
@@ -77,16 +90,20 @@ async function listTasks(service: string): Promise<readonly ApiTask[]> {
   return response.ok ? (response.body as readonly ApiTask[]) : [];
 }
 
-async function buildInstructions(apiNodes: readonly ApiNode[]): Promise<string> {
+/** @param notesObstacle What to do about the missing btrfs, if the notes could not start. */
+async function buildInstructions(apiNodes: readonly ApiNode[], notesObstacle: string | undefined): Promise<string> {
   const hosts = apiNodes
     .map(({ ID, Status, Description }) => ({ id: ID, address: Status.Addr, name: Description.Hostname }))
     .sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
   const [first, last] = [hosts[0], hosts.at(-1)];
-  const page = await waitFor('poule to serve its page', () => fetchPage(first?.address));
-  const localPage = await waitFor('the page on localhost', () => fetchPage('127.0.0.1'), PORT_TIMEOUT_MS).catch(
-    () => undefined,
-  );
-  const address = localPage === page ? '127.0.0.1' : first?.address;
+  const [url, notesUrl] = await Promise.all([
+    waitForPage(first?.address, PORT),
+    notesObstacle === undefined ? waitForPage(first?.address, NOTES_PORT) : undefined,
+  ]);
+  const aboutNotes =
+    notesUrl === undefined
+      ? [`The part of the demo with data is left out, because it needs btrfs. ${notesObstacle}`]
+      : ['Write a note here, kill its server in the dashboard, and see the note again:', '', `  ${notesUrl}`];
   // Suggest killing a host that does not run poule, so that the page stays available.
   const pouleNodeIds = (await listTasks('demo_poule')).map(({ NodeID }) => NodeID);
   const victim = hosts.slice(1).findLast(({ id }) => !pouleNodeIds.includes(id)) ?? last;
@@ -94,13 +111,16 @@ async function buildInstructions(apiNodes: readonly ApiNode[]): Promise<string> 
     [`SLIP=v0.0.2 ruche deploy -f ${COMPOSE_FILE}`, 'roll out a new version, one task at a time'],
     [`SLIP=v0.0.3 ruche deploy -f ${COMPOSE_FILE}`, 'deploy an unhealthy version and watch it roll back'],
     ['ruche stack history demo', 'show who deployed what, and how it ended'],
-    ['docker service scale demo_slip=6', 'scale out and watch more replicas respond'],
+    ['ruche scale demo_slip=6', 'scale out and watch more replicas respond'],
     [`ruche lab kill ${victim?.name}`, 'power off a host (ruche lab start restarts it)'],
   ];
   return [
-    'The demo is running. poule calls slip and shows which replica responds:',
+    'The demo is running.',
+    ...aboutNotes,
     '',
-    `  http://${address}:${PORT}`,
+    'On this page, poule calls slip and shows which replica responds:',
+    '',
+    `  ${url}`,
     '',
     `Port ${PORT} is published on every host (${first?.address} to ${last?.address}). Try these commands while you watch the page:`,
     '',
@@ -110,9 +130,16 @@ async function buildInstructions(apiNodes: readonly ApiNode[]): Promise<string> 
   ].join('\n');
 }
 
-/** Fetches the demo page from an address. */
-async function fetchPage(address: string | undefined): Promise<string> {
-  return (await fetch(`http://${address}:${PORT}/`, { signal: AbortSignal.timeout(PORT_TIMEOUT_MS) })).text();
+/** Waits until a host serves a port. Returns its URL on 127.0.0.1 if that leads to the same page, and else on the host. */
+async function waitForPage(address: string | undefined, port: number): Promise<string> {
+  const [hostUrl, localUrl] = [`http://${address}:${port}`, `http://127.0.0.1:${port}`];
+  const page = await waitFor(hostUrl, () => fetchPage(hostUrl));
+  const localPage = await waitFor(localUrl, () => fetchPage(localUrl), PORT_TIMEOUT_MS).catch(() => undefined);
+  return localPage === page ? localUrl : hostUrl;
+}
+
+async function fetchPage(url: string): Promise<string> {
+  return (await fetch(url, { signal: AbortSignal.timeout(PORT_TIMEOUT_MS) })).text();
 }
 
 /** Polls until `probe` returns a value. On timeout, the last probe error becomes the cause. */

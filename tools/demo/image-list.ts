@@ -8,6 +8,7 @@ export const EXAMPLE = join(import.meta.dirname, '../../examples/slip-poule');
 export const VERSIONS = {
   slip: ['v0.0.1', 'v0.0.2', 'v0.0.3', 'v1.0.0', 'v2.0.0', 'v3.0.0', 'v4.0.0'],
   poule: ['v0.0.1'],
+  notes: ['v0.0.1'],
 };
 
 /** Returns the image's names under both owner spellings that the talks use. */

@@ -9,6 +9,7 @@ import { EXAMPLE, imageNames, SOURCES_LABEL, sourcesLabelValue, VERSIONS } from 
 export async function* demoImages(stamp: string): AsyncGenerator<Buffer> {
   const images = await Promise.all([
     pack('poule', stamp, []),
+    pack('notes', stamp, []),
     pack('slip', stamp, [
       'HEALTHCHECK --interval=2s --retries=3 --start-period=2s --start-interval=500ms CMD ["node", "/slip/health.mjs"]',
     ]),

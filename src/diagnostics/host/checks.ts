@@ -19,9 +19,9 @@ import { checkNftFeatures } from '../network/nft-features.ts';
 import { checkSocketDestroy } from '../network/socket-destroy.ts';
 import {
   appArmorFinding,
-  btrfsFinding,
   cgroupV1Finding,
   cgroupV2Finding,
+  checkBtrfs,
   overlayFinding,
   selinuxFinding,
   wireguardFinding,
@@ -118,14 +118,6 @@ const overlay: Check = async () => {
   return overlayFinding(await readFile('/proc/filesystems', 'utf8'), modules);
 };
 
-const btrfs: Check = async () =>
-  btrfsFinding({
-    filesystems: await readFile('/proc/filesystems', 'utf8'),
-    modules: await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => ''),
-    hasTools: findProgram('btrfs') !== undefined,
-    hasLoopDevices: existsSync('/dev/loop-control'),
-  });
-
 const cgroups: Check = async () => {
   const unified = await readFile('/sys/fs/cgroup/cgroup.controllers', 'utf8').catch(() => undefined);
   if (unified !== undefined) return cgroupV2Finding(unified);
@@ -218,7 +210,7 @@ export function checkHost(configuration: HostSettings, readDockerVersion: () => 
           ...EMBEDDED_PROGRAMS.map(program),
           wireguard,
           overlay,
-          btrfs,
+          checkBtrfs,
           seccomp,
           appArmor,
           userNamespaces,

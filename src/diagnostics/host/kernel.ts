@@ -1,4 +1,7 @@
-import { installCommand } from '../../os/index.ts';
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { release } from 'node:os';
+import { findProgram, installCommand } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 
 /**
@@ -63,6 +66,16 @@ export function btrfsFinding({ filesystems, modules, hasTools, hasLoopDevices }:
   if (!hasLoopDevices)
     return lacking('there are no loop devices', 'modprobe loop, or set "volumePool" to a btrfs mount');
   return { name, state: 'ok', detail: 'supported by the kernel' };
+}
+
+/** Returns the `btrfsFinding` of this host. */
+export async function checkBtrfs(): Promise<Finding> {
+  return btrfsFinding({
+    filesystems: await readFile('/proc/filesystems', 'utf8'),
+    modules: await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => ''),
+    hasTools: findProgram('btrfs') !== undefined,
+    hasLoopDevices: existsSync('/dev/loop-control'),
+  });
 }
 
 /** Checks for `apparmor_parser` if AppArmor is enabled. The engine does not start if it cannot load its profile. */

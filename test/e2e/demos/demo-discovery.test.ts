@@ -114,7 +114,8 @@ test('the deploy step of npm start runs the example as a stack', async () => {
   const { scripts } = JSON.parse(await readFile('package.json', 'utf8')) as { readonly scripts: { start: string } };
   const [, deploy = ''] = /--run '(.*)'/.exec(scripts.start) ?? [];
   const instructions = await labOk(['up', ...size, '--run', deploy]);
-  expect(instructions).toContain('docker service scale demo_slip=6');
+  expect(instructions).toContain('ruche scale demo_slip=6');
+  expect(instructions).toMatch(/Write a note here.*\s+http:\/\/[\d.]+:8082/);
   // The instructions come last, and the progress must not wait for them.
   expect(instructions).not.toContain('Deploying revision');
   await waitForRespondingReplicas(3);

@@ -1,3 +1,4 @@
+name: mon
 services:
   prometheus:
     image: ${PROMETHEUS_IMAGE:-prometheus:local}

@@ -1,3 +1,4 @@
+name: logging
 services:
   collector:
     image: rsyslog:local
