@@ -26,8 +26,8 @@ test('formats a lab summary and one line per host', () => {
 });
 
 test('includes --lab in the instructions only for a non-default lab', () => {
-  expect(formatLabInstructions(lab)).toContain('ruche lab exec --lab demo b docker ps');
-  expect(formatLabInstructions({ ...lab, name: DEFAULT_LAB })).toContain('ruche lab exec b docker ps');
+  expect(formatLabInstructions(lab)).toContain('ruche lab exec --lab demo b hostname');
+  expect(formatLabInstructions({ ...lab, name: DEFAULT_LAB })).toContain('ruche lab exec b hostname');
 });
 
 test('updates one progress line on a terminal, and otherwise prints each completed step', () => {
