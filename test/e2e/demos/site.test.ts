@@ -17,7 +17,7 @@ test('the documentation site builds without broken links, and its search finds a
   await page.locator('.VPSwitchAppearance[title^="Switch"]').first().waitFor();
   await page.getByRole('button', { name: 'Search' }).click();
   await page.getByRole('searchbox').fill('schedule backups');
-  await page.getByRole('link', { name: 'Back up and restore volumes > Schedule backups' }).click();
+  await page.getByRole('link', { name: 'Back up and restore > Schedule backups' }).click();
   await page.getByRole('heading', { name: 'Schedule backups' }).waitFor();
   expect(errors).toEqual([]);
 });
