@@ -35,7 +35,7 @@ const packages = {
     ['docker.io', 'provides the Docker Engine and CLI for tests', ['/usr/sbin/dockerd', '/usr/bin/dockerd']],
     ['busybox-static', 'provides the contents of test images', ['/bin/busybox', '/usr/bin/busybox']],
     ['socat', 'sends and relays traffic in tests', ['/usr/bin/socat']],
-    ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
+    ['ethtool', 'reads and changes interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['shellcheck', 'checks the shell scripts', ['/usr/bin/shellcheck']],
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
     ['chromium', 'runs the dashboard in tests', ['/usr/bin/chromium']],

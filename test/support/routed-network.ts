@@ -55,7 +55,12 @@ export async function createRoutedNetwork(
   await shell(count + 1, [...moveTo('192.0.2', 9), 'ip route add local 10.0.0.0/8 dev lo']);
   for (let number = 1; number <= count; number++) {
     const subnet = behindNat.includes(number) ? '172.31.5' : '198.51.100';
-    await shell(number, [...moveTo(subnet, number), 'sysctl -qw net.ipv4.conf.all.rp_filter=1']);
+    await shell(number, [
+      ...moveTo(subnet, number),
+      'sysctl -qw net.ipv4.conf.all.rp_filter=1',
+      // Unlike a real link, a veth pair leaves checksums unfinished. On Linux 6.18, such VXLAN packets are corrupt after the router's NAT.
+      'ethtool -K eth0 tx off',
+    ]);
   }
   return all.map((namespace, index) =>
     behindNat.includes(index + 1)
