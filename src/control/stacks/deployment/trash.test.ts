@@ -1,11 +1,19 @@
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { gateOnly } from '../../../../test/support/skip.ts';
-import { type BackupSnapshot, LEVEL_0_5, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
+import {
+  type BackupSnapshot,
+  KEPT_REVISIONS,
+  LEVEL_0_5,
+  payloadOf,
+  stackVariablesId,
+  TRASH_MS,
+} from '../../../model/index.ts';
 import { imageUses } from '../../cluster/image-catalog/uses.ts';
 import { planNodeRecovery } from '../../cluster/recovery/index.ts';
 import {
   describeRecordProblem,
+  itemsOf,
   type TrashedStack,
   trashedRecordsOf,
   trashedStacks,
@@ -13,13 +21,11 @@ import {
 import { keptVolumeWarnings, nextRestoreWrite, trashPurge, volumesRemovedLater } from './trash.ts';
 import { decideVariableChange } from './variables.ts';
 
-const database = service('db', 'db:1', {
-  container: {
-    Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
-    Secrets: [{ SecretName: 'shop_key', File: { Name: 'key', UID: '0', GID: '0', Mode: 0o400 } }],
-  },
-});
-
+const databaseMounts = {
+  Mounts: [{ Type: 'volume' as const, Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
+  Secrets: [{ SecretName: 'shop_key', File: { Name: 'key', UID: '0', GID: '0', Mode: 0o400 } }],
+};
+const database = service('db', 'db:1', { container: databaseMounts });
 const migration = job('migrate', 'job:1', { after: { db: 'started' } });
 const web = service('web', 'web:1', { after: { migrate: 'completed' } });
 
@@ -38,8 +44,13 @@ class TrashWorld extends StackWorld {
   deployWith(password: string): void {
     const change = { values: new Map([['PASSWORD', { Value: password }]]), keepsExisting: false, author: undefined };
     this.apply([decideVariableChange(this.view, 'shop', change, this.clock.now()).transaction]);
+    expect(this.release([database, migration, web], password)).toBe('succeeded');
+  }
+
+  /** Deploys some services with the secret that belongs to a password, and returns the result. */
+  release(services: Parameters<StackWorld['deploy']>[0], password = 'first') {
     const Secrets = [{ Name: 'shop_key', Labels, Data: btoa(`${password} key`) }];
-    expect(this.deploy([database, migration, web], { Secrets }).State).toBe('succeeded');
+    return this.deploy(services, { Secrets }).State;
   }
 
   /** Sends the two requests of `ruche stack rm --volumes`. */
@@ -59,7 +70,8 @@ class TrashWorld extends StackWorld {
   finishRestore() {
     for (const { Problem: _restored, ...object } of [...this.view.list('volumeRecord')])
       this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] }]);
-    return this.rollBack(1);
+    const [revision] = itemsOf(this.removals.at(-1) ?? expect.unreachable(), 'revision');
+    return this.rollBack(revision?.Record.Number);
   }
 
   wait(durationMs: number): void {
@@ -87,6 +99,28 @@ test('a removed stack returns with its credentials, its records and its last rev
 
   expect(world.finishRestore().State).toBe('succeeded');
   expect(world.images).toMatchObject({ db: 'db:1', web: 'web:1' });
+});
+
+test.each([1, KEPT_REVISIONS])('a removed stack returns without the %i releases that were rolled back', (count) => {
+  const world = new TrashWorld();
+  world.deployWith('first');
+  for (let attempt = 0; attempt < count; attempt++)
+    expect(world.release([database, service('web', 'crash:1')])).toBe('rolled-back');
+  world.removeWithVolumes();
+  world.restore();
+  expect(world.finishRestore().State).toBe('succeeded');
+  expect(world.images).toMatchObject({ db: 'db:1', web: 'web:1' });
+});
+
+test('a removed stack returns with a failed release that had stayed, because its image may have converted the data', () => {
+  const world = new TrashWorld();
+  world.deployWith('first');
+  const upgraded = service('db', 'db:2', { container: databaseMounts });
+  expect(world.release([upgraded, service('web', 'crash:1', { after: { db: 'started' } })])).toBe('failed');
+  world.removeWithVolumes();
+  world.restore();
+  world.finishRestore();
+  expect(world.images).toMatchObject({ db: 'db:2' });
 });
 
 test('the status says how to finish an interrupted restore, instead of advising a reset', () => {

@@ -135,7 +135,8 @@ export function decideSubmission(
 
   const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, options);
   const records = [...earlier.history, ...added.map(({ record }) => record)];
-  const dropped = expiredRecords(records, runningRevision);
+  // A removal has no fallback, but it moves the running revision to the trash.
+  const dropped = expiredRecords(records, origin === 'removal' ? stored?.Current : runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
   const data = planData(proposed, fallback, changes);
   findings.push(...findingsAbout('note', name, { data: [...data.notes, ...freeSpaceNotes(changes)] }));

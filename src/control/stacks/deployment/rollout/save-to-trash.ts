@@ -8,6 +8,7 @@ import {
   encodeJson,
   hasFeatureLevel,
   LEVEL_0_6,
+  type RevisionRecord,
   type StoredStack,
   stackVariablesId,
   type TrashedItem,
@@ -56,9 +57,8 @@ export function saveToTrash(
 
 /** Returns the revision that ran before the removal, and the secrets and configs of the stack. */
 function releaseItems(view: View, stack: StoredStack): TrashedItem[] {
-  const { Spec, Current, History, TracksDataSince } = stack;
-  const running = History.find((record) => record.Number === Current);
-  const record = running ?? History.findLast(({ Origin }) => Origin !== 'removal');
+  const { Spec, TracksDataSince } = stack;
+  const record = lastRunningRecord(stack);
   if (record === undefined) return [];
   // Drop the fields that refer to other revisions and to snapshots, because those are not restored with this revision.
   const { RollbackTo: _fallback, Snapshots: _snapshots, ...Record } = record;
@@ -68,6 +68,16 @@ function releaseItems(view: View, stack: StoredStack): TrashedItem[] {
     ...Array.from(view.find('secret', 'stack', Spec.Name), (secret) => ({ Kind: 'secret', Object: secret }) as const),
     ...Array.from(view.find('config', 'stack', Spec.Name), (config) => ({ Kind: 'config', Object: config }) as const),
   ];
+}
+
+/**
+ * Returns the revision that last used the stack's data. A release that was rolled back must not return, because it could
+ * damage the data again. A failed one that has stayed must, because an older image may be unable to read what it has written.
+ */
+function lastRunningRecord({ History }: StoredStack): RevisionRecord | undefined {
+  const latest = History.findLast(({ Origin }) => Origin !== 'removal');
+  if (latest?.State !== 'rolled-back') return latest;
+  return History.find((record) => record.Number === latest.RollbackTo) ?? latest;
 }
 
 function dataItems(view: View, stack: string, records: readonly VolumeRecord[]): TrashedItem[] {
