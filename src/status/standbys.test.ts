@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { FailoverWorld } from '../../test/support/control/failover-world.ts';
 import { job, toImage, web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
 import { listOperations } from '../control/index.ts';
@@ -6,7 +7,7 @@ import { nameOf, Permissions, STACK_LABEL } from '../model/index.ts';
 import { failoverFindings, undoneJobs } from './failovers.ts';
 import type { ProtectionSource } from './protection-source.ts';
 import { recoveryNotes } from './recovery.ts';
-import { serviceProblems } from './services/problems.ts';
+import { crashLoopOf, serviceProblems } from './services/problems.ts';
 import { assessStandbys, HIDDEN_REASON, standbyWarnings } from './standbys.ts';
 
 function assess(source: ProtectionSource) {
@@ -199,4 +200,22 @@ test('names the copy of a lost volume whose service was removed, and the command
   world.loseNode(world.primary);
   const command = `ruche volume move shop_db ${nameOf('node', world.node(world.standby))} --accept-data-loss`;
   expect(findings()).toMatchObject([{ Stack: 'shop', Message: expect.stringContaining(command) }]);
+});
+
+test('the crashes on a failed disk no longer count once the service runs on its standby', () => {
+  const world = new FailoverWorld();
+  const crashLoop = () => crashLoopOf(world.view, world.service(world.task.ServiceID), world.now);
+  function crashTwice(): void {
+    for (let count = 0; count < 2; count++) {
+      world.agents.exit(world.task, 1);
+      world.work(10);
+    }
+  }
+  crashTwice();
+  expect(crashLoop()?.Message).toContain('failing repeatedly');
+  world.report(world.primary, { PoolHealth: 'dead' });
+  world.work(10);
+  expect([world.runningOn('db'), crashLoop()]).toEqual([[world.standby], undefined]);
+  crashTwice();
+  expect(crashLoop()?.Message).toContain('failing repeatedly');
 });

@@ -4,6 +4,7 @@ import {
   endedOnItsOwn,
   hasCompleted,
   hasHttpRoutes,
+  hasStandby,
   isJob,
   restartPolicy,
   rollbackPolicy,
@@ -16,7 +17,7 @@ import {
   updatePolicy,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isDirty, shouldRestart, taskSpec } from '../tasks/index.ts';
+import { isDirty, isLive, shouldRestart, taskSpec } from '../tasks/index.ts';
 
 /** Returns how long a task must stay ready until it is stable, in milliseconds. */
 export function monitorPeriodMs({ Spec, UpdateStatus }: Service): number {
@@ -53,9 +54,15 @@ export function isCleanExit(service: Service, task: Task): boolean {
 /** Returns the tasks of the current spec that have ended on their own after store time `since`, other than by design. */
 export function crashesAmong(view: View, service: Service, tasks: readonly Task[], since: Instant): Task[] {
   const ended = tasks.filter((task) => endedOnItsOwn(task) && task.Internal.AppliedAt > since);
-  return ended.filter(
+  const crashes = ended.filter(
     (task) => !isCleanExit(service, task) && !isCompletion(view, service, task) && !isDirty(view, service, task),
   );
+  // A replica with a standby changes its node only with its data. Its crashes on a failed disk say nothing about the new node.
+  return hasStandby(service.Spec) ? crashes.filter((task) => !hasSuccessorElsewhere(task, tasks)) : crashes;
+}
+
+function hasSuccessorElsewhere({ Slot, NodeID }: Task, tasks: readonly Task[]): boolean {
+  return tasks.some((other) => other.Slot === Slot && isLive(other) && (other.NodeID ?? NodeID) !== NodeID);
 }
 
 /** Reports whether a task exited while its deployment expected that, because a dependency may not have been up yet. */
