@@ -478,8 +478,8 @@ export const cliError = defineErrors({
   },
   'stack-volumes-remain': {
     kind: 'unavailable',
-    message: ({ problems }: { problems: readonly string[] }) =>
-      `the stack is removed, but some of its volumes may remain:\n  ${problems.join('\n  ')}\nYou can run the command again. To undo it instead, run: ruche restore STACK --from-trash`,
+    message: ({ stack, problems }: { stack: string; problems: readonly string[] }) =>
+      `the stack is removed, but some of its volumes may remain:\n  ${problems.join('\n  ')}\nYou can run the command again. To undo it instead, run: ruche restore ${stack} --from-trash`,
   },
   'export-directory-missing': {
     kind: 'notFound',

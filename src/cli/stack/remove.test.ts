@@ -5,7 +5,7 @@ import { removeStack } from './remove.ts';
 const TIME = '2030-01-01T00:00:00Z';
 
 /** Removes a stack that has one volume, against a daemon on which the removal ends with `outcome`. */
-async function removeWithVolumes(outcome: object) {
+async function removeWithVolumes(outcome: object, overrides: object = {}) {
   const Revision = { Number: 2, Origin: 'removal', Notes: [], CreatedAt: TIME, ...outcome };
   const responses: Record<string, unknown> = {
     'DELETE /stacks/shop': { Revision: 2 },
@@ -16,6 +16,7 @@ async function removeWithVolumes(outcome: object) {
     'GET /local-snapshots': { Snapshots: [], Missing: [] },
     'GET /trashed-stacks': [],
     'GET /networks': [],
+    ...overrides,
   };
   const deletions: string[] = [];
   const daemon = await serveJson(({ method, url = '' }, response) => {
@@ -47,4 +48,9 @@ test('keeps the volumes and reports no success if the removal of the stack fails
   expect(output).toContain('failed: it timed out');
   expect(output).not.toContain('is removed');
   expect(process.exitCode).toBe(1);
+});
+
+test('names the command that undoes a removal if the volumes of a node cannot be listed', async () => {
+  const removal = removeWithVolumes({ State: 'succeeded' }, { 'GET /volumes': undefined });
+  await expect(removal).rejects.toThrow(/may remain:\s+node1: .*run: ruche restore shop --from-trash/s);
 });

@@ -104,7 +104,7 @@ async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<numb
       deleted++;
     }
   }
-  if (problems.length > 0) throw cliError('stack-volumes-remain', { problems });
+  if (problems.length > 0) throw cliError('stack-volumes-remain', { stack, problems });
   return deleted;
 }
 
