@@ -102,6 +102,7 @@ describe('rolling back data', requiresBtrfs, () => {
     const file = join(root, 'wiki.yaml');
     const idle = 'trap exit TERM; touch /tmp/ready; sleep 9999 & wait';
     const db = { ...serviceOf('app:1', idle, ['rows:/data']), deploy: {} };
+    await docker('volume create photos');
     const media = serviceOf('app:1', idle, ['photos:/data']);
     const volumes = { rows: {}, files: {}, photos: { external: true } };
     for (const image of ['app:1', 'app:2']) {

@@ -3,11 +3,12 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { BackupSnapshot } from '../../../src/model/index.ts';
 import { commandsOn, hasRestic, requiresBtrfs, requiresRestic } from '../../support/backups.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed } from '../../support/command.ts';
+import { succeed, waitFor } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
@@ -36,7 +37,7 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
   const { ruche, tryRuche } = commandsOn(() => swarm.socketOf('node1'));
   const repository = () => `${root}/repository --password-file ${root}/password`;
 
-  function deploy(protection: object, RELEASE = '1'): Promise<string> {
+  function deploy(protection: object, RELEASE = '1', extra: object = {}): Promise<string> {
     const service = (script: string, volume: string) => ({
       image: 'busybox',
       command: ['sh', '-c', script],
@@ -45,11 +46,16 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
       volumes: [`${volume}:/data`],
       deploy: { update_config: { monitor: SHORT_WAITS.monitor } },
     });
-    const services = { app: service(APP, 'files'), db: service(DB, 'rows') };
+    const services = { app: service(APP, 'files'), db: service(DB, 'rows'), ...extra };
     const file = join(root, 'compose.yaml');
     writeFileSync(
       file,
-      JSON.stringify({ name: 'shop', 'x-ruche': protection, services, volumes: { files: {}, rows: {} } }),
+      JSON.stringify({
+        name: 'shop',
+        'x-ruche': protection,
+        services,
+        volumes: { files: {}, rows: {}, own: {}, cache: {} },
+      }),
     );
     return ruche(`deploy --yes --pull never -f ${file}`);
   }
@@ -130,8 +136,14 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
     // The next sync would replace the copy while it is read.
     await deploy({ standby: '1h', backup: '@yearly' }, '2');
     const isStandbyCopy = ({ Local }: BackupSnapshot) => Local?.IsStandbyCopy === true;
-    await expect.poll(() => newest(isStandbyCopy), POLL).toHaveLength(2);
-    await expectOneInstant(await newest(isStandbyCopy));
+    // A last sync may still be running, and its snapshots arrive one after another.
+    const settledCopy = async () => {
+      const before = await newest(isStandbyCopy);
+      await sleep(3_000);
+      const after = await newest(isStandbyCopy);
+      return after.length > 0 && after[0]?.Time === before[0]?.Time ? after : undefined;
+    };
+    await expectOneInstant(await waitFor('the standby has a complete copy', settledCopy, OPERATION_TIMEOUT_MS));
   });
 
   test('have all their local snapshots at the same times, including the scheduled ones', async () => {
@@ -176,5 +188,20 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
     expect(output).toContain('Restored volumes shop_files, shop_rows');
     expect(output).not.toMatch(/apart|steps/);
     expect(await foundAtStart()).toEqual(saved.numbers);
+  });
+
+  test('show one instant beside a member with an ignored volume, whose name is that of the stack', async () => {
+    const shop = {
+      image: 'busybox',
+      command: ['sleep', '9999'],
+      stop_signal: 'SIGKILL',
+      volumes: ['own:/data', 'cache:/cache'],
+      deploy: { labels: { 'ruche.volume.ignore': '/cache' }, update_config: { monitor: SHORT_WAITS.monitor } },
+    };
+    await deploy({ snapshots: '24h' }, '1', { shop });
+    expect((await ruche('backup now shop_app')).match(/Saved volume/g)).toHaveLength(4);
+    const isOfCounters = ({ Service }: BackupSnapshot) => Service !== 'shop_shop';
+    await expectOneInstant(await newest((snapshot) => isBackup(snapshot) && isOfCounters(snapshot)));
+    expect(await ruche('-p shop volume restore shop --at 1s --dry-run')).toMatch(/shop_files.*shop_rows/s);
   });
 });
