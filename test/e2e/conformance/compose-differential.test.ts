@@ -96,6 +96,23 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
     expect(await inBoth(observed[0] ?? expect.unreachable(), 'xargs < /journal/setup')).toEqual(['1 2', '1 1 1 2']);
   });
 
+  test('Compose runs a file with x-ruche, and docker stack accepts it', async () => {
+    const text = firstBlock(readFileSync('docs/guides/protect-data.md', 'utf8'), 'yaml');
+    expect(text).toContain('x-ruche:');
+    const file = writeProjectFile(root, 'protected/compose.yaml', text);
+    const idle = [`CMD ${JSON.stringify(['sh', '-c', IDLE])}`];
+    await importImages(reference.dockerd, { 'gitea/gitea:latest': idle, 'mariadb:latest': idle });
+    const compose = `compose -p protected -f ${file}`;
+    onTestFinished(async () => void (await referenceDocker(`${compose} down --volumes`)));
+    const { status, stderr } = await run('docker', `${compose} up --wait`.split(' '), { env: reference.env });
+    expect({ status, stderr }).toEqual({ status: 0, stderr: expect.not.stringMatching(/warn|x-ruche/i) });
+    expect(await referenceDocker(`${compose} ps --services`)).toBe('app\ndb');
+
+    // The format of `docker stack` has no key `name`.
+    const stackFile = writeProjectFile(root, 'protected/stack.yaml', text.replace(/^name: .*\n/, ''));
+    expect(await referenceDocker(`stack config -c ${stackFile}`)).toContain('gitea/gitea');
+  });
+
   test('the guides move a running project with all its data, also after a rehearsal, and then move it back', async () => {
     const guide = readFileSync('docs/guides/from-compose.md', 'utf8');
     const project = dirname(writeProjectFile(root, 'shop/compose.yaml', firstBlock(guide, 'yaml')));
