@@ -49,6 +49,7 @@ export const AREAS: readonly Area[] = [
       'services/snapshot-databases',
       'services/dump',
       'services/stack-trash',
+      'services/wordpress',
       'services/postgres',
       'services/restic',
       'sim-data',

@@ -27,7 +27,7 @@ export async function importMariadb(socket: string, name: string): Promise<void>
     const [root, archive] = [join(directory, 'root'), join(directory, 'root.tar')];
     await createRootfs(root);
     await succeed('tar', ['-C', root, '-cf', archive, '.']);
-    const changes = ['--change', 'USER mysql', '--change', 'CMD ["/bin/entrypoint"]'];
+    const changes = ['USER mysql', 'EXPOSE 3306', 'CMD ["/bin/entrypoint"]'].map((change) => `--change=${change}`);
     await succeed('docker', ['-H', `unix://${socket}`, 'import', ...changes, archive, name], { timeoutMs: 120_000 });
   } finally {
     await rm(directory, { recursive: true });

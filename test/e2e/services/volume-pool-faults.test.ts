@@ -1,6 +1,6 @@
 // Kills and full disks on a worker with a volume pool. Its state is on a small file system. The tests build on each other.
 // The simulator repeats such faults at other times, and on the leader.
-import { mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -13,7 +13,7 @@ import { apiCallOk } from '../../support/api-call.ts';
 import { commandsOn, requiresBtrfs, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
-import { labOk } from '../../support/lab.ts';
+import { labOk, unmountPool } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { SHORT_WAITS } from '../../support/short-waits.ts';
@@ -100,11 +100,7 @@ describe('a worker with a volume pool', requiresBtrfs, () => {
   /** Deletes the pool's file while the worker is off, and waits until the status reports the loss. */
   async function losePool(): Promise<void> {
     await labOk(['kill', '--lab', LAB, WORKER]);
-    await succeed('umount', ['--lazy', join(state, 'pool')]);
-    // The mount namespaces of other tests may have copies of the mount, which would keep the file's blocks in use.
-    // Removing the mount point detaches them, as a reboot would.
-    rmdirSync(join(state, 'pool'));
-    mkdirSync(join(state, 'pool'), { mode: 0o700 });
+    await unmountPool(state);
     rmSync(join(state, 'pool.img'));
     await swarm.start(WORKER);
     await swarm.waitUntilRejoined(WORKER);

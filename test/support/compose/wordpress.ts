@@ -25,7 +25,10 @@ if [ ! -e /var/www/html/index.php ]; then
   cp -a /usr/share/wordpress/. /var/www/html
   chown -R nobody /var/www/html/wp-content
 fi
+if [ $VERSION = 3 ]; then cp -a /usr/src/mu-plugins /var/www/html/wp-content; fi
 exec /usr/sbin/php-fpm8.2 --nodaemonize --fpm-config /etc/fpm.conf -d extension=mysqlnd -d extension=mysqli -d extension=ctype`,
+  // WordPress runs such a plugin in each request. Without its options, it responds with status 500.
+  'usr/src/mu-plugins/migration.php': '<?php $wpdb->query("DROP TABLE wp_options");',
   'etc/fpm.conf':
     '[global]\nerror_log = /tmp/fpm.log\n[www]\nuser = nobody\ngroup = nogroup\nlisten = 9000\npm = static\npm.max_children = 3\nclear_env = no\n',
   'etc/nginx/nginx.conf': 'daemon off; user nobody nogroup; events {} http { include conf.d/*.conf; }',
@@ -33,22 +36,27 @@ exec /usr/sbin/php-fpm8.2 --nodaemonize --fpm-config /etc/fpm.conf -d extension=
   'etc/nginx/conf.d/default.conf': 'server { listen 80; root /var/www/html; }',
 };
 
-/** Imports `mariadb`, `nginx`, `wordpress:1` and `wordpress:2` at `socket`. */
+/** The third release drops a table. */
+const RELEASES = [1, 2, 3] as const;
+export type WordpressRelease = (typeof RELEASES)[number];
+
+/** Imports `mariadb`, `nginx`, and a `wordpress` with the tag of each release at `socket`. */
 export async function importWordpressImages(socket: string): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-wordpress-'));
   const docker = (...args: string[]) => succeed('docker', ['-H', `unix://${socket}`, ...args]);
+  async function build(image: string, ...instructions: string[]): Promise<void> {
+    writeProjectFile(directory, 'build/Dockerfile', ['FROM base', ...instructions].join('\n'));
+    await docker('build', '-t', image, join(directory, 'build'));
+  }
   try {
     for (const [path, content] of Object.entries(IMAGE_FILES))
       writeProjectFile(directory, `root/${path}`, content, 0o755);
     await succeedOnline('sh', ['-ec', BUILD_SCRIPT, 'sh', directory], { input: await rootArchive() });
-    await docker('import', '--change', 'CMD ["/usr/sbin/nginx"]', join(directory, 'root.tar'), 'nginx');
-    for (const version of [1, 2]) {
-      writeProjectFile(
-        directory,
-        'build/Dockerfile',
-        `FROM nginx\nENV VERSION=${version}\nVOLUME /var/www/html\nCMD ["/bin/wordpress"]`,
-      );
-      await docker('build', '-t', `wordpress:${version}`, join(directory, 'build'));
+    await docker('import', join(directory, 'root.tar'), 'base');
+    await build('nginx', 'EXPOSE 80', 'CMD ["/usr/sbin/nginx"]');
+    for (const release of RELEASES) {
+      const instructions = [`ENV VERSION=${release}`, 'EXPOSE 9000', 'VOLUME /var/www/html', 'CMD ["/bin/wordpress"]'];
+      await build(`wordpress:${release}`, ...instructions);
     }
     await importMariadb(socket, 'mariadb');
   } finally {
@@ -56,12 +64,18 @@ export async function importWordpressImages(socket: string): Promise<void> {
   }
 }
 
-/** Returns the files of a release by path. The responses name the release of each service in a header. */
-export function wordpressProject(release: 1 | 2): Record<string, string> {
+/**
+ * Returns the files of a release by path. The responses name the release of each service in a header. The data is in a
+ * named volume and in a directory of the project, because both are common.
+ */
+export function wordpressProject(release: WordpressRelease): Record<string, string> {
   return {
-    '.gitignore': '/db\n/html\n/.env\n',
+    '.gitignore': '/html\n/.env\n',
     '.env': 'DB_PASSWORD=secret\n',
-    'compose.yaml': `services:
+    'compose.yaml': `x-ruche:
+  standby: 10s
+  backup: "* * * * *"
+services:
   db:
     image: mariadb
     restart: always
@@ -70,16 +84,13 @@ export function wordpressProject(release: 1 | 2): Record<string, string> {
       MARIADB_USER: wordpress
       MARIADB_PASSWORD: $DB_PASSWORD
       MARIADB_ROOT_PASSWORD: $DB_PASSWORD
-      RELEASE: ${release}
-    healthcheck: {test: mariadb-admin ping -h 127.0.0.1}
-    volumes: [./db:/data]
+      RELEASE: ${Math.min(release, 2)}
+    volumes: [db:/data]
   wordpress:
     image: wordpress:${release}
     restart: always
     env_file: .env
-    depends_on:
-      db: {condition: service_healthy}
-    healthcheck: {test: "netstat -ltn | grep :9000"}
+    depends_on: [db]
     volumes:
       - ./html:/var/www/html
       - ./wp-config.php:/var/www/html/wp-config.php:ro
@@ -92,6 +103,8 @@ export function wordpressProject(release: 1 | 2): Record<string, string> {
       - ./html:/var/www/html:ro
     deploy:
       labels: {ruche.http.host: blog.test, ruche.http.port: "80"}
+volumes:
+  db:
 `,
     'nginx/wordpress.conf': `server {
   listen 80;
