@@ -7,11 +7,11 @@ import {
   type ProxySettings,
 } from '../model/index.ts';
 import {
+  AMBIGUOUS_PATH_CONDITIONS,
   CANONICAL_HOST,
   CANONICAL_PATH,
   INVALID_PATH,
   INVALID_PATH_CONDITIONS,
-  IS_AMBIGUOUS_PATH,
 } from './canonical-request.ts';
 import {
   COMPRESSION_MAP,
@@ -416,7 +416,7 @@ const routingLines = [
   // Express and ASP.NET ignore case, so `/Admin` must not evade an allowlist or a password either.
   `http-request set-var(txn.restricted) var(txn.route),concat(,txn.path),lower,map_beg(${paths.restricted}) if has_prefixes`,
   'acl has_restriction var(txn.restricted) -m found',
-  `${INVALID_PATH} if has_restriction ${IS_AMBIGUOUS_PATH}`,
+  ...AMBIGUOUS_PATH_CONDITIONS.map((condition) => `${INVALID_PATH} if has_restriction ${condition}`),
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
   `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
   ...compressionLines,

@@ -383,6 +383,37 @@ function testForwardAuth(): void {
     expect(echo).toMatchObject({ url: '/a%2Fb;c', headers: { host: 'web.test:8080' } });
   });
 
+  test('every kind of restricted route rejects the same ambiguous paths', async () => {
+    const port = await listen();
+    const authPort = await listen((_, response) => response.writeHead(401).end());
+    route('auth', authPort);
+    const restrictions = {
+      allow: { allow: '192.0.2.1' },
+      password: { 'basic-auth': 'secret:users' },
+      forward: { 'forward-auth': `http://auth:${authPort}` },
+    };
+    for (const [name, restriction] of Object.entries(restrictions)) {
+      const open = { 'open.host': `${name}.test`, 'open.port': port, 'open.tls': 'off' };
+      route(name, port, { path: '/admin', ...restriction, ...open });
+    }
+    route('whole', port, restrictions.forward);
+    await apply();
+    const ambiguous = [
+      '/admin\u00a0',
+      '/x/%252e%252e/admin',
+      '/x/.%252E%252fadmin/%25',
+      '/x;%5c..%5cadmin',
+      '/x/..%253b/admin',
+    ];
+    const ordinary = ['/caf%C3%A9?q=/../', '/100%25', '/a%252Fb', '/a..b/...', '/a%20b'];
+    for (const name of [...Object.keys(restrictions), 'whole']) {
+      const statusesOf = (paths: readonly string[]) =>
+        Promise.all(paths.map((path) => statusOverHttp2({ ':authority': `${name}.test`, ':path': path })));
+      expect(await statusesOf(ambiguous), name).toEqual(ambiguous.map(() => 400));
+      expect(await statusesOf(ordinary), name).not.toContain(400);
+    }
+  });
+
   test('refuses CONNECT, whose tunnel would carry unchecked requests to the task', async () => {
     const task = http.createServer().on('connect', (_, socket) => socket.end('HTTP/1.1 200 OK\r\n\r\n'));
     await once(task.listen(0, '127.0.0.1'), 'listening');
