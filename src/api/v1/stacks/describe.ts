@@ -175,7 +175,8 @@ function describeWarnings(
     const tasks = [...view.tasksOfService(service.ID)].filter((task) => !isDirty(view, service, task));
     return userNamespaceCaveats(tasks).map((caveat) => `${Name}: ${caveat}`);
   });
-  const isFirstRelease = latestRecord(stack)?.Number === 1;
+  // The first attempts often fail, and a failed deployment has no warnings.
+  const isFirstRelease = stack.History.find(({ State }) => State === 'succeeded') === latestRecord(stack);
   if (isFirstRelease) Warnings.push(...singleServerWarnings(view, servicesOfStack(view, stack.Spec.Name).values()));
   return Warnings.length === 0 ? {} : { Warnings };
 }

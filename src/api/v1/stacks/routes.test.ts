@@ -4,6 +4,8 @@ import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { routeLabels } from '../../../../test/support/ingress/records.ts';
+import { nodeObject, put } from '../../../../test/support/store/fixtures.ts';
 import { withoutUserNamespaces } from '../../../../test/support/store/older-specs.ts';
 import { isInProgress } from '../../../model/index.ts';
 
@@ -201,6 +203,28 @@ test('a revision hides from viewers what a service hides, and from everyone the 
   const blogger = await api.user('bea', { Role: 'operator', Stack: 'blog' });
   expect((await api.send(blogger, 'GET', '/ruche/v1/stacks')).body).toEqual([{ Name: 'blog', Services: 1 }]);
   expect((await api.send(blogger, 'GET', SHOP)).body.message).toBe('stack shop not found');
+});
+
+test('only the first successful deployment on three nodes warns that its domain depends on one server', async () => {
+  await api.root('DELETE', '/services/shop_web');
+  const changes = [1, 2].map((number) => put('node', nodeObject({}, number)));
+  await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  const { Version, Spec } = await api.root('GET', '/swarm');
+  const withIngress = { ...Spec, Labels: { ...Spec.Labels, 'ruche.ingress.enabled': 'true' } };
+  await api.root('POST', `/swarm/update?version=${Version.Index}`, withIngress);
+  const site = (Replicas: number, User: string) => {
+    const spec = stackService('shop_site', { User }, { Placement: { Constraints: ['node.labels.gpu==yes'] } });
+    const route = routeLabels({ host: 'shop.example.com', port: 80, tls: 'off' });
+    return { Services: [{ Spec: { ...spec, Labels: { ...Labels, ...route }, Mode: { Replicated: { Replicas } } } }] };
+  };
+  const warnings = async () => (await api.root('GET', `${SHOP}/deployment`)).Warnings;
+
+  await api.root('POST', `${SHOP}/deploy`, { ...site(1, 'a'), TimeoutSeconds: 1 });
+  expect(await finish()).toMatchObject({ State: 'failed' });
+  await deployAsRoot(site(0, 'a'));
+  expect(await warnings()).toEqual([expect.stringContaining('visitors cannot reach shop.example.com')]);
+  await deployAsRoot(site(0, 'b'));
+  expect(await warnings()).toBeUndefined();
 });
 
 test('the status reports a stack that a failed deployment has left behind', async () => {
