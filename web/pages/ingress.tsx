@@ -22,6 +22,7 @@ import type { Tone } from '../data/states.ts';
 import type { CertificateStatus, IngressStatus } from '../data/types.ts';
 
 type Route = IngressStatus['Routes'][number];
+type DnsZone = NonNullable<IngressStatus['DNSZone']>;
 
 const REFRESH_MS = 3_000;
 const MAX_NOTICES = 5;
@@ -37,6 +38,11 @@ const proxyTones: Record<IngressStatus['Nodes'][number]['State'], Tone> = {
   starting: 'busy',
   failing: 'bad',
   down: 'bad',
+};
+const zoneNodeTones: Record<DnsZone['Nodes'][number]['State'], Tone> = {
+  healthy: 'good',
+  unhealthy: 'bad',
+  drained: 'warn',
 };
 
 export function Ingress() {
@@ -62,7 +68,8 @@ export function Ingress() {
 }
 
 function Details({ status }: { status: IngressStatus }) {
-  const { Enabled, Problem, Nodes, Routes, HTTPPort, HTTPSPort, DefaultTLS, ACMEDirectory, FloatingAddress } = status;
+  const { Enabled, Problem, Nodes, Routes, HTTPPort, HTTPSPort, DefaultTLS, ACMEDirectory } = status;
+  const { FloatingAddress, DNSZone } = status;
   const { serviceById } = useCluster();
   const matches = useMatcher();
   const rows = Routes.filter(({ Host, Service }) => [Host, Service].some(matches)).map((route) => ({
@@ -81,7 +88,7 @@ function Details({ status }: { status: IngressStatus }) {
         </Notice>
       )}
       {Problem && <Notice tone="bad">{sentence(Problem)}</Notice>}
-      {[...(FloatingAddress?.Problems ?? []), ...(status.DNSZone?.Problems ?? [])].map((problem) => (
+      {[...(FloatingAddress?.Problems ?? []), ...(DNSZone?.Problems ?? [])].map((problem) => (
         <Notice key={problem} tone="bad">
           {sentence(problem)}
         </Notice>
@@ -143,6 +150,7 @@ function Details({ status }: { status: IngressStatus }) {
           }}
         />
       </Card>
+      {DNSZone && <Zone zone={DNSZone} />}
       {Enabled && (
         <Card title="Proxies" aside={status.NodeLabel ? `Nodes with the label ${status.NodeLabel}` : 'All nodes'}>
           <Table
@@ -158,6 +166,24 @@ function Details({ status }: { status: IngressStatus }) {
         </Card>
       )}
     </>
+  );
+}
+
+function Zone({ zone: { Name, Delegation, Nodes } }: { zone: DnsZone }) {
+  return (
+    <Card title="DNS zone" aside={`The delegation of ${Name} is ${Delegation}`}>
+      <Table
+        rows={Nodes}
+        empty="No node has a public address."
+        columns={{
+          Node: (node) => node.Name,
+          'Public addresses': ({ Addresses }) => <code>{Addresses.join(', ')}</code>,
+          State: ({ State }) => <Badge tone={zoneNodeTones[State]} label={sentence(State)} />,
+          'Name server': ({ NameServer }) =>
+            NameServer ? <Badge tone={proxyTones[NameServer]} label={sentence(NameServer)} /> : '–',
+        }}
+      />
+    </Card>
   );
 }
 
