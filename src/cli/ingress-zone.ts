@@ -9,6 +9,10 @@ import { alignColumns, printable, printPlain, writeError } from './output.ts';
 const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 500;
 
+/** For the commands that stop the name servers, after which the status no longer checks the delegation. */
+export const STALE_DELEGATION_ADVICE =
+  "If you have delegated a zone, remove its records at your DNS provider, so that no later owner of the nodes' addresses can answer for it.\n";
+
 /** Returns the value of the label `ruche.ingress.dns-servers` for a comma-separated list of nodes. */
 export async function nameServerIds(daemon: DaemonAddress, references: string): Promise<string> {
   const nodes = await Promise.all(references.split(',').map((reference) => getNode(daemon, reference.trim())));

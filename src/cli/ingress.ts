@@ -17,7 +17,7 @@ import { type ConnectionOptions, resolveDaemon, withConnection } from './connect
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { type AcmeFlags, updateAcmeAccount } from './ingress-acme.ts';
-import { describeZone, nameServerIds, waitForNameServers } from './ingress-zone.ts';
+import { describeZone, nameServerIds, STALE_DELEGATION_ADVICE, waitForNameServers } from './ingress-zone.ts';
 import { readTextFile } from './input-files.ts';
 import { alignColumns, formatUtcTime, paint, printable, printResult, writeError, writeOutput } from './output.ts';
 
@@ -104,8 +104,11 @@ export function registerIngress(program: Command): void {
   withConnection(ingress.command('disable'))
     .description('Stop the HTTP proxy on all nodes. Routes and settings are kept')
     .action(async (flags: ConnectionOptions) => {
-      await setLabels(await resolveDaemon(flags), { enabled: false });
+      const daemon = await resolveDaemon(flags);
+      const { DNSZone } = await readStatus(daemon);
+      await setLabels(daemon, { enabled: false });
       writeOutput('The ingress is disabled.\n');
+      if (DNSZone !== undefined) writeOutput(STALE_DELEGATION_ADVICE);
     });
   withConnection(ingress.command('status'))
     .summary('Show the ingress nodes and the routes')
@@ -179,10 +182,7 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
       `${describeCertificateSource(status)}\n`,
   );
   for (const warning of settingWarnings(status)) writeError(`Warning: ${printable(warning)}\n`);
-  if (flags.dnsZone === false)
-    writeOutput(
-      "If you have delegated a zone, remove its records at your DNS provider, so that no later owner of the nodes' addresses can answer for it.\n",
-    );
+  if (flags.dnsZone === false) writeOutput(STALE_DELEGATION_ADVICE);
   if (status.DNSZone !== undefined) await waitForNameServers(daemon);
   if (status.FloatingAddress === undefined) return;
   await waitForHolder(daemon);

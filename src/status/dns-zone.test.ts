@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { routeLabels } from '../../test/support/ingress/records.ts';
 import { clusterObject, nodeObject, put, serviceObject, write } from '../../test/support/store/fixtures.ts';
-import { type Node, withNameServers, type ZoneReport } from '../model/index.ts';
+import { type Node, type SwarmSpec, withNameServers, type ZoneReport } from '../model/index.ts';
 import { Store } from '../store/index.ts';
 import { dnsZoneStatus } from './dns-zone.ts';
 import { singleServerWarnings } from './ingress.ts';
@@ -69,6 +69,30 @@ test('chooses three name servers once, and others only when all of them are gone
   expect(withNameServers(first, first, [node(1), node(4), node(5)])).toEqual(first);
   expect(withNameServers(first, first, [node(5)]).Labels?.[SERVERS]).toBe('node5');
   expect(withNameServers(first, first, [])).toEqual(first);
+});
+
+test('refuses to stop all name servers to which the zone is delegated', () => {
+  const servedBy = (servers: string) => ({ Labels: { ...withZone, [SERVERS]: servers } });
+  const change = (after: SwarmSpec, report: Partial<ZoneReport>) => () =>
+    withNameServers(servedBy('node1'), after, [node(1, report), node(2), node(3)]);
+  const toFirst = { Delegation: ALL.slice(0, 1) };
+  expect(change(servedBy('node2,node3'), toFirst)).toThrow('it is delegated to node1');
+  expect(change(servedBy('node1,node2'), toFirst)).not.toThrow();
+  expect(change({ Labels: enabled }, toFirst)).not.toThrow();
+  for (const report of [{ Delegation: ALL }, { Delegation: [] }, {}])
+    expect(change(servedBy('node2,node3'), report)).not.toThrow();
+});
+
+test('reports an address family that only some name servers have', () => {
+  const dualStack = (number: number): Node => {
+    const object = node(number);
+    const Labels = { 'ruche.public-address': `203.0.113.${number},2001:db8::${number}` };
+    return { ...object, Spec: { ...object.Spec, Labels } };
+  };
+  expect(statusOf([dualStack(1), node(2), node(3)])?.Problems).toEqual([
+    expect.stringMatching(/dead server over IPv6.* of node2, node3/),
+  ]);
+  expect(statusOf([dualStack(1), dualStack(2), node(3)], 'node1,node2')?.Problems).toEqual([]);
 });
 
 test('rejects name servers without a public address', () => {

@@ -9,6 +9,7 @@ import {
   nameOf,
   nameServerHost,
   PUBLIC_ADDRESS_LABEL,
+  parseAddress,
   publicAddressesOf,
   type ZoneNode,
   type ZoneReport,
@@ -60,6 +61,7 @@ export function dnsZoneStatus(view: View): DnsZoneStatus | undefined {
       ...(delegationProblem === undefined ? [] : [delegationProblem]),
       ...members.flatMap((member) => reachabilityProblems(zone.Name, member, servers)),
       ...addressProblems(zone.Name, withoutAddress),
+      ...familyProblems(zone.Name, servers, members),
     ],
   };
 }
@@ -163,4 +165,17 @@ function addressProblems(zone: string, nodes: readonly Node[]): string[] {
   return [
     `${zone} leaves out ${names} for lack of a public address: run "ruche node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS NODE"`,
   ];
+}
+
+/**
+ * gdnsd treats IPv4 and IPv6 separately, and answers with all addresses of a family if none of them passes its check. A name server
+ * that cannot use a family therefore keeps the addresses of dead and drained nodes in its answers.
+ */
+function familyProblems(zone: string, servers: readonly Member[], members: readonly Member[]): string[] {
+  return ([4, 6] as const).flatMap((family) => {
+    const hasFamily = ({ Addresses }: Member) => Addresses.some((address) => parseAddress(address)?.family === family);
+    const lacking = servers.filter((server) => !hasFamily(server)).map(({ name }) => name);
+    if (lacking.length === 0 || !members.some(hasFamily)) return [];
+    return `${zone} may keep leading visitors to a dead server over IPv${family}, because not all name servers have such an address: add one to the label ${PUBLIC_ADDRESS_LABEL} of ${formatList(lacking)}, or remove those of the other nodes`;
+  });
 }

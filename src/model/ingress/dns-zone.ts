@@ -80,12 +80,41 @@ export function zoneReportOf(node: Node | undefined, zone: string): ZoneReport |
  * Returns a swarm spec with the name servers of its zone. They are chosen once and then stored, because each change
  * needs a change of the delegation.
  *
- * @throws {RucheError} `spec-unusable` if the update changes the zone or its servers, and those cannot serve it.
+ * @throws {RucheError} `spec-unusable` if the update changes the zone or its servers, and those cannot serve it, or if it
+ *   stops all the servers to which the zone is delegated.
  */
 export function withNameServers(before: SwarmSpec, after: SwarmSpec, allNodes: Iterable<Node>): SwarmSpec {
+  const nodes = [...allNodes];
+  const completed = chooseNameServers(before, after, nodes);
+  checkDelegatedServerRemains(dnsZoneOf(before, nodes), dnsZoneOf(completed, nodes), nodes);
+  return completed;
+}
+
+/**
+ * A former name server stops at once, while resolvers know only the servers in the delegation. Without one of those, no name
+ * would resolve until the user has changed the parent zone, and its old records have expired.
+ */
+function checkDelegatedServerRemains(before: DnsZone | undefined, after: DnsZone | undefined, nodes: readonly Node[]) {
+  if (before === undefined || before.Name !== after?.Name) return;
+  // Any report counts, so that one name server cannot prevent its own replacement.
+  const delegated = nodes.flatMap((node) => zoneReportOf(node, before.Name)?.Delegation ?? []);
+  const delegatedServers = ({ Nodes }: DnsZone) => {
+    const servers = Nodes.filter(
+      ({ IsNameServer, Addresses }) => IsNameServer && Addresses.some((address) => delegated.includes(address)),
+    );
+    return nodes.filter(({ ID, Status }) => Status.State === 'ready' && servers.some((server) => server.ID === ID));
+  };
+  const current = delegatedServers(before);
+  if (current.length === 0 || delegatedServers(after).length > 0) return;
+  const names = current.map(({ ID, Description }) => Description?.Hostname ?? ID).sort();
+  throw modelError('spec-unusable', {
+    reason: `no name in ${before.Name} would resolve, because it is delegated to ${formatList(names)}: keep one of its name servers until you have added the new ones at your DNS provider`,
+  });
+}
+
+function chooseNameServers(before: SwarmSpec, after: SwarmSpec, nodes: readonly Node[]): SwarmSpec {
   const zone = proxySettings(after)?.ZoneName;
   if (zone === undefined) return after;
-  const nodes = [...allNodes];
   const canServe = (node: Node) => isIngressNode(after, node) && publicAddressesOf(node, zone).length > 0;
   const requested = labelValue(after, SERVERS_LABEL) ?? [];
   const isNewList = after.Labels?.[SERVERS_LABEL] !== before.Labels?.[SERVERS_LABEL];

@@ -299,6 +299,9 @@ test('a change of the name servers fails no lookup, and says how the delegation 
   expect(visits.filter(({ at, lookupError }) => at >= startedAt && lookupError !== undefined)).toEqual([]);
   expect(await pidsOf(1, /^gdnsd/)).toHaveLength(1);
 
-  expect(await ruche('ingress disable')).toMatchObject({ status: 0 });
+  expect(await ruche('ingress disable')).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('remove its records'),
+  });
   await expect.poll(() => Promise.all(NUMBERS.map((number) => pidsOf(number, /^gdnsd/)))).toEqual([[], [], []]);
 }, 300_000);
