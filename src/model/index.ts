@@ -116,6 +116,7 @@ export {
 export { presentSwarm } from './cluster/kind.ts';
 export {
   certificateExpiryMs,
+  DEFAULT_SNAPSHOT_INTERVAL,
   defaultSwarmSpec,
   entriesForSlowFollowers,
   evictionPauseMs,

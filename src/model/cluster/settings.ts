@@ -5,7 +5,8 @@ import type { SwarmSpec } from './cluster.ts';
 /** Swarm's default is 5 s. Ruche uses 1 s to detect a failed node within 3 s instead of 15 s. */
 const DEFAULT_HEARTBEAT_MS = 1_000;
 const DEFAULT_CERTIFICATE_EXPIRY_MS = 90 * 24 * 3_600_000;
-const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
+/** The default number of Raft entries between snapshots, as in Docker Swarm. Managers raise it for a large state. */
+export const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
 
 /** Returns the number of tasks retained per slot, including the current one. A negative value retains all. */
 export function taskHistoryLimit(spec: SwarmSpec): number {

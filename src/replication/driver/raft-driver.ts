@@ -16,6 +16,7 @@ import type { RecoveredState, WriteAheadLog } from '../../wal/index.ts';
 import { replicationError } from '../errors.ts';
 import type { CommittedEntry, Leadership, ReplicatedLog, StateMachine } from '../replicated-log.ts';
 import type { ManagerLog, NextTurn } from '../runtime.ts';
+import { SnapshotMeter } from '../snapshot-meter.ts';
 import { type SnapshotPolicy, Snapshotter } from '../snapshotter.ts';
 import { Applier } from './applier.ts';
 import { LeadershipTracker } from './leadership.ts';
@@ -96,7 +97,8 @@ export class RaftDriver implements ReplicatedLog {
     const { id, wal, machine, shouldBootstrap, forceNewCluster = false } = options;
     let persisted = toPersisted(recovered);
     const { snapshot } = recovered;
-    if (snapshot !== undefined) await machine.restore(snapshot, snapshot.chunks());
+    const meter = new SnapshotMeter();
+    if (snapshot !== undefined) await machine.restore(snapshot, meter.measure(snapshot.chunks()));
     if (forceNewCluster || (shouldBootstrap && !hasConfiguration(persisted))) {
       const { entry, hardState } = singleMemberBootstrap(id, persisted);
       await wal.append([toRecord(entry)], hardState);
@@ -105,13 +107,13 @@ export class RaftDriver implements ReplicatedLog {
       // This write makes a full disk fail the start. Otherwise the member would start but never respond.
       await wal.append([], recovered.hardState);
     }
-    const driver = new RaftDriver(options, persisted);
+    const driver = new RaftDriver(options, persisted, meter);
     await driver.#applier.settled();
     driver.#checkOpen();
     return driver;
   }
 
-  private constructor(options: Omit<RaftDriverOptions, 'recovered'>, persisted: Persisted) {
+  private constructor(options: Omit<RaftDriverOptions, 'recovered'>, persisted: Persisted, meter: SnapshotMeter) {
     this.#options = options;
     const { id, random, settings = {}, clock, transport, onFatal } = options;
     const appliedIndex = () => this.#applier.index;
@@ -132,7 +134,7 @@ export class RaftDriver implements ReplicatedLog {
       },
       onProposalMessage: (from, message) => this.#proposals.onMessage(from, message),
     });
-    const shared = { ...options, runner, router };
+    const shared = { ...options, runner, router, meter };
     this.#runner = runner;
     this.#router = router;
     this.#writer = new WalWriter(shared);
@@ -148,7 +150,7 @@ export class RaftDriver implements ReplicatedLog {
     this.#proposals = new ProposalTracker({ ...shared, appliedIndex });
     this.#barriers = new ReadBarriers(clock);
     this.#leadership = new LeadershipTracker({ ...shared, onLeaderLost: (leader) => this.#onLeaderLost(leader) });
-    this.#snapshotter = new Snapshotter(shared, persisted.entries);
+    this.#snapshotter = new Snapshotter(shared);
     this.#sender = new SnapshotSender(shared);
     this.#receiver = new SnapshotReceiver({
       ...shared,

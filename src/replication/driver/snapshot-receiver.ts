@@ -3,6 +3,7 @@ import type { ChunkMessage, Snapshot } from '../../raft/index.ts';
 import { type WriteAheadLog, walError } from '../../wal/index.ts';
 import type { StateMachine } from '../replicated-log.ts';
 import type { ManagerLog } from '../runtime.ts';
+import type { SnapshotMeter } from '../snapshot-meter.ts';
 import type { RaftRunner } from './raft-runner.ts';
 import { toWalSnapshot } from './records.ts';
 import { DISK_FULL_RETRY_MS } from './wal-writer.ts';
@@ -16,6 +17,7 @@ export const CHUNK_TIMEOUT_MS = 120_000;
 export interface SnapshotReceiverOptions {
   readonly wal: WriteAheadLog;
   readonly machine: StateMachine;
+  readonly meter: SnapshotMeter;
   readonly clock: Clock;
   readonly log: ManagerLog;
   readonly runner: RaftRunner;
@@ -104,12 +106,12 @@ export class SnapshotReceiver {
   }
 
   async #install(incoming: IncomingSnapshot): Promise<void> {
-    const { wal, machine, clock, log, runner, onInstalled } = this.#options;
+    const { wal, machine, meter, clock, log, runner, onInstalled } = this.#options;
     const { snapshot } = incoming;
     const { index } = snapshot;
     try {
       await wal.installSnapshot(toWalSnapshot(snapshot), incoming.chunks(this.#options));
-      await machine.restore(snapshot, wal.readSnapshot(index));
+      await machine.restore(snapshot, meter.measure(wal.readSnapshot(index)));
       log.info({ index }, 'snapshot installed');
       onInstalled(snapshot);
       const { last } = incoming;
