@@ -191,4 +191,5 @@ export {
   lastStatesOf,
   parseReplica,
   usersOf,
+  withoutSharedData,
 } from './wording/volumes.ts';

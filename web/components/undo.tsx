@@ -1,7 +1,7 @@
 // The two actions that undo something for a whole application, as `ruche rollback` and `ruche restore` do.
 import { useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
-import { usersOf } from '../../src/contract/wording/volumes.ts';
+import { usersOf, withoutSharedData } from '../../src/contract/wording/volumes.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { dateTime } from '../data/format.ts';
@@ -48,8 +48,18 @@ function RestoreStack({ stack }: { stack: string }) {
   const own = records.data.filter((record) => usersOf(record).some((name) => names.has(name)));
   // Local snapshots must be usable while the repository is slow or down. Another cluster can share that repository.
   const backups = (saved.data ?? []).filter(({ ClusterID }) => ClusterID === clusterId);
-  const instants = instantsOf(own, [...local.data.Snapshots, ...backups]);
+  const unshared = withoutSharedData(
+    own,
+    own.filter((record) => usersOf(record).some((name) => !names.has(name))),
+  );
+  const shared = formatList([...new Set(own.filter((record) => !unshared.includes(record)).map(({ Name }) => Name))]);
+  const instants = instantsOf(unshared, [...local.data.Snapshots, ...backups]);
   const gaps = [
+    ...(shared
+      ? [
+          `This leaves out ${shared}, because another stack writes to that data too. Restore it on the page of its volume.`,
+        ]
+      : []),
     ...(saved.error ? [`The backups cannot be listed: ${saved.error.message}`] : []),
     ...local.data.Missing.map(({ Hostname, Reason }) => `The snapshots on ${Hostname} are not listed: ${Reason}`),
   ];
@@ -59,7 +69,7 @@ function RestoreStack({ stack }: { stack: string }) {
       <Notices tone="warn" texts={gaps} />
       {newest && <ChooseInstant stack={stack} records={own} instants={instants} newest={newest} />}
       {saved.isLoading && <Notice tone="busy">Listing the backups</Notice>}
-      {newest === undefined && !saved.isLoading && (
+      {newest === undefined && unshared.length > 0 && !saved.isLoading && (
         <p>
           The files of {stack} have no snapshot or backup. To get them, add x-ruche to its Compose file. A database dump
           is restored on the page of its volume.

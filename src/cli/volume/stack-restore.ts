@@ -1,7 +1,7 @@
 /** Returns all data of a stack to an earlier time. See "The whole application" in docs/design/standby.md. */
 import { formatList, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { usersOf, type VolumeRecordInfo, v1, withoutSharedData } from '../../contract/index.ts';
 import {
   type BackupSnapshot,
   describeSpread,
@@ -58,13 +58,12 @@ export async function chooseStackState(
 ): Promise<StackState> {
   const { Snapshots, Missing } = await listLocalSnapshots(daemon);
   requireAllNodes(records, Missing, 'ruche volume snapshot ls');
-  // A service could not work with data from two times, so one that shares a volume with another stack is left out as a whole.
   const obstacles = new Map<string, string>(
     shared.flatMap((record) =>
       usersOf(record).map((service) => [service, `another stack writes to ${record.Name} too`] as const),
     ),
   );
-  const own = records.filter((record) => !usersOf(record).some((service) => obstacles.has(service)));
+  const own = withoutSharedData(records, shared);
   const instant = findGroupInstant(Snapshots, own, at);
   const isRecent = (snapshot: BackupSnapshot) =>
     Date.parse(at) - Date.parse(currentUntil(snapshot)) <= MAX_STATE_AGE_MS;

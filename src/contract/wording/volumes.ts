@@ -12,6 +12,21 @@ const shortId = (id: string): string => id.slice(0, 8);
 /** Returns the names of the services that write to a volume. */
 export const usersOf = ({ Replicas }: VolumeRecordInfo) => Replicas.map((replica) => replica.replace(/\.\w+$/, ''));
 
+/**
+ * Returns the records that the restore of a stack may replace. Another stack that writes to a volume would lose its
+ * writes too. A service could not work with data from two times, so one with such a volume is left out as a whole.
+ *
+ * @param records The records that the services of the stack write to.
+ * @param shared Those of them to which another stack writes too.
+ */
+export function withoutSharedData(
+  records: readonly VolumeRecordInfo[],
+  shared: readonly VolumeRecordInfo[],
+): VolumeRecordInfo[] {
+  const sharers = new Set(shared.flatMap(usersOf));
+  return records.filter((record) => !usersOf(record).some((service) => sharers.has(service)));
+}
+
 export function describeSnapshot(
   { ID, Time, Hostname, SizeBytes, Local }: BackupSnapshot,
   formatTime: TimeFormat = formatTimestamp,
