@@ -192,7 +192,12 @@ export {
   workingTasks,
 } from './network/ingress/index.ts';
 export { affinityViolations } from './placement/affinity/index.ts';
-export { RuleGraph, snapshotGroupOf } from './placement/groups/index.ts';
+export {
+  describeSeparateGroups,
+  findLiveProtectedGroups,
+  RuleGraph,
+  snapshotGroupOf,
+} from './placement/groups/index.ts';
 export { findObstacle, rebalanceCancellation, rebalanceStart } from './placement/rebalance/index.ts';
 export {
   conditionsAgainst,

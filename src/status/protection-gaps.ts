@@ -1,8 +1,8 @@
-import { stackOf } from '../control/index.ts';
+import { describeSeparateGroups, findLiveProtectedGroups, stackOf } from '../control/index.ts';
 import { describeProtectionGaps, type Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
-/** Names the services that lack a protection which other services of their stack have. */
+/** Names the services that lack a protection which other services of their stack have, or that are protected apart from them. */
 export function protectionGapWarnings(
   view: View,
   permissions: Permissions | undefined,
@@ -11,6 +11,9 @@ export function protectionGapWarnings(
   const services = [...view.list('service')].filter(({ Internal }) => Internal.Run === undefined);
   return [...Map.groupBy(services, stackOf)].flatMap(([Stack, ofStack]) => {
     if (Stack === undefined || permissions?.views(Stack) === false) return [];
-    return describeProtectionGaps(ofStack.map(({ Spec }) => Spec)).map(({ message }) => ({ Message: message, Stack }));
+    const specs = ofStack.map(({ Spec }) => Spec);
+    const gaps = describeProtectionGaps(specs).map(({ message }) => message);
+    const separation = describeSeparateGroups(findLiveProtectedGroups(view, ofStack));
+    return gaps.concat(separation ?? []).map((Message) => ({ Message, Stack }));
   });
 }

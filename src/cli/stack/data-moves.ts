@@ -1,6 +1,6 @@
 // The data that `x-ruche` protects must be on one node. The command moves it there itself, with the user's permissions.
-import { clientError, type DaemonAddress, formatAddress } from '../../client/index.ts';
-import { type Plan, planObstacle } from '../../contract/index.ts';
+import { clientError, type DaemonAddress, describeCluster, formatAddress } from '../../client/index.ts';
+import { type Plan, planObstacle, planRisks } from '../../contract/index.ts';
 import { printNote } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { moveReplica } from '../volume/move.ts';
@@ -25,6 +25,7 @@ export async function planAfterMoves(
   for (const { Service, From, To } of DataMoves)
     printNote(`  ${Service} moves from ${From} to ${To} with its volumes. It stops briefly, and loses no write.`);
   if (flags.dryRun) return plan;
+  printNote(describeRest(plan, describeCluster(daemon)));
   if (!flags.yes) await confirm('Move the data?');
   // With --json, the standard output has only the result.
   const options = { yes: flags.yes, ...(flags.json && { print: printNote }) };
@@ -35,4 +36,11 @@ export async function planAfterMoves(
     plan = await makePlan();
   }
   return plan;
+}
+
+/** The full plan depends on the moves, so it comes after them. This gives the user the reasons to stop beforehand. */
+function describeRest(plan: Plan, cluster: string): string {
+  const risks = planRisks(plan);
+  const effects = risks.length === 0 ? '' : ` It ${risks.join(' and ')}.`;
+  return `The plan for stack ${plan.Stack} on ${cluster} follows the move.${effects} To read it first, add --dry-run.`;
 }

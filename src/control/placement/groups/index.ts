@@ -12,6 +12,12 @@
 export { findGroup, type Group, nodesAffectedBy } from './live-groups.ts';
 export { findMovingGroup, type MovingGroup } from './moving-groups.ts';
 export {
+  describeSeparateGroups,
+  findLiveProtectedGroups,
+  findProtectedGroups,
+  findProtectedSpecs,
+} from './protected-groups.ts';
+export {
   type AffinityGroup,
   affinityWarnings,
   hasAffinityRules,

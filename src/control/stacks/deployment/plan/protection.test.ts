@@ -129,6 +129,48 @@ test('asks before a protection ends, unless the label is off', () => {
   expect(plan({ db: labeled(['data:/data'], { 'ruche.backup.schedule': 'off' }) }).questions).toEqual([]);
 });
 
+test('asks before a renamed service loses the protection of its data', () => {
+  const { Services = [], ...rest } = requestOf({ db }, { backup: '@daily' });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+  expect(plan({ database: db }, { backup: '@daily' }).questions).toEqual([]);
+  expect(plan({ database: db }).questions).toEqual([
+    'shop_database: its data will no longer have this protection: scheduled backups',
+  ]);
+});
+
+test('asks before a group is split, unless the label accepts that', () => {
+  const protection = { snapshots: '24h' };
+  const { Services = [], ...rest } = requestOf({ app, db }, protection);
+  world.deploy(Services, rest);
+  const placement = { constraints: ['node.platform.os==linux'] };
+  expect(plan({ app, db }, protection).questions).toEqual([]);
+  expect(plan({ app, db: service(['data:/data'], { placement }) }, protection).questions).toEqual([
+    expect.stringContaining('the data of shop_app, shop_db will no longer be protected as of one instant'),
+  ]);
+  const labels = { 'ruche.placement.node': 'any' };
+  expect(plan({ app, db: service(['data:/data'], { placement, labels }) }, protection).questions).toEqual([]);
+});
+
+test('warns that backups alone show different instants, unless snapshots are off', () => {
+  const warningsOf = (services: object, protection = {}) =>
+    plan(services, { backup: '@daily', ...protection }).warnings;
+  expect(warningsOf({ app, db })).toEqual([
+    expect.stringMatching(/^the backups of shop_app, shop_db show different instants.*"snapshots: 24h"/),
+  ]);
+  expect(warningsOf({ app, db }, { snapshots: '24h' })).toEqual([]);
+  expect(warningsOf({ app, db }, { snapshots: 'off' })).toEqual([]);
+  expect(warningsOf({ app, worker: app })).toEqual([]);
+});
+
+test('without x-ruche, the plan names services whose labels protect them separately', () => {
+  const labels = { 'ruche.volume.snapshots': '24h' };
+  const [files, data] = [labeled(['files:/files'], labels), labeled(['data:/data'], labels)];
+  expect(plan({ app: files, db: data }).warnings).toEqual([
+    expect.stringContaining('the data of shop_app is protected separately from that of shop_db'),
+  ]);
+  expect(plan({ app: files, worker: files }).warnings).toEqual([]);
+});
+
 test('a partial deployment considers the services that it leaves out', () => {
   const { Services = [], ...rest } = requestOf({ app, worker: service(['files:/files', '/srv/a:/a']) });
   expect(world.deploy(Services, rest).State).toBe('succeeded');

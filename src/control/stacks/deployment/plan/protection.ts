@@ -1,11 +1,13 @@
 /** Applies `x-ruche` to the services of a stack. See "The whole application" in docs/design/standby.md. */
-import { compareText } from '../../../../base/index.ts';
+import { compareText, formatList } from '../../../../base/index.ts';
 import {
   canBackUp,
+  dataNameOf,
   declinesGroup,
   describeLostProtection,
   describeProtectionGaps,
   findGroupObstacles,
+  hasBackupSchedule,
   hasSnapshots,
   hasStandby,
   OFF,
@@ -13,19 +15,21 @@ import {
   potentialDataMounts,
   protectionLabels,
   rebuildsVolumes,
-  runsOnAnyNode,
   type ServiceSpec,
   type StackProtection,
 } from '../../../../model/index.ts';
+import { describeSeparateGroups, findProtectedGroups, findProtectedSpecs } from '../../../placement/groups/index.ts';
 import { type Finding, finding, warning } from '../../../runtime/write-context.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { predecessorsOf } from '../revisions/volume-handover.ts';
 import { constraintsOf, GroupBuilder } from './group-builder.ts';
 import { type DataMove, type ProposedRevision, withFindings } from './proposed-revision.ts';
 import type { Need } from './single-host-needs.ts';
 
 const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
 const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
+const asksForGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
 
 /** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */
 export function withProtectionLabels(
@@ -51,9 +55,8 @@ export function withProtectionLabels(
     return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
   });
   const labeled = { ...proposed, content: { ...proposed.content, Services } };
-  const asksForGroup = isSet(protection.Standby) || isSet(protection.Snapshots);
   // Otherwise, `withProtectionWarnings` names the services that lack what the others have.
-  const hasNoMember = asksForGroup && ![...specsOf(labeled), ...others].some(hasSnapshots);
+  const hasNoMember = asksForGroup(protection) && ![...specsOf(labeled), ...others].some(hasSnapshots);
   return hasNoMember ? withFindings(labeled, warnAboutObstacles(obstacles)) : labeled;
 }
 
@@ -71,18 +74,31 @@ function warnAboutObstacles(obstacles: ReadonlyMap<ServiceSpec, string>): Findin
 
 /** Lists the services whose protection ends, as when a file has lost its `x-ruche`, or a rollback returns to the time before it. */
 export function describeLostProtections(changes: readonly ServiceChange[]): string[] {
-  return changes.flatMap(
-    ({ live, desired }) => (live && desired && describeLostProtection(live.Spec, desired.Spec)) ?? [],
-  );
+  const lost = changes.flatMap((change) => {
+    const { desired } = change;
+    if (desired === undefined) return [];
+    // A renamed service is a new one that takes over the volumes of another.
+    const owners = [change, ...predecessorsOf(change, changes)].flatMap(({ live }) => live?.Spec ?? []);
+    return owners.flatMap((owner) => describeLostProtection(owner, desired.Spec) ?? []);
+  });
+  return [...new Set(lost), ...describeSplitGroups(changes)];
+}
+
+/** Lists the groups whose members keep their protection, but no longer share it, as when one of them gets a constraint. */
+function describeSplitGroups(changes: readonly ServiceChange[]): string[] {
+  const before = findProtectedGroups(changes.flatMap(({ live }) => live?.Spec ?? []));
+  const after = findProtectedGroups(changes.flatMap(({ desired }) => desired?.Spec ?? []));
+  return before.flatMap((members) => {
+    const parts = after.filter((group) => group.some((name) => members.includes(name)));
+    if (parts.length < 2) return [];
+    return `the data of ${formatList(members)} will no longer be protected as of one instant, so they may disagree after a failover or a restore`;
+  });
 }
 
 /** Returns the need of the protected services for one node, without which their snapshots would not show one instant. */
 export function protectionNeeds(proposed: ProposedRevision, protection: StackProtection | undefined): Need[] {
-  if (!isSet(protection?.Standby) && !isSet(protection?.Snapshots)) return [];
-  const obstacles = findGroupObstacles(specsOf(proposed));
-  const specs = specsOf(proposed).filter(
-    (spec) => hasSnapshots(spec) && !obstacles.has(spec) && !declinesGroup(spec) && !runsOnAnyNode(spec),
-  );
+  if (!asksForGroup(protection)) return [];
+  const specs = findProtectedSpecs(specsOf(proposed));
   return specs.length < 2 ? [] : [{ kind: 'data', specs, reason: 'x-ruche protects their data as of one instant' }];
 }
 
@@ -131,7 +147,10 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
 }
 
 /** Names the services that lack the protection of the others. It must run after all steps that add such labels. */
-export function withProtectionWarnings(proposed: ProposedRevision): ProposedRevision {
+export function withProtectionWarnings(
+  proposed: ProposedRevision,
+  protection: StackProtection | undefined,
+): ProposedRevision {
   const specs = specsOf(proposed);
   const gaps = describeProtectionGaps(specs).map(({ service, message }) => warning('half-protected', service, message));
   const live = [...servicesOfStack(proposed.view, proposed.stack).values()].map(({ Spec }) => Spec);
@@ -145,5 +164,28 @@ export function withProtectionWarnings(proposed: ProposedRevision): ProposedRevi
       `${Name}: replicates itself, so after a failover its data can be newer than that of the other services`,
     ),
   );
-  return withFindings(proposed, [...gaps, ...notes]);
+  // If `x-ruche` has asked for one group, the placement step has already said why there are several.
+  const separation = asksForGroup(protection)
+    ? []
+    : [describeSeparateGroups(findProtectedGroups(specs)), describeSeparateBackups(specs, protection)];
+  const separate = separation.flatMap((message) =>
+    message === undefined ? [] : warning('half-protected', proposed.stack, message),
+  );
+  return withFindings(proposed, [...gaps, ...separate, ...notes]);
+}
+
+/** Returns a warning if `x-ruche` asks only for backups. Without snapshots, those of several services show different instants. */
+function describeSeparateBackups(
+  specs: readonly ServiceSpec[],
+  protection: StackProtection | undefined,
+): string | undefined {
+  // The explicit value `off` accepts this.
+  if (!isSet(protection?.Backup) || protection.Snapshots === OFF) return undefined;
+  const saved = specs.filter((spec) => hasBackupSchedule(spec) && !declinesGroup(spec));
+  const obstacles = findGroupObstacles(specs);
+  const members = saved.filter((spec) => !obstacles.has(spec) && spec.Labels?.['ruche.backup.command'] === undefined);
+  const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
+  if (dataSets.size < 2 || members.every(hasSnapshots)) return undefined;
+  const names = formatList(members.map(nameOfSpec).sort());
+  return `the backups of ${names} show different instants, so they may disagree after a restore; for one instant, add "snapshots: 24h" under x-ruche; to accept this, add "snapshots: off"`;
 }

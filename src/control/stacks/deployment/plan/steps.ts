@@ -42,7 +42,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'colocate-services', run: colocateServices },
   { name: 'check-connections', run: withConnectionWarnings },
   { name: 'assign-standbys', run: withStandbyGroups },
-  { name: 'check-protection', run: withProtectionWarnings },
+  { name: 'check-protection', run: (proposed, { sent }) => withProtectionWarnings(proposed, sent.Protection) },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
