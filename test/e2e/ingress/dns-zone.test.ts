@@ -109,7 +109,10 @@ beforeAll(async () => {
   await docker('node promote node2 node3');
   await serveParent([]);
   stopResolver = await startUnbound(cluster.clientNsenterPrefix, directory, PARENT, ROUTER_ADDRESS);
-  pebble = await startPebble(cluster.clientNsenterPrefix, CLIENT_ADDRESS, 3_600, { dnsServer: `${CLIENT_ADDRESS}:53` });
+  pebble = await startPebble(cluster.clientNsenterPrefix, CLIENT_ADDRESS, 3_600, {
+    dnsServer: `${CLIENT_ADDRESS}:53`,
+    validatesEachOrder: true,
+  });
   // These are the sockets of systemd-resolved.
   start(
     prefixOf(1),

@@ -14,6 +14,8 @@ const DNS_ADDRESS = '127.0.0.1:8053';
 interface PebbleOptions {
   /** The address and the port of another DNS server for the CA. */
   readonly dnsServer?: string;
+  /** By default, Pebble skips the validation of half of all renewals. */
+  readonly validatesEachOrder?: boolean;
   /** HMAC keys by their ID. If they are given, the CA requires an external account binding. */
   readonly externalAccounts?: Readonly<Record<string, string>>;
 }
@@ -29,7 +31,7 @@ export async function startPebble(
   prefix: readonly string[],
   address: string,
   validitySeconds: number,
-  { dnsServer = DNS_ADDRESS, externalAccounts }: PebbleOptions = {},
+  { dnsServer = DNS_ADDRESS, externalAccounts, validatesEachOrder = false }: PebbleOptions = {},
 ) {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-pebble-'));
   const file = async (name: string, content: string) => {
@@ -51,7 +53,11 @@ export async function startPebble(
   };
   const children: ChildProcess[] = [];
   const start = (...command: string[]) => {
-    const env = { PATH: process.env.PATH, PEBBLE_VA_NOSLEEP: '1' };
+    const env = {
+      PATH: process.env.PATH,
+      PEBBLE_VA_NOSLEEP: '1',
+      ...(validatesEachOrder && { PEBBLE_AUTHZREUSE: '0' }),
+    };
     const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...prefix, ...command], {
       env,
       stdio: ['ignore', 'pipe', 'inherit'],
