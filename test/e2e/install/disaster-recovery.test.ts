@@ -112,7 +112,11 @@ describe('the loss of every machine', {
   test('serves the same orders and files with the same certificate after one command', async () => {
     for (const name of ['server1', 'server2']) await machines.destroy(name);
     for (const name of ['shop', 'docker-config']) await rm(path(name), { recursive: true });
-    const warnings = (await shell(restore)).match(/warning.*/gi);
+    const output = await shell(restore);
+    // The dump and the files are separate backups, which can be seconds apart.
+    const warnings = output
+      .match(/warning.*/gi)
+      ?.filter((line) => !/backups of the stack shop are .* apart/.test(line));
     expect(warnings).toEqual([expect.stringContaining(`the HTTPS endpoint still lists ${address(1)}.`)]);
     for (const server of [3, 4]) expect(await visit(server)).toEqual(original);
     expect(await shell(check)).toMatch(/^1000$/m);
