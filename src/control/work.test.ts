@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
-import type { Service } from '../model/index.ts';
+import { type Service, STACK_LABEL } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { findDisconnection } from './replicas/state/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from './runtime/loop.ts';
 import { runSteps } from './runtime/steps.ts';
 import { globalLoop } from './services/global/index.ts';
@@ -129,4 +130,23 @@ test('scans the tasks of a changed node once, regardless of the number of global
   expect(scans()).toBe(1);
   loop.mark(write(store, [put('node', nodeObject({ availability: 'drain' }))]));
   expect(reconcile()).toHaveLength(count);
+});
+
+test('an update examines only the services of its stack that have a task on a node without a daemon', () => {
+  const count = 20;
+  const store = cluster({
+    nodes: 2,
+    services: Array.from({ length: count }, () => ({ spec: { Labels: { [STACK_LABEL]: 'shop' } } })),
+    tasks: Array.from({ length: count }, (_, at) => ({
+      service: `service${at + 1}`,
+      node: at + 1 === count ? 'node2' : 'node1',
+      state: 'running' as const,
+    })),
+  });
+  const { view, scans } = countingView(store, 'tasksOfService');
+  const client = store.get('service', 'service1') ?? expect.unreachable();
+  expect([findDisconnection(view, client), scans()]).toEqual([undefined, 0]);
+  const node = store.get('node', 'node2') ?? expect.unreachable();
+  write(store, [put('node', { ...node, Status: { ...node.Status, State: 'disconnected' } })]);
+  expect([findDisconnection(view, client), scans()]).toEqual([expect.stringContaining('cannot reach'), 1]);
 });

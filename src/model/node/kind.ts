@@ -25,6 +25,7 @@ export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
       const { ConflictingPorts = [] } = node.Description?.Internal ?? {};
       const keys: string[] = [];
       if (node.ManagerStatus !== undefined) keys.push('managerStatus');
+      if (node.Status.State === 'disconnected' || node.Status.State === 'down') keys.push('noDaemon');
       if (ConflictingPorts.length > 0) keys.push('portConflicts');
       if (unreachablePeersOf(node) !== undefined) keys.push('unreachablePeers');
       if (conditionsOf(node).length > 0) keys.push('conditions');

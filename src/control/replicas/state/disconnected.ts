@@ -9,6 +9,7 @@ import {
   type Node,
   nameOf,
   type Service,
+  type ServiceId,
   STACK_LABEL,
   type StoredStack,
   type Task,
@@ -22,12 +23,14 @@ export function findDisconnections(view: View, { Deployment }: StoredStack): Rea
   const disconnections = new Map<string, string>();
   // An automatic rollback does not wait, because the tasks that it replaces are broken.
   if (Deployment.Phase !== 'rollout' || Deployment.Rollback !== undefined) return disconnections;
+  const atRisk = servicesAtRisk(view);
+  if (atRisk.size === 0) return disconnections;
   const { changed = [], unchanged = [] } = Object.groupBy(Deployment.Services, ({ Action }) =>
     Action === 'none' ? 'unchanged' : 'changed',
   );
   const clients = changed.flatMap(({ Name }) => view.byName('service', Name));
   for (const service of unchanged.flatMap(({ Name }) => view.byName('service', Name))) {
-    const message = describeDisconnection(view, service, clients);
+    const message = atRisk.has(service.ID) ? describeDisconnection(view, service, clients) : undefined;
     if (message !== undefined) disconnections.set(nameOf('service', service), message);
   }
   return disconnections;
@@ -37,12 +40,26 @@ export function findDisconnections(view: View, { Deployment }: StoredStack): Rea
 export function findDisconnection(view: View, client: Service): string | undefined {
   const stack = client.Spec.Labels?.[STACK_LABEL];
   if (stack === undefined || isJob(client.Spec)) return undefined;
-  for (const service of view.find('service', 'stack', stack)) {
+  for (const id of [...servicesAtRisk(view)].sort()) {
+    const service = view.get('service', id);
+    if (service?.Spec.Labels?.[STACK_LABEL] !== stack) continue;
     if (service.ID === client.ID || service.Internal.Run !== undefined) continue;
     const message = describeDisconnection(view, service, [client]);
     if (message !== undefined) return message;
   }
   return undefined;
+}
+
+/**
+ * Returns a superset of the services that have a live task on a node without a daemon. Every step of every update needs it, so it
+ * starts from those nodes, of which there are usually none. If they outnumber the services, checking each service costs less.
+ */
+function servicesAtRisk(view: View): ReadonlySet<ServiceId> {
+  const nodes = [...view.find('node', 'has', 'noDaemon')];
+  if (nodes.length === 0) return new Set();
+  if (nodes.length > view.count('service')) return new Set(Array.from(view.list('service'), ({ ID }) => ID));
+  const liveTasks = nodes.flatMap(({ ID }) => [...view.tasksOfNode(ID)].filter(isLive));
+  return new Set(liveTasks.map(({ ServiceID }) => ServiceID));
 }
 
 function describeDisconnection(view: View, service: Service, clients: readonly Service[]): string | undefined {
