@@ -23,10 +23,11 @@ import { ensureSimulatedWorkers } from '../../src/lab/simulated/launch.ts';
 import { writeLab } from '../../src/lab/state.ts';
 import { PROBE } from '../../src/network/plan/peer-probes.ts';
 import { findByArguments, tryRemoveCgroups } from '../../src/os/index.ts';
+import { nodeOf } from '../../test/support/previous-release.ts';
 import { cpuMs } from '../managers/processes.ts';
 import { limitCpu } from './cpu-limit.ts';
+import { writtenLogBytes } from './log-bytes.ts';
 
-const PROGRAM = [process.execPath, resolve('dist/ruche.mjs')];
 const MANAGERS = 3;
 const POLL_INTERVAL_MS = 500;
 const LOG_INTERVAL_MS = 10_000;
@@ -70,9 +71,11 @@ export class LargeCluster {
   retries = 0;
   readonly #managerUsage = new Map<string, ProcessUsage>();
   readonly #cgroups: string[] = [];
+  readonly #program: readonly string[];
   #lab: Lab;
 
-  private constructor(lab: Lab, log: (text: string) => void, signal: AbortSignal) {
+  private constructor(lab: Lab, program: readonly string[], log: (text: string) => void, signal: AbortSignal) {
+    this.#program = program;
     this.#lab = lab;
     this.log = log;
     this.signal = signal;
@@ -80,7 +83,12 @@ export class LargeCluster {
   }
 
   /** Starts the managers. The workers join later, so that the swarm can be configured first. */
-  static async start(log: (text: string) => void, signal: AbortSignal): Promise<LargeCluster> {
+  static async start(
+    log: (text: string) => void,
+    signal: AbortSignal,
+    bundle = resolve('dist/ruche.mjs'),
+  ): Promise<LargeCluster> {
+    const program = [nodeOf(bundle), bundle];
     const spec = {
       name: `bench-${process.pid}`,
       hosts: planHosts(MANAGERS, 0),
@@ -88,8 +96,8 @@ export class LargeCluster {
       memoryBytes: 0,
       isSwarm: true,
     };
-    const lab = await ensureLab(spec, { program: PROGRAM, common: {}, signal, onProgress: () => undefined });
-    return new LargeCluster(lab, log, signal);
+    const lab = await ensureLab(spec, { program, common: {}, signal, onProgress: () => undefined });
+    return new LargeCluster(lab, program, log, signal);
   }
 
   /** Joins simulated workers and resolves when all of them have a session. */
@@ -98,7 +106,7 @@ export class LargeCluster {
     await writeLab(this.#lab);
     const logProgress = throttled(this.log);
     await ensureSimulatedWorkers(this.#lab, {
-      program: PROGRAM,
+      program: this.#program,
       signal: this.signal,
       onProgress: (_step, count, total) => logProgress(`${count} of ${total} workers connected`),
     });
@@ -198,6 +206,12 @@ export class LargeCluster {
   async managerUsage(): Promise<readonly ProcessUsage[]> {
     for (const host of this.managers) this.#managerUsage.set(host.name, await usageOf(await this.#pidOf(host)));
     return [...this.#managerUsage.values()];
+  }
+
+  /** Returns the bytes that one manager has written to its Raft log. All of them write the same entries. */
+  async logBytes(): Promise<number> {
+    const sizes = await Promise.all(this.managers.map((host) => writtenLogBytes(hostPaths(this.#lab, host).state)));
+    return Math.max(...sizes);
   }
 
   async poolUsage(): Promise<readonly ProcessUsage[]> {

@@ -13,7 +13,7 @@ const LIST_SAMPLES = 5;
 const DRAINED_FRACTION = 0.1;
 /** `docker node update` takes one node, so several commands run at the same time. */
 const DRAIN_CONCURRENCY = 4;
-/** The phases that start every task once. They also report the CPU time of all managers together, per task. */
+/** The phases that start every task once. They also report their costs per task. */
 const PHASES_OF_ALL_TASKS = ['create', 'roll and failover'];
 /** What a manager logs when it stops waiting for its own nodes, and when it gives up a whole drain. */
 const DRAIN_TIMEOUT_MESSAGES = [
@@ -70,26 +70,40 @@ class Scenario {
     cluster.log('verified: no drain timeout, no false node failure, no lost write, and no endpoints of other networks');
   }
 
-  /** Measures one phase. The CPU time of the managers has one sample for each manager. */
+  /** Measures one phase. The CPU time and the peak memory of the managers have one sample for each manager. */
   async *#phase(name: string, work: () => Promise<void>): AsyncGenerator<Result> {
     const cluster = this.#cluster;
-    const { nodes } = this.#size;
+    const { nodes, replicas } = this.#size;
     const measure = async () => ({
       managers: await cluster.managerUsage(),
       workersCpuMs: sum(await cluster.poolUsage(), 'cpuMs'),
       bytes: await cluster.total('receivedBytes'),
+      logBytes: await cluster.logBytes(),
     });
     cluster.log(name);
     const before = await measure();
     const elapsedMs = await timed(work);
     const after = await measure();
     const managersCpuMs = after.managers.map(({ cpuMs }, index) => cpuMs - (before.managers[index]?.cpuMs ?? 0));
+    const sentBytes = after.bytes - before.bytes;
+    const logBytes = after.logBytes - before.logBytes;
+    const peakBytes = after.managers.map(({ peakMemoryBytes }) => peakMemoryBytes);
     yield this.#result(name, 'ms', [elapsedMs]);
     yield this.#result(`${name}, manager CPU`, 'ms', managersCpuMs);
-    const managersMsPerTask = managersCpuMs.reduce((total, ms) => total + ms, 0) / this.#size.replicas;
-    if (PHASES_OF_ALL_TASKS.includes(name)) yield this.#result(`${name}, CPU per task`, 'ms', [managersMsPerTask]);
     yield this.#result(`${name}, worker CPU`, 'ms', [(after.workersCpuMs - before.workersCpuMs) / nodes]);
-    yield this.#result(`${name}, per node`, 'B', [(after.bytes - before.bytes) / nodes]);
+    yield this.#result(`${name}, per node`, 'B', [sentBytes / nodes]);
+    yield this.#result(`${name}, log`, 'MB', [logBytes / 1e6]);
+    yield this.#result(
+      `${name}, peak memory`,
+      'MB',
+      peakBytes.map((bytes) => bytes / 1e6),
+    );
+    if (!PHASES_OF_ALL_TASKS.includes(name)) return;
+    const totalCpuMs = managersCpuMs.reduce((total, ms) => total + ms, 0);
+    yield this.#result(`${name}, CPU per task`, 'ms', [totalCpuMs / replicas]);
+    yield this.#result(`${name}, sent per task`, 'B', [sentBytes / replicas]);
+    yield this.#result(`${name}, log per task`, 'B', [logBytes / replicas]);
+    yield this.#result(`${name}, memory per task`, 'B', [Math.max(...peakBytes) / replicas]);
   }
 
   async #create(): Promise<void> {

@@ -13,6 +13,8 @@ const DEFAULT_SIZE = {
   'service-size': 100,
   /** Overlay variant: the percentage of the services that publish a port. At least one service does. */
   published: 1,
+  /** With 1, the managers and workers run the previous release, which is built from the repository's history. */
+  baseline: 0,
 };
 
 export type Size = Readonly<typeof DEFAULT_SIZE>;
