@@ -286,6 +286,47 @@ const fence = { epoch: 1, term: 2, index: 3 };
 const sessionEnded: ManagerMessage = { kind: 'sessionEnded', reason: 'node removed', removed: true, fence };
 goldenValues('rpc-manager-message', { sessionEnded }, encodeManagerMessage, decodeManagerMessage);
 
+const endpoints: ManagerMessage = {
+  kind: 'assignments',
+  isCompact: true,
+  assignments: {
+    ...{ kind: 'incremental', fence, tasks: [], removedTasks: [], templates: [], removedTemplates: [] },
+    records: [
+      {
+        Kind: 'node',
+        Network: networkId,
+        ID: nodeId,
+        Addresses: ['10.0.1.2/24'],
+        DataPathAddr: '192.0.2.1',
+        DataPathMTU: 1500,
+      },
+      {
+        Kind: 'task',
+        Network: networkId,
+        ID: taskId,
+        NodeID: nodeId,
+        ServiceID: serviceId,
+        Addresses: ['10.0.1.3/24'],
+        Interface: 0,
+        Slot: 1,
+        IsServing: true,
+        Container: '0123456789ab',
+      },
+      {
+        Kind: 'service',
+        Network: networkId,
+        ID: serviceId,
+        Names: ['web'],
+        VirtualIPs: [],
+        Balance: 'round-robin',
+        Ports: [],
+      },
+    ],
+    removedRecords: [`${networkId} task old`],
+  },
+};
+goldenValues('rpc-compact-records', { endpoints }, encodeManagerMessage, (bytes) => decodeManagerMessage(bytes));
+
 // Node state files
 
 const head = { nodeId, bootId: 'boot', fence };

@@ -362,10 +362,17 @@ test('keeps the connection open on stop until the manager acknowledges or the wa
   await expect.poll(() => isClosed).toBe(true);
 });
 
-test('detects a manager that fails after an endpoint update without waiting for a long heartbeat period', async () => {
+test.each([
+  { heartbeatPeriodMs: 5_000, broadcastPauseMs: 0, lostAfterMs: 7_500 },
+  // An earlier heartbeat would follow every broadcast.
+  { heartbeatPeriodMs: 10_000, broadcastPauseMs: 3_000, lostAfterMs: 11_000 },
+])('detects a manager that fails after an endpoint update without waiting for a long heartbeat period: %o', async ({
+  heartbeatPeriodMs,
+  broadcastPauseMs,
+  lostAfterMs,
+}) => {
   const clock = new ManualClock();
   const stopping = new AbortController();
-  const heartbeatPeriodMs = 5_000;
   const record = {
     Kind: 'node',
     Network: 'demo',
@@ -382,7 +389,11 @@ test('detects a manager that fails after an endpoint update without waiting for 
         if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
         if (kind !== 'heartbeat' || ++heartbeats > 1) return;
         connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
-        connection.send({ kind: 'assignments', assignments: { ...emptyAssignments, records: [record] } });
+        connection.send({
+          kind: 'assignments',
+          assignments: { ...emptyAssignments, records: [record] },
+          broadcastPauseMs,
+        });
       });
     }),
     onLost: () => {
@@ -395,7 +406,7 @@ test('detects a manager that fails after an endpoint update without waiting for 
     for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
     if (lostAt === undefined) clock.advance(100);
   }
-  expect([lostAt, heartbeats]).toEqual([startedAt + 7_500, 2]);
+  expect([lostAt, heartbeats]).toEqual([startedAt + lostAfterMs, 2]);
   stopping.abort();
   await running;
 });

@@ -49,10 +49,14 @@ const MAX_LEASE_RENEWAL_MS = 1000;
 const MAX_CONFIRMATION_AGE_MS = TASK_LEASE_MS / 2;
 /**
  * When endpoint updates stop for this many milliseconds, the next heartbeat is sent early. If the manager has failed in
- * the middle of an update, drains are waiting for this node. The time is longer than the pause between two broadcasts,
- * unless the manager has well over a thousand nodes.
+ * the middle of an update, drains are waiting for this node.
  */
 const QUIET_AFTER_RECORDS_MS = 2500;
+/**
+ * The node also lets this many of the manager's broadcast pauses pass. Otherwise each broadcast in a large cluster would cause
+ * a heartbeat from every node, which doubles its cost.
+ */
+const QUIET_BROADCAST_PAUSES = 2;
 /** Interval between checks for a changed node description, in milliseconds. */
 const DESCRIPTION_CHECK_MS = 20_000;
 /** Maximum statuses per batch. A full batch fits in one message even with the longest error messages. */
@@ -215,7 +219,7 @@ export class Session {
     const appliedFence = fence();
     this.#sentDescription = serialize(description);
     const nodeFields = { nodeId, description, bootId, ...(address !== undefined && { address }) };
-    const request = { kind: 'openSession', version: 1, ...nodeFields } as const;
+    const request = { kind: 'openSession', version: 1, ...nodeFields, readsCompactRecords: true } as const;
     this.#runGuarded('opening the session', () => {
       const applied = appliedFence && { appliedFence, recordDigests: this.#options.recordDigests() };
       // Otherwise the transport would close a silent connection before the session's own timeout has passed.
@@ -249,7 +253,7 @@ export class Session {
         if (message.lease !== undefined) this.#renewLease(message.lease);
         return;
       case 'assignments':
-        this.#assign(message.assignments);
+        this.#assign(message.assignments, message.broadcastPauseMs ?? 0);
         return;
       case 'drained':
         this.#options.onDrained(message.tasks);
@@ -348,9 +352,12 @@ export class Session {
     this.#sendHeartbeat();
   }
 
-  #assign(assignments: Assignments): void {
-    if (assignments.records?.length && this.#periodMs > QUIET_AFTER_RECORDS_MS)
-      this.#timers.set('quiet', QUIET_AFTER_RECORDS_MS, () => this.#sendHeartbeatEarly());
+  #assign(assignments: Assignments, broadcastPauseMs: number): void {
+    const quietMs = Math.max(QUIET_AFTER_RECORDS_MS, QUIET_BROADCAST_PAUSES * broadcastPauseMs);
+    if (assignments.records?.length) {
+      if (this.#periodMs > quietMs) this.#timers.set('quiet', quietMs, () => this.#sendHeartbeatEarly());
+      else this.#timers.cancel('quiet');
+    }
     const isComplete = assignments.kind === 'complete';
     if (isComplete && !this.#fullSync.isNext(assignments)) return;
     const result = this.#options.assign(assignments);

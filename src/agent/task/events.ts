@@ -28,7 +28,7 @@ export interface HookResult {
 
 /** An input to the task state machine. */
 export type TaskEvent =
-  | { readonly kind: 'desired'; readonly state: DesiredState }
+  | { readonly kind: 'desired'; readonly state: DesiredState; readonly extraDrainMs?: number | undefined }
   /** The task is no longer assigned to this node. It is stopped, its container is removed, and it is forgotten. */
   | { readonly kind: 'unassigned' }
   /** The engine listed its containers. No step runs before the first listing. */
@@ -92,6 +92,8 @@ export interface TaskPolicy {
   readonly isLoadBalanced: boolean;
   /** How long the managers may extend the drain for HTTP requests in progress. Absent if the task has no routes. */
   readonly requestWaitMs?: number;
+  /** See `AssignedTask.ExtraDrainMs`. */
+  readonly extraDrainMs?: number | undefined;
   /** Set if the image tag is not known to be pinned. The node then reports the image, so that managers can compare replicas. */
   readonly reportsImage?: true;
   /** Absent if the task has no hooks. */

@@ -376,6 +376,12 @@ describe('a load-balanced task', () => {
     expect(stopping.wait(1).step).toBe('stop');
   });
 
+  test('waits longer for the drain if the managers of a very large cluster ask for it', () => {
+    const stopping = task().dispatch({ kind: 'desired', state: 'shutdown', extraDrainMs: 60_000 });
+    expect(stopping.wait(DRAIN_TIMEOUT_MS + 60_000 - 1).step).toBeUndefined();
+    expect(stopping.wait(1).step).toBe('stop');
+  });
+
   test('gives a new manager the whole time for its drain, but only once', () => {
     const stopping = task().dispatch({ kind: 'desired', state: 'shutdown' });
     stopping.wait(DRAIN_TIMEOUT_MS - 1).dispatch({ kind: 'managerReached' });

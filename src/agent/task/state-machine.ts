@@ -36,7 +36,7 @@ import {
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
 /**
  * Maximum time that a stopping task waits for its endpoint drain. It only applies if no manager responds, so it must be
- * longer than any drain. Managers stop waiting after at most 30 s.
+ * longer than any drain. Managers stop waiting after at most 30 s, plus the task's `ExtraDrainMs`.
  */
 export const DRAIN_TIMEOUT_MS = 32_000;
 /** How long a task killed by a reboot waits for a manager before the node restarts it on its own, in milliseconds. */
@@ -126,7 +126,7 @@ export function advance(
 }
 
 function drainDeadlineOf({ policy }: TaskMachine, now: Instant): Instant {
-  return now + Math.max(DRAIN_TIMEOUT_MS, policy.requestWaitMs ?? 0);
+  return now + Math.max(DRAIN_TIMEOUT_MS + (policy.extraDrainMs ?? 0), policy.requestWaitMs ?? 0);
 }
 
 /** Once the lease has ended, nothing may delay the kill: neither a drain, nor a backoff, nor the grace period. */
@@ -154,7 +154,13 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
     case 'desired':
       // The desired state never regresses, so a lower one is a stale update.
       if (compareStates(event.state, machine.desired) <= 0) return machine;
-      return { ...machine, desired: event.state, failures: 0, retryAt: undefined };
+      return {
+        ...machine,
+        policy: { ...machine.policy, extraDrainMs: event.extraDrainMs },
+        desired: event.state,
+        failures: 0,
+        retryAt: undefined,
+      };
     case 'unassigned':
       return { ...machine, isRemoved: true, failures: 0, retryAt: undefined, offlineRestart: undefined };
     case 'listed':
@@ -311,7 +317,7 @@ function mergeContainer(machine: TaskMachine, observed: ContainerInfo | undefine
 
 /** Derives the state machine's policy. A task without a template can only be stopped and removed. */
 export function taskPolicy(
-  { NetworksAttachments = [], ReleaseCheck, HasStandby }: AssignedTask,
+  { NetworksAttachments = [], ReleaseCheck, HasStandby, ExtraDrainMs }: AssignedTask,
   template: TaskTemplate | undefined,
   hasLoadBalancers: boolean,
 ): TaskPolicy {
@@ -331,6 +337,7 @@ export function taskPolicy(
     ...(probes.length > 0 && { probes }),
     ...(ReleaseCheck && { releaseCheck: ReleaseCheck }),
     ...(hasHttpRoutes(template?.ServiceLabels) && { requestWaitMs: stopGraceMs(template) }),
+    ...(ExtraDrainMs !== undefined && { extraDrainMs: ExtraDrainMs }),
     // A standby may have taken over while this node was away.
     restartsOffline:
       template !== undefined &&

@@ -396,7 +396,7 @@ export class TaskManager {
     if (isReassigned(entry.task, task)) this.#unassign(task.ID);
     entry.template = this.#assignments.templateOf(task) ?? entry.template;
     this.#leases.assign(entry, task);
-    this.#dispatch(entry, { kind: 'desired', state: task.DesiredState });
+    this.#dispatch(entry, { kind: 'desired', state: task.DesiredState, extraDrainMs: task.ExtraDrainMs });
     if (!equalCanonical(task.ReleaseCheck, entry.machine.policy.releaseCheck))
       this.#dispatch(entry, { kind: 'releaseCheckChanged', releaseCheck: task.ReleaseCheck });
     // The manager's status is older than the one already reported, for example after a restore. The agent's status is

@@ -102,14 +102,14 @@ export class SimulatedTasks {
   #advance(entry: Entry): void {
     entry.cancel?.();
     entry.cancel = undefined;
-    const { DesiredState, NetworksAttachments = [] } = entry.assigned;
+    const { DesiredState, NetworksAttachments = [], ExtraDrainMs = 0 } = entry.assigned;
     const { State } = entry.status;
     if (isTerminal(State)) return;
     if (shouldStop(entry.assigned)) {
       const isServing = State === 'running' && NetworksAttachments.length > 0 && !entry.isDrained;
       if (isServing) {
         entry.drainingSince ??= this.#options.clock.now();
-        this.#after(entry, DRAIN_TIMEOUT_MS, 'shutdown', 'shutdown');
+        this.#after(entry, DRAIN_TIMEOUT_MS + ExtraDrainMs, 'shutdown', 'shutdown');
       } else this.#report(entry, 'shutdown', 'shutdown');
     } else if (State === 'running') {
       if (DesiredState === 'complete') this.#after(entry, JOB_MS, 'complete', 'finished');

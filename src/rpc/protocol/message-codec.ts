@@ -2,6 +2,7 @@ import type { TSchema } from 'typebox';
 import type { EndpointRecord } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
 import { decodePayload, encodePayload, validated } from './codec.ts';
+import { decodeCompactRecords, decodeRemovals, encodeCompactRecords, encodeRemovals } from './compact-records.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
 import { decodeRecord, decodeRecords, encodeRecords, type RecordDecoder } from './record-codec.ts';
 import { isRecord } from './schema.ts';
@@ -38,8 +39,11 @@ export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
 /** Like `encodeAgentMessage`, for a manager's message. */
 export function encodeManagerMessage(message: ManagerMessage): Uint8Array {
   if (message.kind !== 'assignments' || message.assignments.records === undefined) return encode(message);
-  const assignments = { ...message.assignments, records: encodeRecords(message.assignments.records) };
-  return encode({ ...message, assignments });
+  const { records, removedRecords } = message.assignments;
+  const encoded = message.isCompact
+    ? { records: encodeCompactRecords(records), removedRecords: removedRecords && encodeRemovals(removedRecords) }
+    : { records: encodeRecords(records) };
+  return encode({ ...message, assignments: { ...message.assignments, ...encoded } });
 }
 
 /** Like `decodeAgentMessage`, for a manager's message. */
@@ -49,9 +53,12 @@ export function decodeManagerMessage(bytes: Uint8Array, recordDecoder: RecordDec
   if (kind !== 'assignments' || !isRecord(assignments) || assignments.records === undefined)
     return validate(message, bytes.byteLength, managerMessageSchemas) as ManagerMessage;
   // The record decoder validates the records, so they are added after the rest of the message has been validated.
-  const content = { ...assignments, records: [] as EndpointRecord[] };
+  const isCompact = message.isCompact === true;
+  const { records, removedRecords } = assignments;
+  const removals = isCompact && removedRecords !== undefined && { removedRecords: decodeRemovals(removedRecords) };
+  const content = { ...assignments, ...removals, records: [] as EndpointRecord[] };
   const result = validate({ ...message, assignments: content }, bytes.byteLength, managerMessageSchemas);
-  content.records = decodeRecords(assignments.records, recordDecoder);
+  content.records = isCompact ? decodeCompactRecords(records, recordDecoder) : decodeRecords(records, recordDecoder);
   return result as ManagerMessage;
 }
 

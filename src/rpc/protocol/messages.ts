@@ -65,6 +65,8 @@ const assignedTask = object(
     LogSignature: text,
     /** What the task must do before it is first ready. */
     ReleaseCheck: releaseCheck,
+    /** Set on a stopping task in a very large cluster. The managers may take this much longer to confirm its drain. */
+    ExtraDrainMs: count,
   },
 );
 /** The fields of a task that its node needs to run it. */
@@ -126,7 +128,7 @@ const assignments = object(
     payloads: list(payload),
     /** The IDs of secrets and configs that no task needs anymore. */
     removedPayloads: list(nonEmpty),
-    /** New or changed records of the networks that the node is attached to. `record-codec.ts` encodes them. */
+    /** New or changed records of the networks that the node is attached to. `message-codec.ts` encodes them. */
     records: list(endpointRecord),
     /** The keys of removed records. Removing a network also removes all of its records. */
     removedRecords: list(nonEmpty),
@@ -246,6 +248,8 @@ export const agentMessageSchemas = {
       appliedFence: fence,
       /** The endpoint records that the agent already has. */
       recordDigests: list(recordDigest, MAX_RECORD_DIGESTS),
+      /** Set if the agent can decode assignments with `isCompact`. Version 0.5 cannot. */
+      readsCompactRecords: bool,
     },
   ),
   /** `sentAt` requests a lease for exclusive tasks. It is in milliseconds on the node's own clock. */
@@ -315,7 +319,15 @@ export const managerMessageSchemas = {
     { heartbeatPeriodMs: count },
     { lease: object({ sentAt: count, confirmedAgoMs: count }, { revoked: list(taskId) }), extraTimeoutMs },
   ),
-  assignments: object({ assignments }),
+  assignments: object(
+    { assignments },
+    {
+      /** Set if `compact-records.ts` encodes the records and their removals. */
+      isCompact: bool,
+      /** Set if the manager may hold back the next endpoint changes for this long. */
+      broadcastPauseMs: count,
+    },
+  ),
   /** No node sends new connections to these tasks anymore, so they can be stopped. */
   drained: object({ tasks: list(taskId) }),
   /** A `CertificateUpdate` for the HTTP proxy. Only ingress nodes receive it. */

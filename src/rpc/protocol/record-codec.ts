@@ -1,5 +1,5 @@
 // Endpoint records are encoded separately from the message that carries them, because thousands of nodes may receive
-// the same record.
+// the same record. Agents of version 0.5 need this encoding, and later ones get that of `compact-records.ts`.
 // records: any number of | u32 length | payload from codec.ts |
 
 import type { EndpointRecord } from '../../model/index.ts';
@@ -18,11 +18,22 @@ const SHARED_RECORDS = 100_000;
  */
 const encodings = new WeakMap<EndpointRecord, string>();
 
-/** Decodes and validates the record that occupies `bytes` from `start` to `end`. */
-export type RecordDecoder = (bytes: Buffer, start: number, end: number) => EndpointRecord;
+/** The fields that the rows of a group share in the compact encoding. */
+export interface RowHeader {
+  /** Identifies the header's content. */
+  readonly text: string;
+  /** Returns a row's record, which has not been validated. */
+  join(row: Buffer): unknown;
+}
 
-export const decodeRecord: RecordDecoder = (bytes, start, end) =>
-  validated(endpointRecord, decodePayload(bytes.subarray(start, end)), 'assignments.assignments.records');
+/** Decodes and validates the record that occupies `bytes` from `start` to `end`. With a header, those bytes are a row. */
+export type RecordDecoder = (bytes: Buffer, start: number, end: number, header?: RowHeader) => EndpointRecord;
+
+export const decodeRecord: RecordDecoder = (bytes, start, end, header) => {
+  const encoded = bytes.subarray(start, end);
+  const record = header === undefined ? decodePayload(encoded) : header.join(encoded);
+  return validated(endpointRecord, record, 'assignments.assignments.records');
+};
 
 /** Encodes a list of records. A record object is encoded only the first time that it is passed. */
 export function encodeRecords(records: readonly EndpointRecord[]): Uint8Array {
@@ -40,13 +51,13 @@ function encodeRecord(record: EndpointRecord): string {
 
 /** Decodes the result of `encodeRecords`. Throws `message-malformed` or `message-version`. */
 export function decodeRecords(encoded: unknown, decode: RecordDecoder): EndpointRecord[] {
-  if (!(encoded instanceof Uint8Array)) throw malformed('must be binary');
+  if (!(encoded instanceof Uint8Array)) throw malformedRecords('must be binary');
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
   const records: EndpointRecord[] = [];
   for (let offset = 0; offset < bytes.length; ) {
     const start = offset + LENGTH_BYTES;
     offset = start > bytes.length ? start : start + bytes.readUInt32BE(offset);
-    if (offset > bytes.length) throw malformed('is truncated');
+    if (offset > bytes.length) throw malformedRecords('is truncated');
     records.push(decode(bytes, start, offset));
   }
   return records;
@@ -54,19 +65,24 @@ export function decodeRecords(encoded: unknown, decode: RecordDecoder): Endpoint
 
 /** Returns a decoder for a process that runs many agents. It decodes a record once, even if all agents receive it. */
 export function sharedRecordDecoder(): RecordDecoder {
-  let recent = new Map<string, EndpointRecord>();
-  let older = new Map<string, EndpointRecord>();
-  return (bytes, start, end) => {
+  type Decoded = { readonly headerText: string | undefined; readonly record: EndpointRecord };
+  let recent = new Map<string, Decoded>();
+  let older = new Map<string, Decoded>();
+  return (bytes, start, end, header) => {
     const key = bytes.toString('latin1', start, end);
+    const headerText = header?.text;
+    // A row stays the same when only a field of its header changes.
     const known = recent.get(key);
-    if (known !== undefined) return known;
-    const record = older.get(key) ?? decodeRecord(bytes, start, end);
+    if (known !== undefined && known.headerText === headerText) return known.record;
+    const old = older.get(key);
+    const isCurrent = old !== undefined && old.headerText === headerText;
+    const decoded = isCurrent ? old : { headerText, record: decodeRecord(bytes, start, end, header) };
     if (recent.size >= SHARED_RECORDS) [older, recent] = [recent, new Map()];
-    recent.set(key, record);
-    return record;
+    recent.set(key, decoded);
+    return decoded.record;
   };
 }
 
-function malformed(problem: string): Error {
+export function malformedRecords(problem: string): Error {
   return rpcError('message-malformed', { at: 'assignments.assignments.records', problem });
 }

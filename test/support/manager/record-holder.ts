@@ -9,15 +9,19 @@ export class RecordHolder {
   readonly #cache: AssignmentCache;
   /** The number of messages of each session that have been handled. */
   readonly #positions = new Map<FakeAgent, number>();
+  readonly #readsCompactRecords: boolean;
 
-  constructor(isNetworkInUse: (id: NetworkId) => boolean) {
+  constructor(isNetworkInUse: (id: NetworkId) => boolean, readsCompactRecords = true) {
+    this.#readsCompactRecords = readsCompactRecords;
     this.#cache = new AssignmentCache(new DirtyTracker(), isNetworkInUse);
   }
 
   open(agent: FakeAgent, nodeId: string): void {
     const appliedFence = this.#cache.fence;
     const applied = appliedFence && { appliedFence, recordDigests: this.#cache.recordDigests() };
-    agent.send({ kind: 'openSession', version: 1, nodeId: nodeId as NodeId, description, bootId: 'boot', ...applied });
+    const format = this.#readsCompactRecords && { readsCompactRecords: true };
+    const node = { nodeId: nodeId as NodeId, description, bootId: 'boot' };
+    agent.send({ kind: 'openSession', version: 1, ...node, ...applied, ...format });
   }
 
   /** Applies and returns the assignments that have arrived since the last call. They pass through the wire format. */

@@ -12,9 +12,10 @@ function setUp(count: number, turnMs = 0) {
   const clock = new ManualClock();
   const view = cluster({ nodes: 1 });
   const sent = { messages: 0 };
+  const load = { extraTimeoutMs: 0 };
   const connection = { send: () => void sent.messages++ } as unknown as ManagerConnection;
   const sender = new AssignmentSender({
-    ...{ view, clock, log: new MemoryLog() },
+    ...{ view, clock, load, log: new MemoryLog() },
     sessions: { size: count },
     nextTurn: async () => clock.advance(turnMs),
     fence: () => ({ epoch: 1, term: 1, index: view.index }),
@@ -35,7 +36,7 @@ function setUp(count: number, turnMs = 0) {
       await settle();
     }
   };
-  return { clock, sender, sessions, sent, removeEndpoints };
+  return { clock, load, sender, sessions, sent, removeEndpoints };
 }
 
 test('sends every endpoint change immediately in a small cluster', async () => {
@@ -119,4 +120,22 @@ test('pauses longer while changes keep arriving, and briefly again after a break
   expect(pauses).toEqual([0, 200, 200, 200, 200, 600, 600]);
   clock.advance(600);
   expect([await nextPauseMs(), await nextPauseMs()]).toEqual([0, 200]);
+});
+
+test.each([
+  [0, 3_000],
+  [3_000, 5_000],
+  [30_000, 8_000],
+])('with an extra timeout of %d ms, pauses %d ms between sustained broadcasts to 1,500 nodes', async (extraMs, pauseMs) => {
+  const { clock, load, sessions, sent, removeEndpoints } = setUp(1_500);
+  load.extraTimeoutMs = extraMs;
+  const sentAt: number[] = [];
+  while (sentAt.length < 7) {
+    const { messages } = sent;
+    await removeEndpoints(1);
+    for (; sent.messages === messages; await settle()) clock.advance(1_000);
+    sentAt.push(clock.now());
+  }
+  const [previous = 0, last = 0] = sentAt.slice(-2);
+  expect([last - previous, sessions[0]?.broadcastPauseMs]).toEqual([pauseMs, pauseMs]);
 });

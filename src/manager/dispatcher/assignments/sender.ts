@@ -24,7 +24,7 @@ const RECORDS_PER_SESSION = 50;
  * Without the pause, a rolling update would keep a manager busy with tiny messages and their acknowledgments.
  */
 const BROADCAST_PAUSE_MS_PER_MESSAGE = 2;
-/** The longest pause, in milliseconds. It adds to the duration of an endpoint drain. */
+/** The longest usual pause, in milliseconds. It adds to the duration of an endpoint drain. */
 const MAX_BROADCAST_PAUSE_MS = 4_000;
 /**
  * Once this many broadcasts have followed each other without a break, the pause is longer. A message and its
@@ -32,14 +32,20 @@ const MAX_BROADCAST_PAUSE_MS = 4_000;
  */
 const SUSTAINED_BROADCASTS = 4;
 const SUSTAINED_PAUSE_MS_PER_MESSAGE = 6;
-/** This reason alone never extends a pause beyond this many milliseconds. */
+/** While the managers keep up, this reason alone never extends a pause beyond this many milliseconds. */
 const MAX_SUSTAINED_PAUSE_MS = 2_000;
+/**
+ * While they are behind, that limit grows by their extra timeout, up to this many milliseconds. A broadcast costs the same
+ * however few tasks a slowed rollout replaces, so only a longer pause relieves a manager with thousands of sessions.
+ */
+const MAX_OVERLOADED_PAUSE_MS = 8_000;
 /** A manager with at most this many sessions does not pause. */
 const MAX_UNPACED_SESSIONS = 32;
 
 export interface AssignmentSenderOptions {
   readonly view: View;
   readonly sessions: { readonly size: number };
+  readonly load: { readonly extraTimeoutMs: number };
   readonly clock: Clock;
   readonly nextTurn: NextTurn;
   readonly fence: () => Fence;
@@ -137,7 +143,7 @@ export class AssignmentSender {
   }
 
   async #broadcast(): Promise<void> {
-    const { clock, sessions } = this.#options;
+    const { clock } = this.#options;
     let sent = 0;
     let allowance = MIN_SESSIONS_PER_TURN;
     for (const session of [...this.#stale]) {
@@ -149,8 +155,8 @@ export class AssignmentSender {
     }
     // The pending changes went out with the nodes' own tasks, so no pause follows.
     if (sent === 0) this.#busyPauses = 0;
-    const pauseMs = pauseAfter(sent, this.#busyPauses >= SUSTAINED_BROADCASTS);
-    if (sessions.size > MAX_UNPACED_SESSIONS && pauseMs > 0)
+    const pauseMs = this.#pauseAfter(sent);
+    if (pauseMs > 0)
       this.#cancelPause = clock.after(pauseMs, () => {
         this.#cancelPause = undefined;
         this.#busyPauses = this.#stale.size === 0 ? 0 : this.#busyPauses + 1;
@@ -158,6 +164,16 @@ export class AssignmentSender {
       });
     this.#isBroadcasting = false;
     this.#broadcastSoon();
+  }
+
+  /** Returns the pause after a broadcast of this many messages, in whole milliseconds. */
+  #pauseAfter(messages: number): number {
+    const { sessions, load } = this.#options;
+    if (sessions.size <= MAX_UNPACED_SESSIONS) return 0;
+    const usualMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_MS_PER_MESSAGE * messages);
+    if (this.#busyPauses < SUSTAINED_BROADCASTS) return usualMs;
+    const limitMs = Math.min(MAX_OVERLOADED_PAUSE_MS, MAX_SUSTAINED_PAUSE_MS + Math.ceil(load.extraTimeoutMs));
+    return Math.max(usualMs, Math.min(limitMs, SUSTAINED_PAUSE_MS_PER_MESSAGE * messages));
   }
 
   async #flush(): Promise<void> {
@@ -175,8 +191,9 @@ export class AssignmentSender {
 
   /** Sends a session's next message, and returns its cost as a number of usual updates. */
   #sendChanges(session: Session): number {
-    const { view, fence } = this.#options;
+    const { view, fence, sessions } = this.#options;
     const records = session.dirtyRecordCount;
+    session.broadcastPauseMs = this.#pauseAfter(sessions.size);
     this.#guard(session, () => session.sendChanges(view, fence()));
     const wasFullChunk = session.hasPendingChanges;
     return wasFullChunk ? SESSIONS_PER_FULL_CHUNK : 1 + Math.floor(records / RECORDS_PER_SESSION);
@@ -225,11 +242,4 @@ export class AssignmentSender {
       this.#options.onFailed(session, `failed to send assignments to this node: ${messageOf(error)}`);
     }
   }
-}
-
-/** Returns the pause after a broadcast of this many messages, in milliseconds. */
-function pauseAfter(messages: number, isSustained: boolean): number {
-  const usualMs = Math.min(MAX_BROADCAST_PAUSE_MS, BROADCAST_PAUSE_MS_PER_MESSAGE * messages);
-  if (!isSustained) return usualMs;
-  return Math.max(usualMs, Math.min(MAX_SUSTAINED_PAUSE_MS, SUSTAINED_PAUSE_MS_PER_MESSAGE * messages));
 }

@@ -11,12 +11,12 @@ const demo = 'demo' as NetworkId;
 
 /**
  * Sets up three nodes on one network. Manager m1 owns the sessions of two nodes, and m2 owns the third. Tasks `a` and
- * `b` run on node1.
+ * `b` run on node1. Any further nodes are on no network.
  */
-function setup() {
+function setup(nodes = 3) {
   const clock = new ManualClock();
   const store = cluster({
-    nodes: 3,
+    nodes,
     service: {},
     tasks: [
       { id: 'a', node: 'node1', state: 'running' },
@@ -369,12 +369,16 @@ test('does not restart the timeout for a node whose own daemon has stopped', asy
   expect(notified).toEqual(['node1: a']);
 });
 
-test('ends a drain after 30 seconds, however often a node changes its manager', async () => {
-  const { change, acknowledge, advance, reachable, updateNode, notified } = setup();
+test.each([
+  [3, 30],
+  [1_000, 30],
+  [2_000, 55],
+])('ends a drain among %d nodes after %d seconds, however often a node changes its manager', async (nodes, limit) => {
+  const { change, acknowledge, advance, reachable, updateNode, notified } = setup(nodes);
   reachable.delete(m2);
   change('a', { DesiredState: 'shutdown' });
   await acknowledge('node1', 'node2');
-  for (let seconds = 0; seconds < 30; seconds += 5) {
+  for (let seconds = 0; seconds < limit; seconds += 5) {
     expect(notified).toEqual([]);
     updateNode('node3', {}, 'unknown');
     updateNode('node3', { SessionOwner: m2 });

@@ -13,7 +13,7 @@ import { findIngressId } from './records.ts';
 
 /**
  * Up to this many rounds, tasks share a round only if they have the same networks, so that no task waits for the nodes
- * of another network. Beyond it, at most two rounds start per interval. A round lasts at most 30 seconds, so the queries
+ * of another network. Beyond it, at most two rounds start per interval. A query lasts at most 30 seconds, so the queries
  * normally stay below the limit of concurrent `networks.sync` calls.
  */
 const MAX_SEPARATE_ROUNDS = 96;

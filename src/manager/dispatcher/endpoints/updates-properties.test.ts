@@ -297,6 +297,36 @@ test('sends all records to an agent that reports its fence but no digests', asyn
   expect(agentRecords(agent).size).toBe(24);
 });
 
+test.each([true, false])('sends compact records only to an agent that can read them: %s', async (canRead) => {
+  const { store, connect } = setupIngress(NODES, TASKS);
+  const [agent, holder] = [connect(), new RecordHolder(() => false, canRead)];
+  holder.open(agent, 'node1');
+  await settle();
+  for (const state of ['running', 'shutdown'] as const) {
+    write(store, [assignTask(store, 'task1', 'node2', state)]);
+    await settle();
+    holder.receive(agent);
+    expect(holder.activeRecords().has('ingress task task1')).toBe(state === 'running');
+  }
+  const messages = agent.received.filter((message) => message.kind === 'assignments');
+  expect(new Set(messages.map(({ isCompact = false }) => isCompact))).toEqual(new Set([canRead]));
+});
+
+test.each([
+  [1_000, undefined],
+  [1_200, 5_000],
+])('among %d nodes, gives a stopping task %s ms of extra time for its drain', async (nodes, extraMs) => {
+  const { store, connect } = setupIngress(nodes, 1);
+  write(store, [assignTask(store, 'task1', 'node1', 'running')]);
+  const agent = connect();
+  agent.open('node1');
+  await settle();
+  write(store, [put('task', { ...(store.get('task', 'task1') ?? expect.unreachable()), DesiredState: 'shutdown' })]);
+  await settle();
+  const tasks = agent.received.flatMap((message) => (message.kind === 'assignments' ? message.assignments.tasks : []));
+  expect(tasks.map(({ ExtraDrainMs }) => ExtraDrainMs)).toEqual([undefined, extraMs]);
+});
+
 test('sends about 33 records per node, not 1,012, for ten ingress tasks on 1,000 nodes', () => {
   const { store } = setupIngress(1_000, 10);
   for (let at = 1; at <= 10; at++) write(store, [assignTask(store, `task${at}`, `node${at}`, 'running')]);

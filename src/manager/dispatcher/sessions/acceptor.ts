@@ -187,7 +187,7 @@ export class ConnectionAcceptor {
   /** Returns the new session, or `undefined` after rejecting the connection. */
   #openSession({ connection, peer }: Client, request: OpenRequest): Session | undefined {
     const { view, fence, admission, sessionManager, isRunning } = this.#options;
-    const { nodeId, description, appliedFence, recordDigests } = request;
+    const { nodeId, description, appliedFence, recordDigests, readsCompactRecords } = request;
     const deny = (error: RucheError): undefined => {
       admission.rejections.record({ nodeId: peer.nodeId ?? nodeId, address: peer.address ?? '' }, error);
       return reject(connection, error.message);
@@ -204,7 +204,8 @@ export class ConnectionAcceptor {
     if (!this.#allowRegistration(nodeId)) return deny(managerError('sessions-too-many', { nodeId }));
     const address = request.address ?? peer.address;
     const heldRecords = appliedFence && recordDigests && { index: appliedFence.index, digests: recordDigests };
-    return sessionManager.open(node, { connection, bootId, description, address, heldRecords }, peer.address);
+    const details = { connection, bootId, description, address, heldRecords, readsCompactRecords };
+    return sessionManager.open(node, details, peer.address);
   }
 
   /**

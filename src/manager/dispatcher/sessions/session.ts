@@ -14,6 +14,7 @@ import {
 } from '../../../model/index.ts';
 import {
   type AssignedTask,
+  type Assignments,
   type Fence,
   isSameAssignment,
   type ManagerConnection,
@@ -25,6 +26,7 @@ import { templateKey, type View } from '../../../store/index.ts';
 import { type AssignmentContent, EMPTY_CONTENT } from '../assignments/chunks.ts';
 import { AssignmentQueue } from '../assignments/queue.ts';
 import { mayStart, SentPayloads } from '../assignments/sent-payloads.ts';
+import { extraDrainMs } from '../endpoints/drain-round.ts';
 import { LogStreams } from '../logs/log-streams.ts';
 
 /** The endpoint records that a node had when it opened its session. */
@@ -48,6 +50,7 @@ export interface SessionOptions {
   /** The node's address without a port: the advertised address, or else the source address of the connection. */
   readonly address: string | undefined;
   readonly heldRecords?: HeldRecords | undefined;
+  readonly readsCompactRecords?: boolean | undefined;
   readonly uptimeNow: () => Instant;
   /** Overrides the maximum number of tasks in one assignments message. */
   readonly maxChunkTasks?: number | undefined;
@@ -90,10 +93,14 @@ export class Session {
   /** The fence of the last assignments sent. The next incremental update applies on top of it. */
   #fence: Fence | undefined;
   #heldRecords: HeldRecords | undefined;
+  readonly #readsCompactRecords: boolean;
+  /** The longest that the next broadcast may currently be delayed, in milliseconds. The agent learns it with its records. */
+  broadcastPauseMs = 0;
 
   constructor(options: SessionOptions) {
     const { id, nodeId, bootId, connection, description, address, heldRecords, maxChunkTasks } = options;
     this.#heldRecords = heldRecords;
+    this.#readsCompactRecords = options.readsCompactRecords === true;
     this.#uptimeNow = options.uptimeNow;
     this.id = id;
     this.nodeId = nodeId;
@@ -101,12 +108,23 @@ export class Session {
     this.description = description;
     this.address = address;
     this.#connection = connection;
-    this.#queue = new AssignmentQueue((assignments) => this.send({ kind: 'assignments', assignments }), maxChunkTasks);
+    this.#queue = new AssignmentQueue((assignments) => this.#sendAssignments(assignments), maxChunkTasks);
     this.logs = new LogStreams({ nodeId, send: (message) => this.send(message) });
   }
 
   send(message: ManagerMessage): void {
     if (!this.isClosed) this.#connection.send(message);
+  }
+
+  #sendAssignments(assignments: Assignments): void {
+    const { records = [], removedRecords = [] } = assignments;
+    const { broadcastPauseMs } = this;
+    this.send({
+      kind: 'assignments',
+      assignments,
+      ...(this.#readsCompactRecords && records.length + removedRecords.length > 0 && { isCompact: true }),
+      ...(broadcastPauseMs > 0 && records.length > 0 && { broadcastPauseMs }),
+    });
   }
 
   /** Records the heartbeat period that the agent is about to be sent. */
@@ -370,11 +388,14 @@ function assignedTask(view: View, nodeId: NodeId, taskId: TaskId): AssignedTask 
   return task === undefined ? undefined : assignmentOf(view, task, nodeId);
 }
 
-/** Like `toAssigned`, but it adds what depends on the task's service. */
+/** Like `toAssigned`, but it adds what depends on the task's service and on the cluster. */
 function assignmentOf(view: View, task: Task, nodeId: NodeId): AssignedTask | undefined {
   const assigned = toAssigned(task, nodeId);
-  const ReleaseCheck = assigned && releaseCheckOf(view, task);
-  return assigned && ReleaseCheck ? { ...assigned, ReleaseCheck } : assigned;
+  if (assigned === undefined) return undefined;
+  const ReleaseCheck = releaseCheckOf(view, task);
+  const isStopping = task.NetworksAttachments !== undefined && compareStates(task.DesiredState, 'complete') > 0;
+  const ExtraDrainMs = isStopping ? extraDrainMs(view) : 0;
+  return { ...assigned, ...(ReleaseCheck && { ReleaseCheck }), ...(ExtraDrainMs > 0 && { ExtraDrainMs }) };
 }
 
 /** Lets the node prove where a task's log belongs after the task has been deleted. One-off tasks leave no log behind. */
