@@ -259,6 +259,7 @@ export {
   type ImageResolver,
   upcomingTemplates,
 } from './services/images/index.ts';
+export { taskCapacity } from './services/reaper/index.ts';
 export { payloadsOf } from './services/rotated/index.ts';
 export {
   type AwaitedChange,

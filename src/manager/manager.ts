@@ -123,6 +123,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly queryLoad?: QueryLoad;
   /** Tells a manager whose daemon has crashed from one whose host is dead. It must not reject. */
   readonly isHostRunning?: (address: string) => Promise<boolean>;
+  /** Returns the share of this manager's heap limit that is in use. */
+  readonly heapPercent?: () => number;
   /** The maximum number of tasks per assignments message. Tests use it to force smaller chunks. */
   readonly maxChunkTasks?: number;
 }
@@ -139,6 +141,8 @@ export interface ManagerStats {
   readonly sessions: number;
   /** The slowest manager, during lasting overload. */
   readonly overloadedManager: NodeId | undefined;
+  /** The share of each manager's heap limit that is in use. */
+  readonly heapPercents: ReadonlyMap<NodeId, number>;
 }
 
 /**
@@ -234,6 +238,7 @@ export class Manager {
   readonly #uptime: UptimeClock;
   readonly #delays: DelayMeter;
   readonly #load: ClusterLoad;
+  readonly #heapPercent: () => number;
   readonly #contact: LeaderContact;
   readonly #remoteManagers: RemoteManagers;
   /** Logs the nodes whose joins, sessions or messages were rejected. */
@@ -279,6 +284,7 @@ export class Manager {
     const managers = () => this.#remoteManagers.all();
     // Statuses also queue up on a manager that is cut off. It must release its nodes before the leader gives up on them.
     this.#delays = new DelayMeter(clock, () => this.#dispatcher.hasBacklog && this.leader() !== undefined);
+    this.#heapPercent = options.heapPercent ?? (() => 0);
     this.#load = new ClusterLoad({
       ...options,
       view: store,
@@ -409,11 +415,12 @@ export class Manager {
       objects: new Map(kindNames.filter((kind) => kinds[kind].countInMetrics).map((kind) => [kind, store.count(kind)])),
       sessions: this.#dispatcher.sessionCount,
       overloadedManager: this.#load.overloadedManager,
+      heapPercents: this.#load.heapPercents,
     };
   }
 
   loadReport(): LoadReport {
-    return { delayMs: this.#delays.delayMs, ...this.#dispatcher.sessionLoad };
+    return { delayMs: this.#delays.delayMs, heapPercent: this.#heapPercent(), ...this.#dispatcher.sessionLoad };
   }
 
   /** Returns the current store time in milliseconds. */

@@ -33,6 +33,7 @@ export {
   waitForExit,
 } from './exec.ts';
 export { runOnExit } from './exit-guard.ts';
+export { heapUsagePercent } from './heap-usage.ts';
 export {
   type BundledHelpers,
   findHelperProcesses,

@@ -39,6 +39,7 @@ import { expectedFailovers } from './failover-progress.ts';
 import { failoverFindings } from './failovers.ts';
 import { imageWarnings } from './images.ts';
 import { type IngressEnvironment, ingressProblems } from './ingress.ts';
+import { heapProblems, taskCapacityWarnings } from './manager-memory.ts';
 import { describeNoLeader } from './no-leader.ts';
 import { protectionGapWarnings } from './protection-gaps.ts';
 import { rebalanceWarnings } from './rebalance.ts';
@@ -76,6 +77,8 @@ export interface StatusSource {
     };
     /** The slowest manager, during lasting overload. */
     readonly overloadedManager?: NodeId | undefined;
+    /** The share of each manager's heap limit that is in use. */
+    readonly heapPercents?: ReadonlyMap<NodeId, number>;
   };
 }
 
@@ -133,6 +136,8 @@ export function* assessCluster(
         brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
       ),
       ...withCode('overload', overloadProblems(manager)),
+      ...withCode('manager-memory', heapProblems(view, manager.stats?.().heapPercents ?? new Map())),
+      ...withCode('task-history', taskCapacityWarnings(view)),
       ...withCode('ingress', ingress),
       ...withCode('notification', deliveries),
       ...withCode('rebalance', rebalanceWarnings(view, permissions, manager.storeNow())),

@@ -4,7 +4,7 @@ import { fetchExcerpt, History } from '../../history/index.ts';
 import type { PublishChallenge } from '../../ingress/index.ts';
 import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
-import { replaceFile } from '../../os/index.ts';
+import { heapUsagePercent, replaceFile } from '../../os/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
 import { isHostRunning, managerLoad, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
@@ -275,6 +275,7 @@ function openManager(
     portProber: node.network.status.portProber,
     nodeId,
     isHostRunning,
+    heapPercent: heapUsagePercent,
     queryLoad: (manager, signal) => peers.call(manager, managerLoad, undefined, { signal }),
     ...ports,
     ...startup,

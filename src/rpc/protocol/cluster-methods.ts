@@ -350,15 +350,21 @@ export const networksSync = callMethod({
   timeoutMs: 30_000,
 });
 
-const loadReport = object({
-  /** The sum of the manager's recent delays, in milliseconds. */
-  delayMs: count,
-  /** The nodes whose registration the manager has deferred. */
-  deferredNodes: count,
-  sessions: count,
-  /** Whether the manager accepts sessions. */
-  isAccepting: bool,
-});
+const loadReport = object(
+  {
+    /** The sum of the manager's recent delays, in milliseconds. */
+    delayMs: count,
+    /** The nodes whose registration the manager has deferred. */
+    deferredNodes: count,
+    sessions: count,
+    /** Whether the manager accepts sessions. */
+    isAccepting: bool,
+  },
+  {
+    /** The share of the manager's heap limit that is in use. Version 0.5 does not report it. */
+    heapPercent: count,
+  },
+);
 /** How busy a manager is. */
 export type LoadReport = Static<typeof loadReport>;
 

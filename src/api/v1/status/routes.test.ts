@@ -26,6 +26,24 @@ test('does not count a manager that is still joining toward the quorum', async (
   expect(Health).toBe('degraded');
 });
 
+test.each([
+  [69, []],
+  [70, [expect.stringContaining('uses 70% of the memory')]],
+])('reports a manager whose heap is %i percent full only near the limit', async (percent, expected) => {
+  const store = cluster();
+  const node = nodeObject({ role: 'manager' }, 1);
+  write(store, [put('node', node)]);
+  const port: Partial<ManagerPort> = {
+    view: () => store,
+    leader: () => node.ID,
+    storeNow: () => store.storeTime,
+    stats: () => ({ log: { lastIndex: 1, others: [] }, heapPercents: new Map([[node.ID, percent]]) }),
+  };
+  const { Warnings } = await clusterStatus(port as ManagerPort, true, new AbortController().signal, inputs);
+  const problems = Warnings.filter(({ Key }) => Key === `manager-memory/${node.ID}`);
+  expect(problems.map(({ Message }) => Message)).toEqual(expected);
+});
+
 test('reports an overloaded manager as a problem', async () => {
   const store = cluster();
   const node = nodeObject({ role: 'manager' }, 1);

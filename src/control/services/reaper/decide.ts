@@ -42,11 +42,14 @@ export function shouldDelete(view: View, task: Task): boolean {
  * If `MaxAttempts` is set, the limit is one more than that, because the restart policy counts attempts from the
  * history. Tasks are then ordered by creation, because a task of the previous spec may have terminated after attempts
  * of the current one. Counted attempts are kept in preference to tasks that the cluster moved.
+ *
+ * @param isTrimming Whether the managers are short of memory, so that a slot keeps only the tasks that it needs.
  */
-export function surplusHistory(view: View, service: Service, slot: SlotRef): readonly Task[] {
+export function surplusHistory(view: View, service: Service, slot: SlotRef, isTrimming: boolean): readonly Task[] {
   const tasks = tasksInSlot(view, service.ID, slot);
   const maxAttempts = retryLimit(service, restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts);
-  const limit = historyLimit(view, service, maxAttempts, tasks);
+  const clusterLimit = isTrimming ? 0 : taskHistoryLimit(view.cluster()?.Spec ?? {});
+  const limit = historyLimit(clusterLimit, service, maxAttempts, tasks);
   if (limit < 0) return [];
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
@@ -116,8 +119,7 @@ function isHistory(task: Task): boolean {
 }
 
 /** Returns how many tasks a slot keeps, or a negative number for all. */
-function historyLimit(view: View, service: Service, maxAttempts: number, tasks: readonly Task[]): number {
-  const clusterLimit = taskHistoryLimit(view.cluster()?.Spec ?? {});
+function historyLimit(clusterLimit: number, service: Service, maxAttempts: number, tasks: readonly Task[]): number {
   if (maxAttempts === 0) return clusterLimit;
   if (service.Internal.Cron === undefined) return attemptsLimit(maxAttempts, tasks);
   // The history of a scheduled job also holds the logs of its earlier runs.

@@ -3,4 +3,5 @@
  * were never assigned. The last task of a slot without a live task is kept, because it records that the slot is
  * finished.
  */
+export { taskCapacity } from './capacity.ts';
 export { reapLoop } from './loop.ts';

@@ -5,17 +5,20 @@ import { isLive, isRolling, parseSlotKey, type SlotKey, slotKeyOf } from '../../
 import type { Loop } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { earliest, settled, Worklist } from '../../runtime/worklist.ts';
+import { HistoryTrimmer } from './capacity.ts';
 import { deleteTask, shouldDelete, surplusHistory } from './decide.ts';
 
 /**
  * Creates the loop that deletes removed tasks after they terminate, and history beyond the retention limit.
  *
  * It checks only slots that gained or lost a task, and the slots of a rolling update when the update ends. A task is
- * kept while its addresses are in cooldown, because it is the only record of that cooldown.
+ * kept while its addresses are in cooldown, because it is the only record of that cooldown. When the managers run short of
+ * memory for tasks, it checks every slot that has history.
  */
 export function reapLoop(): Loop {
   const slots = new Worklist<SlotKey>('reap');
   const tasks = new Worklist<TaskId>('reap');
+  const trimmer = new HistoryTrimmer();
 
   /** Slots that were checked during a rolling update, which may have kept more history than the limit allows. */
   const duringRollout = new Map<ServiceId, Set<SlotKey>>();
@@ -32,6 +35,7 @@ export function reapLoop(): Loop {
   };
 
   const markChanged = (changed: Changed) => {
+    trimmer.mark(changed);
     if (changed.table === 'service') markService(changed.id as ServiceId, changed.after);
     if (changed.table !== 'task' || changed.after === undefined) return;
     markTask(changed.after);
@@ -44,6 +48,7 @@ export function reapLoop(): Loop {
       tasks.clear();
       slots.clear();
       duringRollout.clear();
+      trimmer.clear();
       // Pick up any history that the previous leader did not prune.
       return eachInSteps(view.list('task'), markTask);
     },
@@ -51,6 +56,8 @@ export function reapLoop(): Loop {
       commit.changes.forEach(markChanged);
     },
     reconcile(view, context) {
+      const hasStartedTrimming = trimmer.update(view);
+      if (hasStartedTrimming) for (const task of view.list('task')) markTask(task);
       const out: Transaction[] = [];
       tasks.decide(context, out, (id) => {
         const task = view.get('task', id);
@@ -67,7 +74,9 @@ export function reapLoop(): Loop {
         if (service === undefined) return settled;
         if (isRolling(service))
           duringRollout.set(serviceId, (duringRollout.get(serviceId) ?? new Set<SlotKey>()).add(key));
-        const surplus = surplusHistory(view, service, slotRef).filter((task) => !deleted.has(task.ID));
+        const surplus = surplusHistory(view, service, slotRef, trimmer.isTrimming).filter(
+          (task) => !deleted.has(task.ID),
+        );
         const cooldownEnds = surplus.map(taskCooldownEnd).filter((until) => until !== undefined && until > context.now);
         const deletable = surplus.filter((task) => (taskCooldownEnd(task) ?? context.now) <= context.now);
         return { transactions: deletable.map(deleteTask), recheckAt: earliest(...cooldownEnds) };

@@ -88,11 +88,21 @@ export class ClusterLoad {
 
   /** The manager that is furthest behind, once rollouts have been slowed for two minutes without a break. */
   get overloadedManager(): NodeId | undefined {
-    const { nodeId: self, ownReport, uptimeNow } = this.#options;
+    const { uptimeNow } = this.#options;
     if (this.#slowedSince === undefined || uptimeNow() - this.#slowedSince < LASTING_OVERLOAD_MS) return undefined;
-    const reports = [...new Map<NodeId, LoadReport>(this.#reports).set(self, ownReport())];
+    const reports = [...this.#reportsByManager()];
     const [slowest] = reports.sort(([, a], [, b]) => b.delayMs - a.delayMs || b.deferredNodes - a.deferredNodes);
     return slowest?.[0];
+  }
+
+  /** The share of each manager's heap limit that is in use. */
+  get heapPercents(): ReadonlyMap<NodeId, number> {
+    return new Map(Array.from(this.#reportsByManager(), ([manager, { heapPercent = 0 }]) => [manager, heapPercent]));
+  }
+
+  #reportsByManager(): ReadonlyMap<NodeId, LoadReport> {
+    const { nodeId: self, ownReport } = this.#options;
+    return new Map<NodeId, LoadReport>(this.#reports).set(self, ownReport());
   }
 
   /** Whether a manager has recently stopped responding although Raft still reaches it. It is too busy to report its delay. */
