@@ -17,7 +17,7 @@ export const OPERATION_NOUNS = {
   'local-snapshot': 'restore',
   dump: 'restore',
   upload: 'import',
-  conversion: 'conversion',
+  conversion: 'storage change',
 } as const;
 
 /** The key under which a `VariableTemplate` has the text that the user wrote. */

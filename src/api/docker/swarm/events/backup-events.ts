@@ -11,6 +11,9 @@ import {
 import type { Changed, View } from '../../../../store/index.ts';
 import type { EventSubject } from './swarm-events.ts';
 
+/** The types are part of the API, so they differ from the words that people read. */
+const EVENT_TYPES = { ...OPERATION_NOUNS, upload: 'restore', conversion: 'conversion' } as const;
+
 /** Returns an event if a change records the end of a backup, or the start or the end of a volume operation. */
 export function backupEvent(changed: Changed, view: View): EventSubject | undefined {
   if (changed.table === 'backupRecord' && changed.after !== undefined) {
@@ -30,7 +33,7 @@ export function backupEvent(changed: Changed, view: View): EventSubject | undefi
 function operationEvent(before: VolumeOperation | undefined, after: VolumeOperation): EventSubject | undefined {
   const { ID, Status } = after;
   const { Source, Target, Stack } = after.Spec;
-  const type = Source.Kind === 'upload' ? 'restore' : OPERATION_NOUNS[Source.Kind];
+  const type = EVENT_TYPES[Source.Kind];
   const details: Record<string, string> = changesNode(Source)
     ? { name: Source.Replica, source: Source.Hostname, target: Target.Hostname }
     : { name: volumesOfOperation(after).join(','), node: Target.Hostname };
