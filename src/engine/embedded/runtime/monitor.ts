@@ -59,6 +59,9 @@ function monitorArguments(options: MonitorOptions): string[] {
     '--api-version=1',
     ...['-c', id, '-u', id, '-n', id],
     ...['-r', options.runcPath, `--runtime-arg=--root=${options.runcRoot}`],
+    // runc shares its standard error with the container, so its warnings would appear in the container's log. With
+    // another destination for them, it still prints a fatal error there.
+    '--runtime-arg=--log=/dev/null',
     ...['-b', bundle, '-p', join(bundle, 'pidfile'), '-P', join(bundle, 'conmon.pid')],
     ...['--exit-dir', options.exitDirectory, '--persist-dir', join(options.runcRoot, id), '--full-attach'],
     ...(log === undefined ? ['-l', 'none'] : ['-l', `k8s-file:${log.path}`, `--log-size-max=${log.maxSizeBytes}`]),
