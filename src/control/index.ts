@@ -138,6 +138,7 @@ export {
 } from './data/operations/index.ts';
 export {
   type ComparisonPlan,
+  currentStandbyObstacle,
   type FailoverGroup,
   failoverGroupsOn,
   findStandbyGroup,

@@ -32,6 +32,14 @@ test('a copy that is behind is a problem, and a first copy is not', () => {
   });
 });
 
+test('an obstacle that a deployment has just removed is no problem, although it is still stored', () => {
+  const world = new StandbyWorld();
+  world.changeRecord({ Standby: { NodeID: world.standby, Obstacle: 'volume data has not been copied yet' } });
+  const standby = assess(world.withCopy(undefined));
+  expect(standby).toMatchObject({ State: 'copying', isDegraded: false });
+  expect(standby.Problem).toBeUndefined();
+});
+
 test('failing syncs are a problem before the copy lags', () => {
   const world = new StandbyWorld();
   world.changeRecord({ Standby: { NodeID: world.standby, PassError: 'the disk is full' } });

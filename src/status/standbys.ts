@@ -2,6 +2,7 @@
 import { compareText, formatList, type Instant } from '../base/index.ts';
 import { type ClusterStatus, formatCopyAge, type StandbyStatus, type StandbySummary } from '../contract/index.ts';
 import {
+  currentStandbyObstacle,
   type FailoverObstacle,
   findFailoverObstacle,
   findStandbyGroup,
@@ -192,10 +193,11 @@ function lostAt(view: View, { nodeId }: StandbyGroup): Instant | undefined {
 }
 
 /** Returns what the store shows about a standby that does not work. */
-function storedProblem({ records }: StandbyGroup, node: Node | undefined): string | undefined {
-  const { Obstacle, PassError, StartError } = records[0]?.Standby ?? {};
+function storedProblem(group: StandbyGroup, node: Node | undefined): string | undefined {
+  const { PassError, StartError } = group.records[0]?.Standby ?? {};
+  const obstacle = currentStandbyObstacle(group);
   // The errors of a node that is down only repeat that.
-  if (Obstacle !== undefined || node?.Status.State !== 'ready') return Obstacle;
+  if (obstacle !== undefined || node?.Status.State !== 'ready') return obstacle;
   const host = nameOf('node', node);
   if (poolHealthOf(node) !== undefined) return `the volume pool of its standby ${host} has I/O errors`;
   if (PassError !== undefined) return `the copy on ${host} cannot be updated: ${PassError}`;

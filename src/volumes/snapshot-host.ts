@@ -197,7 +197,7 @@ export class SnapshotHost {
     const { engines, host } = this.#options;
     const { Name } = entry.volume;
     const subvolume = await subvolumeOf(await requireDirectory(engines, entry.volume, signal));
-    if (subvolume === undefined) throw refused(`volume ${Name} is not in the volume pool yet`);
+    if (subvolume === undefined) throw refused(`volume ${Name} is not in storage with snapshots yet`);
     const stack = (await engines.engine.findVolume(Name, signal))?.labels?.[STACK_LABEL];
     const mark = await host.marks.markOf(Name, signal);
     const generation = mark?.ID === entry.recordId ? dataGenerationOf(mark) : undefined;

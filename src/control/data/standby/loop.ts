@@ -6,6 +6,7 @@
  */
 import {
   copyHolderOf,
+  hasSnapshots,
   isJob,
   type Node,
   nameOf,
@@ -160,6 +161,15 @@ function currentAssignment(view: View, { nodeId, records }: StandbyGroup): Stand
 }
 
 /**
+ * Returns the obstacle that the loop has stored for a group, unless it has been overcome since. The loop clears it one
+ * transaction later, and a deployment that has just removed the obstacle can report its result before that.
+ */
+export function currentStandbyObstacle(group: StandbyGroup): string | undefined {
+  const stored = group.records[0]?.Standby?.Obstacle;
+  return stored === undefined || stored === NO_NODE ? stored : findObstacle(group);
+}
+
+/**
  * Returns why a group cannot have a standby. A deployment refuses these cases or adds the missing label, but services
  * can also be created one by one through Docker's API.
  */
@@ -169,7 +179,11 @@ function findObstacle({ records, services }: StandbyGroup): string | undefined {
     if (obstacle !== undefined) return `${nameOf('service', service)} must run on the same node, and it ${obstacle}`;
   }
   const plain = records.find(({ IsPooled }) => !IsPooled);
-  return plain && `volume ${plain.Name} is not in the volume pool yet; its service needs the label too`;
+  if (plain === undefined) return undefined;
+  const writers = services.filter(({ ID }) => plain.Claims.some(({ ServiceID }) => ServiceID === ID));
+  return writers.some(({ Spec }) => hasSnapshots(Spec))
+    ? `volume ${plain.Name} has not been copied to storage with snapshots yet`
+    : `volume ${plain.Name} is not in storage with snapshots; give its service the label ruche.volume.standby too`;
 }
 
 /** Returns a service for each task that the standby would have to run. */
