@@ -13,6 +13,13 @@ const SECTOR_BYTES = 4096;
 /** The unit of `Stats.blocks`. */
 const BLOCK_BYTES = 512;
 
+/** Reports a failure that says nothing about the file, so that nobody repairs or discards intact data. */
+function rejectLoopDevice(error: unknown): never {
+  throw failed(
+    `snapshots need a loop device, which a server that is itself a container may not have: ${messageOf(error)}`,
+  );
+}
+
 /**
  * A btrfs file system in a file of the state directory.
  *
@@ -48,20 +55,29 @@ export class LoopFile {
     }
   }
 
-  /** Mounts the file unless it is mounted. It completes an attempt that was interrupted. */
+  /**
+   * Mounts the file unless it is mounted. It completes an attempt that was interrupted.
+   *
+   * @throws {RucheError} `volume-operation-failed`. The status shortens a long message, so the advice comes first.
+   */
   async mount(log: Pick<Log, 'warn'>): Promise<void> {
     await mkdir(this.mountPoint, { recursive: true, mode: 0o700 });
     // With --nooverlap, a device that already has the file is reused. Mounting it through two devices would destroy it.
     const attachment = ['--find', '--show', '--nooverlap', `--sector-size=${SECTOR_BYTES}`, this.path];
-    const device = (await runTool('losetup', attachment)).trim();
+    const device = (await runTool('losetup', attachment).catch(rejectLoopDevice)).trim();
     try {
       // fstrim ignores the option nodiscard, and it would punch holes into the file.
-      await writeFile(join('/sys/block', basename(device), 'queue/discard_max_bytes'), '0');
+      await writeFile(join('/sys/block', basename(device), 'queue/discard_max_bytes'), '0').catch(rejectLoopDevice);
       await runTool('losetup', ['--direct-io=on', device]).catch((error: unknown) =>
         log.warn({ error: messageOf(error) }, 'the volume pool cannot use direct I/O, so its data is cached twice'),
       );
       if ((await findMount(this.mountPoint)) === undefined)
-        await runTool('mount', ['-t', 'btrfs', '-o', MOUNT_OPTIONS, device, this.mountPoint]);
+        await runTool('mount', ['-t', 'btrfs', '-o', MOUNT_OPTIONS, device, this.mountPoint]).catch(
+          (error: unknown) => {
+            const advice = 'try "btrfs check" on it, or move it away and restore its volumes';
+            throw failed(`${this.path} cannot be mounted; ${advice}: ${messageOf(error)}`);
+          },
+        );
     } finally {
       // The kernel defers this until the last mount is gone, so whatever unmounts the pool also frees the device.
       await runTool('losetup', ['--detach', device]);

@@ -417,12 +417,7 @@ export class VolumePool {
     let mount = await findMount(this.#mountPoint);
     const file = this.#file;
     if (file !== undefined && (mount === undefined || !(this.#isLoaded || (await file.isGone(mount.device))))) {
-      await file.mount(this.#options.log).catch((error: unknown) => {
-        // The status shortens a long message, so the advice comes first.
-        throw failed(
-          `${file.path} cannot be mounted; try "btrfs check" on it, or move it away and restore its volumes: ${messageOf(error)}`,
-        );
-      });
+      await file.mount(this.#options.log);
       mount = await findMount(this.#mountPoint);
     }
     if (mount?.type !== 'btrfs' || !mount.options.includes('nodatacow'))
