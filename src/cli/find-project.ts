@@ -5,6 +5,7 @@ import { localFiles, projectPath } from './project-files.ts';
 
 export interface LocalProject {
   readonly stack: string;
+  readonly isNamedByDirectory: boolean;
   /** The names of the services on the cluster, by their keys in the Compose files. */
   readonly services: ReadonlyMap<string, string>;
   /** Returns the name on the cluster of a volume's key, or of a directory such as `./uploads`. */
@@ -18,13 +19,14 @@ export interface LocalProject {
  */
 export function findProject(): LocalProject | undefined {
   try {
-    const { name, serviceKeys, volumeName } = identifyProject({
+    const { name, isNamedByDirectory, serviceKeys, volumeName } = identifyProject({
       files: localFiles,
       variables: new Map(Object.entries(process.env).map(([key, value = '']) => [key, value])),
       workingDirectory: projectPath(process.cwd()),
     });
     return {
       stack: name,
+      isNamedByDirectory,
       services: new Map(serviceKeys.map((key) => [key, serviceNameOf(name, key)])),
       volumeName(short) {
         const directory = /^\.\/(.+?)\/*$/.exec(short)?.[1];

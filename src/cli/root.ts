@@ -4,6 +4,7 @@ import { hintFor } from './hints.ts';
 import { printableLines, writeError } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 import { checkFileOptions, currentSpelling } from './spellings.ts';
+import { hintForClone } from './stack/name-hint.ts';
 import { version } from './version.ts';
 
 /** Returns the `ruche` command without subcommands. */
@@ -65,6 +66,9 @@ export function removeRelativeSearchPaths(env: NodeJS.ProcessEnv): void {
 export async function exitWithError(error: unknown, command: Command, status: number): Promise<void> {
   process.exitCode = status;
   const message = await messageWithSuggestion(error, serviceArguments(command), command.opts());
+  // The original error matters more than a failure of this lookup.
+  const hint = await hintForClone(command).catch(() => undefined);
+  const text = hint === undefined ? message : `${message}\n${hint}`;
   // Exit explicitly, because handles left open by a failed start would keep the process alive.
-  writeError(`ruche: ${printableLines(message)}\n`, () => process.exit());
+  writeError(`ruche: ${printableLines(text)}\n`, () => process.exit());
 }

@@ -147,6 +147,7 @@ export function locateProject(request: ProjectRequest): ProjectLocation {
 
 interface ProjectIdentity {
   readonly name: string;
+  readonly isNamedByDirectory: boolean;
   readonly serviceKeys: readonly string[];
   /** Returns the full name of the volume with this key, if there is one. It throws if that name requires a missing variable. */
   readonly volumeName: (key: string) => string | undefined;
@@ -159,7 +160,7 @@ interface ProjectIdentity {
  * @throws As `loadProject` does.
  */
 export function identifyProject(request: ProjectRequest): ProjectIdentity {
-  const { reader, paths, name, scope } = openProject(request);
+  const { reader, paths, name, isNamedByDirectory, scope } = openProject(request);
   const documents = paths.flatMap((path) => reader.documents(path));
   const hasIncludes = documents.some((document) => childOf(document, 'include') !== undefined);
   const trees = hasIncludes ? [combineFiles(reader, paths, scope)] : documents;
@@ -176,7 +177,7 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
     const isExternal = external?.kind === 'mapping' || /^(true|y|yes|on)$/i.test(textOf(external) ?? '');
     return textOf(field('name') ?? childOf(external, 'name')) ?? (isExternal ? key : `${name}_${key}`);
   };
-  return { name, serviceKeys, volumeName };
+  return { name, isNamedByDirectory, serviceKeys, volumeName };
 }
 
 /**

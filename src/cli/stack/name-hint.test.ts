@@ -1,0 +1,43 @@
+import type { Command } from 'commander';
+import { expect, test } from 'vitest';
+import { type Service, STACK_LABEL } from '../../model/index.ts';
+import { createProgram } from '../program.ts';
+import { hintForClone } from './name-hint.ts';
+
+const servicesOf = (stack: string) =>
+  ['web', 'db'].map(
+    (key) => ({ Spec: { Name: `${stack}_${key}`, Labels: { [STACK_LABEL]: stack } } }) as unknown as Service,
+  );
+
+function hint(command: Command, { stacks = ['wiki'], isNamedByDirectory = true } = {}) {
+  const services = new Map(['web', 'db'].map((key) => [key, `copy_${key}`]));
+  return hintForClone(command, {
+    localProject: async () => ({ stack: 'copy', isNamedByDirectory, services, volumeName: () => undefined }),
+    listServices: async () => stacks.flatMap(servicesOf),
+  });
+}
+
+function commandOf(line: string): Command {
+  const child = (parent: Command, word: string) =>
+    parent.commands.find((each) => each.name() === word) ?? expect.unreachable(word);
+  return line.split(' ').reduce(child, createProgram());
+}
+
+test.each([
+  'deploy',
+  'restore',
+  'rollback',
+  'ps',
+  'logs',
+  'exec',
+  'stack rm',
+])('a failed "%s" in a clone names the stack with the same services', async (line) => {
+  expect(await hint(commandOf(line))).toContain('add "name: wiki"');
+});
+
+test('there is no hint if the name of the directory cannot be the cause', async () => {
+  expect(await hint(commandOf('node rm'))).toBeUndefined();
+  expect(await hint(commandOf('deploy'), { stacks: ['wiki', 'copy'] })).toBeUndefined();
+  expect(await hint(commandOf('deploy'), { isNamedByDirectory: false })).toBeUndefined();
+  expect(await hint(commandOf('deploy').setOptionValue('projectName', 'staging'))).toBeUndefined();
+});
