@@ -23,7 +23,7 @@ export const apiError = defineErrors({
   'task-node-unreachable': {
     kind: 'unavailable',
     message: ({ node, reason }: { node: string; reason: string }) =>
-      `cannot reach node ${node} (${reason}); to check the node, run: docker node ls`,
+      `cannot reach node ${node} (${reason}); to check the node, run: ruche node ls`,
   },
   'task-node-lost': {
     kind: 'unavailable',

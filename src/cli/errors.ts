@@ -515,7 +515,7 @@ export const cliError = defineErrors({
   'target-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `no service or task is named ${JSON.stringify(name)}; to list the services, run: docker service ls`,
+      `no service or task is named ${JSON.stringify(name)}; to list the services, run: ruche ps --all-stacks`,
   },
   'target-has-no-task': {
     kind: 'conflict',

@@ -16,6 +16,8 @@ test.each([
   ['preview ls', 'ruche stack ls'],
   ['stack previews ls', 'ruche stack ls'],
   ['restore swarm.backup --force', 'ruche cluster restore --offline swarm.backup --force'],
+  ['cluster ls', 'ruche node ls'],
+  ['domain ls', 'ruche ingress status'],
   ['up -d', 'ruche deploy'],
 ])('"%s" points to: %s', (line, command) => {
   for (const program of [createProgram(), createClientProgram()])
@@ -37,4 +39,11 @@ test.each([
 
 test('a command of both Compose and Docker gets a hint for each', () => {
   expect(hintFor(createProgram(), ['events'])).toMatch(/: ruche history\n.*: docker events$/);
+});
+
+test.each([
+  ['service ls', 'ruche ps --all-stacks'],
+  ['image load', 'ruche image upload'],
+])('"%s" also has an answer for someone without the docker CLI', (line, command) => {
+  expect(hintFor(createProgram(), line.split(' '))).toContain(command);
 });

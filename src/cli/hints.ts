@@ -24,6 +24,8 @@ const PREVIEWS = [
 ].join('\n');
 const SNAPSHOTS = 'To list or take snapshots, run: ruche volume snapshot';
 const LIST_STACKS = 'To list the stacks, run: ruche stack ls';
+const LIST_DOMAINS = 'To list the domains and their certificates, run: ruche ingress status';
+const SERVICES = 'To list the services with their tasks, run: ruche ps --all-stacks\nTo change one, run: ruche deploy';
 
 const equivalents = new Map([
   ['start', 'To run the daemon, run: ruche daemon\nTo start the tasks of a service, run: ruche scale SERVICE=1'],
@@ -44,6 +46,11 @@ const equivalents = new Map([
   ['install', 'To install Ruche on your servers, run: ruche cluster create HOST...'],
   ['upgrade', 'To upgrade Ruche on your servers, run: ruche cluster upgrade'],
   ['cluster status', 'To see the health of the cluster, run: ruche status'],
+  ['cluster ls', 'To list the nodes, run: ruche node ls'],
+  ['service', SERVICES],
+  ['domain', LIST_DOMAINS],
+  ['domains', LIST_DOMAINS],
+  ['image load', 'To upload an archive of images, run: ruche image upload ARCHIVE'],
   ['secret set', 'To store a password for a project, run: ruche env set NAME'],
   ['open', 'To open the dashboard, run: ruche dashboard'],
   ['ui', 'To open the dashboard, run: ruche dashboard'],

@@ -1,12 +1,20 @@
 import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
 
+/** Without a login, commands use the local socket. It does not exist on a workstation. */
+function adviceForUnreachable(cause: unknown): string {
+  const isSocketMissing = cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
+  return isSocketMissing
+    ? 'on a server, check that it is running. On your own machine, run "ruche login SERVER", or "ruche cluster create SERVER..." if you have no cluster yet'
+    : 'check that it is running, or select another daemon with --host';
+}
+
 export const clientError = defineErrors({
   'daemon-unreachable': {
     kind: 'unavailable',
     message: ({ address, cause, mayHaveRun }: { address: string; cause: unknown; mayHaveRun?: boolean }) =>
       mayHaveRun
         ? `lost the connection to the manager at ${address} (${messageOf(cause)}); the request may have taken effect, so check before you repeat it`
-        : `cannot reach the daemon at ${address} (${messageOf(cause)}); check that it is running, or select another daemon with --host`,
+        : `cannot reach the daemon at ${address} (${messageOf(cause)}); ${adviceForUnreachable(cause)}`,
   },
   'socket-denied': {
     kind: 'forbidden',

@@ -88,10 +88,8 @@ export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags,
 }
 
 async function findOwnDocker(cluster: DaemonAddress, env: Environment): Promise<Builder | undefined> {
-  if (!(await canRun(['--version'], env))) {
-    writeError('This machine has no docker CLI, so the cluster builds the images.\n');
-    return undefined;
-  }
+  // This is the ordinary case, and each build names its builder, so it needs no note.
+  if (!(await canRun(['--version'], env))) return undefined;
   const contexts = await listContexts(env);
   const selected = dockerAddress({}, env);
   const candidates = [

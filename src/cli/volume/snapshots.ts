@@ -30,7 +30,7 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
   if (name !== undefined && snapshots.length === 0)
     printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);
   if (name === undefined && snapshots.length === 0)
-    printNote('There are no snapshots. They need the label ruche.volume.snapshots, or "ruche backup repository set".');
+    printNote('There are no snapshots. To take them, add "x-ruche: {snapshots: 24h}" to the Compose file.');
 }
 
 /** Returns the snapshots of all nodes, oldest first, and the nodes that have not responded. */
@@ -41,11 +41,20 @@ export function listLocalSnapshots(daemon: DaemonAddress) {
   });
 }
 
+/** The nodes that this command has warned about. The restore of a stack lists the snapshots once for each service. */
+const reportedHostnames = new Set<string>();
+
+function warnAboutMissingNodes(missing: ReadonlyArray<{ Hostname: string; Reason: string }>): void {
+  for (const { Hostname, Reason } of missing) {
+    if (!reportedHostnames.has(Hostname)) printNote(`Warning: the snapshots on ${Hostname} are not listed: ${Reason}`);
+    reportedHostnames.add(Hostname);
+  }
+}
+
 /** Returns all local snapshots, or those of a volume or a service together with its records. It warns about nodes that have not responded. */
 async function localSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
   const { Snapshots, Missing } = await listLocalSnapshots(daemon);
-  for (const { Hostname, Reason } of Missing)
-    printNote(`Warning: the snapshots on ${Hostname} are not listed: ${Reason}`);
+  warnAboutMissingNodes(Missing);
   if (name === undefined) return { matching: Snapshots, records: [], Missing };
   const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(
     (record) => !isHostPath(record.Name) && (record.Name === name || usersOf(record).includes(name)),

@@ -206,7 +206,7 @@ async function checkPublishedPorts(run: Run): Promise<readonly Finding[]> {
         : failed(
             `port ${port}`,
             'published, but not accepting connections',
-            `check that its service has running tasks: docker service ls`,
+            `check that its service has running tasks: ruche ps --all-stacks`,
           ),
     ),
   );

@@ -151,7 +151,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     await rm(join(directory, 'app/video'));
     expect(first).toMatch(/Sent the build context \([\d.]+ ?Mi?B\)/);
     expect(second).toMatch(/Sent the build context \([\d.]+ ?(k|Ki)B\)/);
-    expect(first).toContain('so the cluster builds the images');
+    expect(first).toMatch(/Building the image of .* with the cluster/);
     expect(first).not.toContain('Uploaded');
   });
 

@@ -6,6 +6,7 @@ import {
   type ReplicaOutcome,
   type Scenario,
   type ServiceOutcome,
+  stackOf,
   visibleView,
 } from '../../../control/index.ts';
 import { needsPrimary } from '../../../control/replicas/tasks/index.ts';
@@ -21,6 +22,7 @@ import {
   nameOf,
   type Permissions,
   restartPolicy,
+  type Service,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { DomainAnalysis } from './domains.ts';
@@ -190,10 +192,17 @@ function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]
   );
   const isPostgres = hasPostgresMount === true || /postgres|postgis/.test(imageReferenceOf(service.Spec));
   const general = couldUseStandby(service.Spec)
-    ? 'Keep a copy on another node with the service label ruche.volume.standby=10s.'
+    ? standbyAdvice(service)
     : 'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
   if (!isPostgres || needsPrimary(service)) return general;
   return `${general} To lose no write, use "ruche recipe add postgres" instead.`;
+}
+
+/** In a stack, a label on one service would leave the data of the others out. */
+function standbyAdvice(service: Service): string {
+  return stackOf(service) === undefined
+    ? 'Keep a copy on another node with the service label ruche.volume.standby=10s.'
+    : 'To keep a copy on another node, add "x-ruche: {standby: 10s}" to the Compose file, and run "ruche deploy".';
 }
 
 const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';

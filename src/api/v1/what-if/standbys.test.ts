@@ -52,9 +52,9 @@ test('without a lease, the standby takes over only in a drain', async () => {
   expect(await predict(world, { drain: [world.primary] })).toMatchObject({ Risks: [] });
 });
 
-test('a service with data and no standby is pointed to the label', async () => {
+test('a service with data and no standby is pointed to the setting for its whole project', async () => {
   const world = new StandbyWorld({});
-  expect(await predict(world, { lose: [world.primary] })).toMatchObject(goesDown('ruche.volume.standby=10s'));
+  expect(await predict(world, { lose: [world.primary] })).toMatchObject(goesDown('x-ruche: {standby: 10s}'));
 });
 
 test('a service with a lease stops with the quorum, although its node is up', async () => {

@@ -32,6 +32,15 @@ import { nameOfSpec, stackOfSpec } from '../revisions/lookup.ts';
 import type { Readiness } from '../revisions/readiness.ts';
 import { checkedSlots } from '../revisions/stack-volumes.ts';
 
+/** The words for the phases of a conversion in the progress of a deployment. */
+const PHASE_NAMES: Readonly<Record<string, string>> = {
+  staging: 'preparing',
+  stopping: 'stopping the tasks',
+  finishing: 'copying the last changes and verifying',
+  swapping: 'putting the copy in place',
+  starting: 'starting the tasks',
+};
+
 /** A volume that a deployment moves into the pool or out of it, and the services that stop for that. */
 export interface PlannedConversion {
   readonly record: VolumeRecord;
@@ -96,7 +105,9 @@ export function withConversion(view: View, service: Service, readiness: Readines
       if (user !== undefined)
         return { ...readiness, state: 'pending', message: `waiting to copy its volumes until task ${user.ID} ends` };
       const progress =
-        ProgressBytes === undefined ? Phase : `${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
+        ProgressBytes === undefined
+          ? (PHASE_NAMES[Phase] ?? Phase)
+          : `${formatBytes(ProgressBytes)} of about ${formatBytes(TotalBytes)}`;
       const message = `copying ${subjectOfOperation(conversion.operation)}: ${problem ?? progress}`;
       // The deployment's deadline does not run while data is copied. That time depends on the size of the data, and has
       // its own limits.
