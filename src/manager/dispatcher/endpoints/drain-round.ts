@@ -19,7 +19,7 @@ const MAX_ROUND_MS = 30_000;
 const RETRY_MS = 250;
 
 /** In a cluster of up to this many nodes, those of a failed manager reconnect well within `MAX_ROUND_MS`. */
-const MAX_NODES_WITHOUT_EXTRA_TIME = 1_000;
+const MAX_NODES_WITHOUT_EXTRA_TIME = 500;
 /** A third of the nodes lose their manager together, and busy managers accept as few as 15 of them per second. */
 const EXTRA_MS_PER_NODE = 25;
 /** The share of the extra time that also extends `ROUND_TIMEOUT_MS`. With their long heartbeat period, nodes notice a failure late. */

@@ -371,8 +371,8 @@ test('does not restart the timeout for a node whose own daemon has stopped', asy
 
 test.each([
   [3, 30],
-  [1_000, 30],
-  [2_000, 55],
+  [500, 30],
+  [1_500, 55],
 ])('ends a drain among %d nodes after %d seconds, however often a node changes its manager', async (nodes, limit) => {
   const { change, acknowledge, advance, reachable, updateNode, notified } = setup(nodes);
   reachable.delete(m2);

@@ -313,8 +313,8 @@ test.each([true, false])('sends compact records only to an agent that can read t
 });
 
 test.each([
-  [1_000, undefined],
-  [1_200, 5_000],
+  [500, undefined],
+  [700, 5_000],
 ])('among %d nodes, gives a stopping task %s ms of extra time for its drain', async (nodes, extraMs) => {
   const { store, connect } = setupIngress(nodes, 1);
   write(store, [assignTask(store, 'task1', 'node1', 'running')]);
