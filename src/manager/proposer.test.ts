@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { MemoryWal, settle, startLocalRaft } from '../../test/support/replication/fixtures.ts';
-import { clusterObject, nodeObject, put } from '../../test/support/store/fixtures.ts';
+import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
 import { kinds, LEVEL_0_5, LEVEL_0_6 } from '../model/index.ts';
 import { raftError } from '../raft/index.ts';
 import { nextTurn, openRaftClient, StoreStateMachine } from '../replication/index.ts';
@@ -33,7 +33,7 @@ async function setUp() {
   const proposer = new Proposer({ log, machine, view: store, clock, storeNow: () => storeClock.now(), nextTurn });
   const commands = () => wal.recovered().records.filter(({ kind = 0 }) => kind === 0);
   const entries = () => commands().map(({ bytes }) => decodeEntry(bytes).transactions.length);
-  return { wal, store, clock, log, proposer, entries };
+  return { wal, store, clock, log, proposer, commands, entries };
 }
 
 const create = (number: number): Transaction => ({
@@ -267,4 +267,25 @@ test.each([
   await proposer.submit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }, 'request');
   await expect(proposer.submit(create(1), kind)).rejects.toMatchObject({ code: 'feature-unavailable' });
   expect(entries()).toEqual([1]);
+});
+
+test.each([
+  { level: LEVEL_0_5, logged: 'put' },
+  { level: LEVEL_0_6, logged: 'patch' },
+])('logs the change of a task as a $logged at feature level $level', async ({ level, logged }) => {
+  const { proposer, store, commands } = await setUp();
+  const cluster = clusterObject();
+  const submit = (...changes: Transaction['changes']) => proposer.submit({ preconditions: [], changes }, 'request');
+  await submit(put('cluster', { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: level } }));
+  await submit(put('service', serviceObject()));
+  await submit(put('task', taskObject(store, { id: 'a' })));
+  const task = store.get('task', 'a') ?? expect.unreachable('no task');
+  const stop: Transaction = {
+    preconditions: [{ kind: 'revision', table: 'task', id: 'a', revision: task.Internal.Revision }],
+    changes: [put('task', { ...task, DesiredState: 'shutdown' })],
+  };
+  await proposer.submit(stop, 'control');
+  const { bytes } = commands().at(-1) ?? expect.unreachable('no entry');
+  expect(decodeEntry(bytes).transactions[0]?.changes).toMatchObject([{ kind: logged }]);
+  expect(store.get('task', 'a')?.DesiredState).toBe('shutdown');
 });

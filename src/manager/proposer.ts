@@ -21,6 +21,7 @@ import {
   storeError,
   type Transaction,
   type View,
+  withTaskPatches,
 } from '../store/index.ts';
 
 /**
@@ -116,7 +117,7 @@ export class Proposer {
   async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
     checkFeatureLevel(this.#options.view, transaction);
     const queue = this.#queues[kind];
-    const bytes = encodeTransaction(transaction);
+    const bytes = encodeTransaction(withTaskPatches(this.#options.view, transaction));
     if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)
       throw storeError('transaction-too-large', {
         size: `${formatBytes(bytes.length)}`,

@@ -81,8 +81,25 @@ export interface TaskPlacement {
   readonly task?: Task;
 }
 
+/** The fields of a task that change during its life. */
+export const patchableFields = ['NodeID', 'Status', 'DesiredState', 'NetworksAttachments', 'Internal'] as const;
+
+/**
+ * A put of a task that holds only the changed fields. It exists only in the Raft log, from `LEVEL_0_6` on: writers build puts,
+ * and the proposer shortens them with `withTaskPatches`. It has the implicit precondition that the task has this revision.
+ */
+export interface TaskPatch {
+  readonly kind: 'patch';
+  readonly table: 'task';
+  readonly id: TaskId;
+  readonly revision: number;
+  readonly fields: Partial<Pick<Task, (typeof patchableFields)[number]>>;
+}
+
+export type LoggedChange = Change | TaskPatch;
+
 /** Returns the number of objects that a transaction writes. */
-export function sizeOf({ changes }: Transaction): number {
+export function sizeOf({ changes }: LoggedTransaction): number {
   let size = changes.length;
   for (const change of changes) if (change.kind === 'assign') size += change.placements.length - 1;
   return size;
@@ -130,6 +147,12 @@ export interface Transaction {
   readonly changes: readonly Change[];
 }
 
+/** A transaction as the Raft log holds it. */
+export interface LoggedTransaction {
+  readonly preconditions: readonly Precondition[];
+  readonly changes: readonly LoggedChange[];
+}
+
 /** The result of a transaction: applied, or the first precondition that failed. */
 export type Outcome =
   | { readonly applied: true; readonly index: number }
@@ -143,7 +166,7 @@ export interface Entry {
   readonly epoch: number;
   /** The store time that the leader proposed, in milliseconds. Applying an entry never moves store time backward. */
   readonly storeTime: number;
-  readonly transactions: readonly Transaction[];
+  readonly transactions: readonly LoggedTransaction[];
 }
 
 /** An object before and after a change. A created object has no `before`, and a removed object has no `after`. */

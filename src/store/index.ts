@@ -39,6 +39,7 @@ export { NO_LEADER_MESSAGE, storeError } from './errors.ts';
 export { checkFeatureLevel, requireFeature } from './feature-gate.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';
+export { withTaskPatches } from './patch.ts';
 export { Store } from './store.ts';
 export { idOf, type TableName, type Tables, templateKey, type WritableTable } from './tables.ts';
 export type { View } from './view.ts';

@@ -7,7 +7,7 @@ import {
   type Node,
   type Task,
 } from '../model/index.ts';
-import type { Assign, Precondition, Transaction } from './change.ts';
+import type { Assign, LoggedTransaction, Precondition, TaskPatch } from './change.ts';
 import type { Contents } from './contents.ts';
 
 /** The tasks and nodes found while checking assignments. They are reused, because the lookup is the main cost. */
@@ -17,20 +17,26 @@ export interface AssignTargets {
 }
 
 /**
- * Returns the first precondition of a transaction that fails, including the implicit ones of its assignments. Appends
- * the assignments' tasks and nodes to `targets`, in order.
+ * Returns the first precondition of a transaction that fails, including the implicit ones of its assignments and
+ * patches. Appends the assignments' tasks and nodes to `targets`, in order.
  */
 export function findFailedPrecondition(
   contents: Contents,
-  { preconditions, changes }: Transaction,
+  { preconditions, changes }: LoggedTransaction,
   targets: AssignTargets,
 ): Precondition | undefined {
   for (const precondition of preconditions) if (!isSatisfied(contents, precondition)) return precondition;
   for (const change of changes) {
-    const failed = change.kind === 'assign' ? checkAssign(contents, change, targets) : undefined;
+    if (change.kind !== 'assign' && change.kind !== 'patch') continue;
+    const failed = change.kind === 'assign' ? checkAssign(contents, change, targets) : checkPatch(contents, change);
     if (failed !== undefined) return failed;
   }
   return undefined;
+}
+
+function checkPatch(contents: Contents, { table, id, revision }: TaskPatch): Precondition | undefined {
+  const precondition: Precondition = { kind: 'revision', table, id, revision };
+  return isSatisfied(contents, precondition) ? undefined : precondition;
 }
 
 function checkAssign(

@@ -15,11 +15,23 @@ import {
   type TaskTemplate,
 } from '../model/index.ts';
 import { taskAssigner } from './assign.ts';
-import type { Assign, Changed, Commit, Entry, ObjectChange, Outcome, Put, Transaction } from './change.ts';
+import type {
+  Assign,
+  Change,
+  Changed,
+  Commit,
+  Entry,
+  LoggedChange,
+  LoggedTransaction,
+  ObjectChange,
+  Outcome,
+  Put,
+} from './change.ts';
 import { type CapturedState, captureState, readSnapshot } from './codec/snapshot.ts';
 import { Contents } from './contents.ts';
 import type { AddressOwners } from './indexes/network-owners.ts';
 import type { TaskTotals } from './indexes/service-totals.ts';
+import { expandPatch } from './patch.ts';
 import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
 import { applyStamp, compactTask, createStamp, type Stamp, withChosenTemplate, withSpecVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
@@ -230,15 +242,24 @@ export class Store implements View {
     return this.#iterate('task', this.#contents.tasks.ofNode(nodeId));
   }
 
-  #applyTransaction(transaction: Transaction, stamp: Stamp, changes: Changed[]): Outcome {
+  #applyTransaction(transaction: LoggedTransaction, stamp: Stamp, changes: Changed[]): Outcome {
     const targets: AssignTargets = { tasks: [], nodes: [] };
     const failed = findFailedPrecondition(this.#contents, transaction, targets);
     if (failed !== undefined) return { applied: false, failed, index: stamp.index };
-    for (const change of transaction.changes) {
+    // A patch refers to the task before the transaction, so it is expanded before any change is applied.
+    const expanded = transaction.changes.map((change) => this.#expand(change));
+    for (const change of expanded) {
       if (change.kind === 'assign') this.#applyAssign(change, targets, stamp, changes);
       else this.#applyChange(change, stamp, changes);
     }
     return { applied: true, index: stamp.index };
+  }
+
+  #expand(change: LoggedChange): Change {
+    if (change.kind !== 'patch') return change;
+    const before = this.#contents.rows.task.get(change.id);
+    assert(before !== undefined, 'the task of a patch must exist', { id: change.id });
+    return expandPatch(change, before);
   }
 
   #applyChange(change: ObjectChange, stamp: Stamp, changes: Changed[]): void {

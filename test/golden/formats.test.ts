@@ -119,6 +119,13 @@ const otherChanges: Entry = {
 };
 goldenValues('raft-command-entry', { creation, otherChanges }, encodeEntry, decodeEntry);
 
+const fields = { Status: taskStatus, DesiredState: 'shutdown' } as const;
+const patch: Entry = {
+  ...creation,
+  transactions: [{ preconditions: [], changes: [{ kind: 'patch', table: 'task', id: taskId, revision: 1, fields }] }],
+};
+goldenValues('raft-task-patch', { patch }, encodeEntry, decodeEntry);
+
 const configuration: Configuration = { voters: ['a', 'b'], learners: ['c'], outgoingVoters: ['a'] };
 goldenValues('raft-configuration-entry', { configuration }, encodeConfiguration, decodeConfiguration);
 

@@ -3,7 +3,7 @@ import type { TSchema } from 'typebox';
 import * as Type from 'typebox';
 import type { RucheError } from '../../base/index.ts';
 import { findViolation, kindNames, kinds, nameOf } from '../../model/index.ts';
-import { type Change, type Entry, type Precondition, usedTables } from '../change.ts';
+import { type Entry, type LoggedChange, type Precondition, type TaskPatch, usedTables } from '../change.ts';
 import { storeError } from '../errors.ts';
 
 const id = Type.String({ minLength: 1 });
@@ -30,6 +30,14 @@ const preconditionSchemas = byKind({
   unused: Type.Object({ table: Type.Enum([...usedTables]), id: Type.String() }),
 } satisfies Record<Precondition['kind'], TSchema>);
 
+const patchFields = {
+  NodeID: Type.Optional(Type.String()),
+  Status: Type.Optional(Type.Object({})),
+  DesiredState: Type.Optional(Type.String()),
+  NetworksAttachments: Type.Optional(Type.Array(Type.Object({}))),
+  Internal: Type.Optional(Type.Object({})),
+} satisfies Record<keyof TaskPatch['fields'], TSchema>;
+
 const changeSchemas = byKind({
   put: Type.Object({ table: writableTable, object: Type.Object({ ID: id, Internal: Type.Object({}) }) }),
   remove: Type.Object({ table: writableTable, id }),
@@ -39,7 +47,13 @@ const changeSchemas = byKind({
     at: Type.Number(),
     placements: Type.Array(Type.Object({ taskId: id, nodeId: id, revision: Type.Number() })),
   }),
-} satisfies Record<Change['kind'], TSchema>);
+  patch: Type.Object({
+    table: Type.Literal('task'),
+    id,
+    revision: Type.Number(),
+    fields: Type.Object(patchFields, { additionalProperties: false }),
+  }),
+} satisfies Record<LoggedChange['kind'], TSchema>);
 
 const withSpec = Type.Object({ Spec: Type.Object({}) });
 const objectSchemas = new Map(writableTables.map((table) => [table, kinds[table].requiredFields ?? withSpec]));

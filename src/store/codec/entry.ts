@@ -1,6 +1,13 @@
 import { assert, formatBytes, type Instant, messageOf, type RucheError } from '../../base/index.ts';
 import { packAssign, unpackAssign } from '../assign.ts';
-import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type Transaction } from '../change.ts';
+import {
+  type Entry,
+  type LoggedChange,
+  type LoggedTransaction,
+  MAX_CHANGES,
+  type Precondition,
+  sizeOf,
+} from '../change.ts';
 import { storeError } from '../errors.ts';
 import { packer } from './packer.ts';
 import { packPorts, packPreconditions, unpackPorts, unpackPreconditions } from './port-ranges.ts';
@@ -33,7 +40,7 @@ export type EntryHeader = Pick<Entry, 'epoch' | 'storeTime'>;
  *
  * @throws `transaction-too-large` above `MAX_TRANSACTION_BYTES` or `MAX_CHANGES`.
  */
-export function encodeTransaction(transaction: Transaction): Uint8Array {
+export function encodeTransaction(transaction: LoggedTransaction): Uint8Array {
   const { preconditions, changes } = transaction;
   const size = sizeOf(transaction);
   if (size > MAX_CHANGES) {
@@ -102,7 +109,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   if (bytes.length < HEADER_BYTES) throw corruptEntry('the header is truncated');
   const fields = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const count = fields.getUint32(13);
-  const transactions: Transaction[] = [];
+  const transactions: LoggedTransaction[] = [];
   let offset = HEADER_BYTES;
   for (let number = 0; number < count; number++) {
     if (offset + LENGTH_BYTES > bytes.length) throw corruptEntry('a transaction is missing');
@@ -116,7 +123,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   return { version: 1, epoch: fields.getUint32(1), storeTime: fields.getFloat64(5), transactions };
 }
 
-function decodeTransaction(body: Uint8Array): Transaction {
+function decodeTransaction(body: Uint8Array): LoggedTransaction {
   let value: unknown;
   try {
     value = packer.unpack(body);
@@ -127,7 +134,7 @@ function decodeTransaction(body: Uint8Array): Transaction {
     throw corruptEntry('a transaction is malformed');
   // The casts are safe because `encodeTransaction` wrote this data and the WAL verifies its integrity.
   const preconditions = value[0].filter(isCurrent) as Precondition[];
-  const changes = value[1].filter(isCurrent).map((change) => unpackAssign(change) ?? (change as Change));
+  const changes = value[1].filter(isCurrent).map((change) => unpackAssign(change) ?? (change as LoggedChange));
   try {
     return { preconditions: unpackPreconditions(preconditions), changes: changes.map(withUnpackedPorts) };
   } catch (cause) {
@@ -140,11 +147,11 @@ function isCurrent(item: { readonly table?: unknown } | null): boolean {
   return !isRetiredTable(item?.table);
 }
 
-function withUnpackedPorts(change: Change): Change {
+function withUnpackedPorts(change: LoggedChange): LoggedChange {
   // `checkEntry` has not run yet, so the change may be null.
   if (change?.kind !== 'put') return change;
   const object = unpackPorts(change.table, change.object);
-  return object === change.object ? change : ({ ...change, object } as Change); // The object keeps its type.
+  return object === change.object ? change : ({ ...change, object } as LoggedChange); // The object keeps its type.
 }
 
 function corruptEntry(problem: string, cause?: unknown): RucheError {
