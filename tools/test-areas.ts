@@ -110,7 +110,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     folders: ['src/manager/', 'src/node/', 'src/control/cluster/', 'src/control/runtime/'],
-    tests: ['cluster/', 'chaos/', 'test/sim/', 'sim-lifecycle', 'sim-three-managers'],
+    tests: ['cluster/', 'chaos/', 'test/sim/', 'sim-lifecycle', 'sim-slow-heartbeats', 'sim-three-managers'],
   },
   {
     folders: ['src/raft/', 'src/replication/', 'src/store/', 'src/wal/'],

@@ -96,6 +96,7 @@ const SIMULATIONS: Readonly<Record<string, Simulation>> = {
   'sim-failover': { args: '--plan failover', soakSeeds: 20 },
   'sim-outages': { args: '--plan outages', soakSeeds: 20 },
   'sim-panic': { args: '--plan panic', soakSeeds: 20 },
+  'sim-slow-heartbeats': { args: '--plan slow-heartbeats', soakSeeds: 20 },
   'sim-join-storm': { args: '--plan join-storm', soakSeeds: 3 },
   'sim-retained-tasks': { args: '--plan retained-tasks', soakSeeds: 3 },
 };

@@ -3,8 +3,8 @@ const DEFAULT_SIZE = {
   nodes: 300,
   /** The total number of tasks. */
   replicas: 3_000,
-  /** The heartbeat period in seconds. The default is Docker Swarm's, because all nodes share this machine's CPUs. */
-  heartbeat: 5,
+  /** The heartbeat period in seconds. With the default, managers lengthen it above 1,000 nodes. */
+  heartbeat: 1,
   /** The percentage of each service's tasks that is updated at the same time. */
   parallelism: 10,
   /** The CPUs that each manager may use from the start of the update, such as 0.25. By default there is no limit. */

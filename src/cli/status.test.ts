@@ -16,3 +16,16 @@ test('a shortened list of warnings leaves out notes before problems', () => {
   expect(text).toContain('more (use --all)');
   expect(text).toContain('there is no working standby');
 });
+
+test('shows the heartbeat period of a cluster whose size has lengthened it', () => {
+  const status = {
+    Health: 'healthy',
+    Quorum: { Available: true, Managers: [], FailuresTolerated: 0 },
+    Nodes: { Total: 2_345, Ready: 2_345, SlowedHeartbeatMs: 2_300, Attention: [] },
+    Services: { Total: 0, Unconverged: [] },
+    Rollouts: [],
+    Warnings: [],
+  };
+  const text = formatStatus(status as unknown as ClusterStatus);
+  expect(text).toContain('2345 of 2345 ready, workers send a heartbeat every 2.3s');
+});

@@ -49,6 +49,9 @@ export function formatStatus(status: ClusterStatus, showsAll = false): string {
   const tolerance = Quorum.Available
     ? `can tolerate ${plural(Quorum.FailuresTolerated, 'failure')}`
     : `${Quorum.Required} required`;
+  const heartbeat = Nodes.SlowedHeartbeatMs
+    ? `, workers send a heartbeat every ${Nodes.SlowedHeartbeatMs / 1000}s`
+    : '';
   const sections = [
     [
       section('Cluster', paint(traitsOf(Health).color, Health), diagnosisRows(status)),
@@ -65,7 +68,7 @@ export function formatStatus(status: ClusterStatus, showsAll = false): string {
     ),
     section(
       'Nodes',
-      `${Nodes.Ready} of ${Nodes.Total} ready`,
+      `${Nodes.Ready} of ${Nodes.Total} ready${heartbeat}`,
       Nodes.Attention.map((node) => [node.Name || node.ID, node.State, node.Availability, describeNode(node)]),
     ),
     section(

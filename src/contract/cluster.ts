@@ -529,6 +529,9 @@ export const statusSchema = named('ClusterStatus', {
   Nodes: Type.Object({
     Total: integer(),
     Ready: integer(),
+    SlowedHeartbeatMs: optional(
+      integer("The heartbeat period of workers, if the cluster's size has made it longer than the default."),
+    ),
     Attention: list(nodeSummary, 'The nodes that are not ready, are not active or have a condition.'),
   }),
   Services: Type.Object({

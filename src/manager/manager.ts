@@ -127,6 +127,8 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly heapPercent?: () => number;
   /** The maximum number of tasks per assignments message. Tests use it to force smaller chunks. */
   readonly maxChunkTasks?: number;
+  /** Tests use it to give a small cluster the heartbeat period of a large one. See `workerHeartbeatPeriodMs`. */
+  readonly heartbeatMsPerNode?: number | undefined;
 }
 
 /** A plain-data snapshot of a manager's operational statistics. */

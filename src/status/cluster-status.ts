@@ -13,6 +13,7 @@ import {
   type ClusterProblem,
   conditionsOf,
   conditionTraits,
+  heartbeatPeriodMs,
   isJob,
   isOutage,
   type ManagerProbe,
@@ -26,6 +27,7 @@ import {
   type Task,
   unreachablePeersOf,
   withOwnHealth,
+  workerHeartbeatPeriodMs,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { autoscaleWarnings } from './autoscale.ts';
@@ -124,6 +126,7 @@ export function* assessCluster(
     Nodes: {
       Total: nodes.length,
       Ready: nodes.filter(({ State }) => State === 'ready').length,
+      ...slowedHeartbeat(view),
       Attention: Attention.sort(byName).map((node) => withoutReplacement(node, failingOver)),
     },
     Services: { ...Services, Unconverged: Services.Unconverged.map((entry) => withoutReplacement(entry, failingOver)) },
@@ -180,6 +183,11 @@ export function* assessCluster(
     ...(Diagnosis && { Diagnosis }),
     ...report,
   };
+}
+
+function slowedHeartbeat(view: View): Pick<ClusterStatus['Nodes'], 'SlowedHeartbeatMs'> {
+  const periodMs = workerHeartbeatPeriodMs(view);
+  return periodMs > heartbeatPeriodMs(view.cluster()?.Spec ?? {}) ? { SlowedHeartbeatMs: periodMs } : {};
 }
 
 function healthOf(problems: readonly ClusterProblem[]): ClusterStatus['Health'] {

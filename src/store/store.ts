@@ -186,6 +186,10 @@ export class Store implements View {
     return this.#contents.rows[table].size;
   }
 
+  liveNodeCount(): number {
+    return this.count('node') - (this.#contents.states.node.all.get('down') ?? 0);
+  }
+
   smallestDataPathMtu(): number {
     const mtus = [...this.#contents.mtus.all].filter(([, nodes]) => nodes > 0).map(([mtu]) => mtu);
     return mtus.length === 0 ? DEFAULT_DATA_PATH_MTU : Math.min(...mtus);

@@ -17,6 +17,8 @@ export interface View {
   get<T extends TableName>(table: T, id: string): Tables[T] | undefined;
   list<T extends TableName>(table: T): Iterable<Tables[T]>;
   count(table: TableName): number;
+  /** Returns the committed number of nodes that are not down, in constant time. */
+  liveNodeCount(): number;
   /** Returns the smallest data path MTU of all nodes, in bytes. */
   smallestDataPathMtu(): number;
   /** Returns the managers that built or loaded the pinned images of the committed services. They may have left the cluster. */

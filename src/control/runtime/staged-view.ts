@@ -159,6 +159,10 @@ export class StagedView implements View {
     return count;
   }
 
+  liveNodeCount(): number {
+    return this.#base.liveNodeCount();
+  }
+
   smallestDataPathMtu(): number {
     return this.#base.smallestDataPathMtu();
   }

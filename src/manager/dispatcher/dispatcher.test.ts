@@ -330,6 +330,9 @@ test('sends a shorter heartbeat period without waiting for the next heartbeat', 
     return acks.map(({ heartbeatPeriodMs }) => Math.round(heartbeatPeriodMs / 1000));
   };
   expect(await periodsSentAfterSetting(60)).toEqual([]);
+  agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
+  await settle();
+  agent.take();
   expect(await periodsSentAfterSetting(2)).toEqual([2]);
   expect(await periodsSentAfterSetting(2)).toEqual([]);
 });

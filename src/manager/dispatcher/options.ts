@@ -42,4 +42,6 @@ export interface DispatcherOptions {
   readonly queryManager?: QueryManager;
   /** The maximum number of tasks per assignments message. Defaults to `MAX_CHUNK_TASKS`; tests use smaller values. */
   readonly maxChunkTasks?: number;
+  /** See `workerHeartbeatPeriodMs`. */
+  readonly heartbeatMsPerNode?: number | undefined;
 }

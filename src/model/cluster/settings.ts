@@ -3,7 +3,7 @@ import { labelValue } from '../labels/lookup.ts';
 import type { SwarmSpec } from './cluster.ts';
 
 /** Swarm's default is 5 s. Ruche uses 1 s to detect a failed node within 3 s instead of 15 s. */
-const DEFAULT_HEARTBEAT_MS = 1_000;
+export const DEFAULT_HEARTBEAT_MS = 1_000;
 const DEFAULT_CERTIFICATE_EXPIRY_MS = 90 * 24 * 3_600_000;
 /** The default number of Raft entries between snapshots, as in Docker Swarm. Managers raise it for a large state. */
 export const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
@@ -13,7 +13,7 @@ export function taskHistoryLimit(spec: SwarmSpec): number {
   return Number(spec.Orchestration?.TaskHistoryRetentionLimit ?? 0);
 }
 
-/** Returns the agent heartbeat period in whole milliseconds. */
+/** Returns the configured heartbeat period in whole milliseconds. See also `workerHeartbeatPeriodMs`. */
 export function heartbeatPeriodMs(spec: SwarmSpec): number {
   const ms = Math.ceil(nanosToMs(spec.Dispatcher?.HeartbeatPeriod ?? 0));
   return ms === 0 ? DEFAULT_HEARTBEAT_MS : ms;

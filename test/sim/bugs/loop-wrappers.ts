@@ -153,6 +153,7 @@ function transformView(view: View, readTransform: ReadTransform): View {
     get: (table, id) => transformObject(readTransform, table, view.get(table, id)),
     list: (table) => [...view.list(table)].map((object) => transformObject(readTransform, table, object) ?? object),
     count: (table) => view.count(table),
+    liveNodeCount: () => view.liveNodeCount(),
     smallestDataPathMtu: () => view.smallestDataPathMtu(),
     buildOrigins: () => view.buildOrigins(),
     taskTotals: (id) => view.taskTotals(id),

@@ -1,4 +1,4 @@
-import { equalCanonical } from '../../../src/model/index.ts';
+import { equalCanonical, MAX_AUTOMATIC_HEARTBEAT_MS } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Host } from '../world/host.ts';
@@ -25,7 +25,9 @@ export const nodeStatusAccurate: Invariant = {
     'a node without faults is never marked down, and a node whose daemon has died is not ready after three heartbeat periods',
   observe: (world) => {
     const deadSince = new Map<Host, Micros>();
-    const bound = ms(world.scenario.plan.cluster.heartbeatMs * HEARTBEAT_PERIODS) + SLACK;
+    const { heartbeatMs, heartbeatMsPerNode } = world.scenario.plan.cluster;
+    const longestPeriodMs = heartbeatMsPerNode === undefined ? heartbeatMs : MAX_AUTOMATIC_HEARTBEAT_MS;
+    const bound = ms(longestPeriodMs * HEARTBEAT_PERIODS) + SLACK;
     return {
       onCommit: ({ changes }) => {
         for (const changed of changes) {

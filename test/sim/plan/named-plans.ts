@@ -213,6 +213,12 @@ export const namedPlans: readonly Plan[] = [
   automationPlan,
   singleWriterPlan,
   {
+    ...clusterPlan(3),
+    name: 'slow-heartbeats',
+    // The period of workers changes whenever a node joins, leaves, fails or returns.
+    cluster: { ...withWorkers(4), heartbeatMsPerNode: 700 },
+  },
+  {
     ...basePlan,
     name: 'join-storm',
     cluster: { ...withWorkers(2_000), joinWithinMs: 20_000, heartbeatMs: 5_000, snapshotEntries: 10_000 },

@@ -71,6 +71,8 @@ export const planSchema = Type.Object(
         /** Workers join one at a time over this period. By default, all workers are members from the start. */
         joinWithinMs: Type.Optional(Type.Integer({ minimum: 0 })),
         heartbeatMs: Type.Integer({ minimum: 1 }),
+        /** Lets a few nodes lengthen the default heartbeat period as much as thousands do. See `workerHeartbeatPeriodMs`. */
+        heartbeatMsPerNode: Type.Optional(Type.Integer({ minimum: 1 })),
         /** Number of Raft log entries between snapshots. */
         snapshotEntries: Type.Integer({ minimum: 1 }),
         /** Number of entries that managers keep after a snapshot. By default they keep few, so that snapshots are sent. */

@@ -54,6 +54,7 @@ export interface DaemonOptions {
   readonly data: ClusterData;
   /** Whether the daemon probes its volume pool. Runs without faults of a pool save that work. */
   readonly monitorsPool: boolean;
+  readonly heartbeatMsPerNode: number | undefined;
   /** Called when this manager becomes the leader. */
   readonly onServing: (manager: Manager) => void;
   readonly onLeading: (term: number) => void;

@@ -78,6 +78,7 @@ export class SimulatedComponent implements RunningComponent {
       queryLoad: (target) =>
         calls.call({ ...endpoint, clock }, target, managerLoad, undefined, async (other) => other.loadReport()),
       maxChunkTasks: MAX_CHUNK_TASKS,
+      heartbeatMsPerNode: this.#options.heartbeatMsPerNode,
     });
     host.forceNewCluster = undefined;
     [this.#manager, this.running] = [manager, manager];

@@ -240,6 +240,7 @@ export class World {
       members: this.members,
       calls: this.#calls,
       data: this.data,
+      heartbeatMsPerNode: this.scenario.plan.cluster.heartbeatMsPerNode,
       monitorsPool: this.scenario.events.some(({ fault }) => fault?.kind.startsWith('pool')),
       onStopping: (taskId) => {
         for (const observer of this.observers) observer.onTaskStopping?.(host, taskId);

@@ -72,7 +72,7 @@ export class FakeAgent {
   }
 }
 
-export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
+export function setUp(input: ClusterInput = { nodes: 2, service: {} }, heartbeatMsPerNode?: number) {
   const store = cluster(input);
   const clock = new ManualClock();
   const log = new MemoryLog();
@@ -81,6 +81,7 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
   const load = { extraTimeoutMs: 0, graceMs: 0 };
   const shared = {
     load,
+    heartbeatMsPerNode,
     view: store,
     proposer,
     clock,
@@ -131,9 +132,9 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
     return new FakeAgent(pair.agent);
   };
   /** Connects an agent, opens its session and consumes its initial assignments. */
-  const join = async (nodeId = 'node1', to = dispatcher) => {
+  const join = async (nodeId = 'node1', to = dispatcher, nodeDescription = description) => {
     const agent = connect({}, to);
-    agent.open(nodeId);
+    agent.open(nodeId, nodeDescription);
     await settle();
     const sessionId = agent.sessionId;
     agent.take();

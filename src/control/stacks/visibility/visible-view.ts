@@ -49,6 +49,7 @@ export function visibleView(view: View, permissions: Permissions | undefined): V
     slotsOfService: (serviceId) => view.slotsOfService(serviceId),
     taskTotals: (serviceId) => view.taskTotals(serviceId),
     addressOwners: (networkId) => view.addressOwners(networkId),
+    liveNodeCount: () => view.liveNodeCount(),
     smallestDataPathMtu: () => view.smallestDataPathMtu(),
     buildOrigins: () => view.buildOrigins(),
   };

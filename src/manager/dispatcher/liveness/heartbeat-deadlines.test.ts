@@ -10,12 +10,11 @@ test('expires each deadline on time, even if it is earlier than deadlines that w
   const deadlines = new HeartbeatDeadlines({
     clock,
     uptimeNow: () => clock.now(),
-    periodMs: () => 1_000,
     onExpired: (nodeId, missing) => expired.push(`${nodeId} at ${clock.now() - start}, ${missing} missing`),
   });
   for (const [nodeId, timeoutMs] of Object.entries({ slow: 90_000, second: 3_500, first: 3_000, renewed: 2_000 }))
-    deadlines.set(nodeId as NodeId, timeoutMs);
-  deadlines.set('renewed' as NodeId, 10_000);
+    deadlines.set(nodeId as NodeId, timeoutMs, 1_000);
+  deadlines.set('renewed' as NodeId, 10_000, 1_000);
   for (let step = 0; step < 200; step++) clock.advance(500);
   expect(expired).toEqual([
     'first at 3000, 2 missing',
@@ -23,4 +22,21 @@ test('expires each deadline on time, even if it is earlier than deadlines that w
     'renewed at 10000, 1 missing',
     'slow at 90000, 1 missing',
   ]);
+});
+
+test('does not count a healthy node with a short period as missing when a node with a long one expires', () => {
+  const clock = new ManualClock();
+  const missing: number[] = [];
+  const deadlines = new HeartbeatDeadlines({
+    clock,
+    uptimeNow: () => clock.now(),
+    onExpired: (_nodeId, missingNodes) => missing.push(missingNodes),
+  });
+  deadlines.set('dead' as NodeId, 15_000, 5_000);
+  deadlines.set('also dead' as NodeId, 19_000, 5_000);
+  for (let second = 0; second < 15; second++) {
+    deadlines.set('healthy' as NodeId, 3_000, 1_000);
+    clock.advance(1_000);
+  }
+  expect(missing).toEqual([2]);
 });

@@ -13,12 +13,17 @@ export interface HeartbeatDeadlinesOptions {
   readonly uptimeNow: () => Instant;
   /**
    * Called when a node's deadline expires. `missingNodes` counts the nodes, including this one, whose deadlines have
-   * expired or will expire within one heartbeat period.
+   * expired or will expire within one of their own heartbeat periods.
    */
   readonly onExpired: (nodeId: NodeId, missingNodes: number) => void;
-  readonly periodMs: () => number;
   /** Returns how long a node may currently exceed its deadline, in milliseconds. The default is zero. */
   readonly graceMs?: () => number;
+}
+
+interface Deadline {
+  readonly at: Instant;
+  /** The node's heartbeat period. With the longer period of other nodes, a healthy node would count as missing. */
+  readonly periodMs: number;
 }
 
 /**
@@ -29,7 +34,7 @@ export interface HeartbeatDeadlinesOptions {
  */
 export class HeartbeatDeadlines {
   readonly #options: HeartbeatDeadlinesOptions;
-  readonly #deadlines = new Map<NodeId, Instant>();
+  readonly #deadlines = new Map<NodeId, Deadline>();
   #timer: { readonly at: Instant; readonly cancel: Cancel } | undefined;
 
   constructor(options: HeartbeatDeadlinesOptions) {
@@ -44,11 +49,11 @@ export class HeartbeatDeadlines {
     return this.#deadlines.has(nodeId);
   }
 
-  /** Sets a node's deadline, replacing any previous one. */
-  set(nodeId: NodeId, timeoutMs: number): void {
-    const deadline = this.#options.uptimeNow() + timeoutMs;
-    this.#deadlines.set(nodeId, deadline);
-    this.#wakeBy(deadline);
+  /** Sets the deadline of a node whose heartbeat period is `periodMs`, replacing any previous one. */
+  set(nodeId: NodeId, timeoutMs: number, periodMs: number): void {
+    const at = this.#options.uptimeNow() + timeoutMs;
+    this.#deadlines.set(nodeId, { at, periodMs });
+    this.#wakeBy(at);
   }
 
   delete(nodeId: NodeId): void {
@@ -62,13 +67,13 @@ export class HeartbeatDeadlines {
   }
 
   #expire(): void {
-    const { uptimeNow, periodMs, onExpired } = this.#options;
+    const { uptimeNow, onExpired } = this.#options;
     this.#timer = undefined;
     const now = uptimeNow();
     const graceMs = this.#options.graceMs?.() ?? 0;
-    const missingNodes = this.#countUntil(now + periodMs());
+    const missingNodes = this.#countMissing(now);
     let earliest = Number.POSITIVE_INFINITY;
-    for (const [nodeId, deadline] of this.#deadlines) {
+    for (const [nodeId, { at: deadline }] of this.#deadlines) {
       if (deadline > now) earliest = Math.min(earliest, deadline);
       else if (deadline + graceMs > now) earliest = Math.min(earliest, now + GRACE_CHECK_MS);
       else {
@@ -79,9 +84,9 @@ export class HeartbeatDeadlines {
     this.#wakeBy(earliest);
   }
 
-  #countUntil(deadline: Instant): number {
+  #countMissing(now: Instant): number {
     let count = 0;
-    for (const other of this.#deadlines.values()) if (other <= deadline) count++;
+    for (const { at, periodMs } of this.#deadlines.values()) if (at <= now + periodMs) count++;
     return count;
   }
 

@@ -47,7 +47,7 @@ export function hasExclusiveTask(view: View, nodeId: NodeId): boolean {
   return [...view.tasksOfNode(nodeId)].some((task) => !isTerminal(task.Status.State) && needsLease(task));
 }
 
-/** Whether the node must neither wait for admission nor be moved to another manager. */
+/** Whether the node must neither wait for admission, nor be moved to another manager, nor get a longer heartbeat period. */
 export function needsSteadySession(view: View, nodeId: NodeId): boolean {
   return view.get('node', nodeId)?.Spec.Role === 'manager' || hasExclusiveTask(view, nodeId);
 }

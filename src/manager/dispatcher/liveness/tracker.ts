@@ -1,5 +1,11 @@
 import type { Instant } from '../../../base/index.ts';
-import { equalCanonical, heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
+import {
+  equalCanonical,
+  heartbeatPeriodMs,
+  type Node,
+  type NodeId,
+  workerHeartbeatPeriodMs,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { withoutImitatedTunnelKeys } from '../../tunnel-keys.ts';
 import type { DispatcherOptions } from '../options.ts';
@@ -63,7 +69,6 @@ export class LivenessTracker {
     this.#options = options;
     this.#deadlines = new HeartbeatDeadlines({
       ...options,
-      periodMs: () => this.#periodMs(),
       graceMs: () => options.load.graceMs,
       onExpired: (nodeId, missingNodes) => this.#onTimeout(nodeId, missingNodes),
     });
@@ -95,8 +100,8 @@ export class LivenessTracker {
 
   renewDeadline({ nodeId, heartbeatPeriodMs }: Pick<Session, 'nodeId' | 'heartbeatPeriodMs'>): void {
     const reconnectMs = (this.#reconnectBy.get(nodeId) ?? 0) - this.#options.uptimeNow();
-    const timeoutMs = TIMEOUT_PERIODS * Math.max(heartbeatPeriodMs, this.#periodMs());
-    this.#deadlines.set(nodeId, Math.max(timeoutMs, reconnectMs));
+    const periodMs = Math.max(heartbeatPeriodMs, this.#configuredPeriodMs());
+    this.#deadlines.set(nodeId, Math.max(TIMEOUT_PERIODS * periodMs, reconnectMs), periodMs);
   }
 
   /** Extends the deadline of a node that is about to replace its session, until the new session opens. */
@@ -118,7 +123,7 @@ export class LivenessTracker {
   /** Returns the delay until the agent's next heartbeat and its extra timeout, and records them in the session. */
   nextHeartbeat(session: Session): { readonly heartbeatPeriodMs: number; readonly extraTimeoutMs?: number } {
     const { extraTimeoutMs } = this.#options.load;
-    const usualMs = this.#periodMs();
+    const usualMs = this.#periodOf(session);
     const periodMs = usualMs + Math.min(MAX_STRETCH_PERIODS * usualMs, Math.floor(STRETCH_SHARE * extraTimeoutMs));
     const hasGrown = periodMs > session.heartbeatPeriodMs;
     session.setHeartbeatPeriod(periodMs, extraTimeoutMs);
@@ -127,12 +132,18 @@ export class LivenessTracker {
   }
 
   /**
-   * Sends the period to all agents now. The leader's grace period has already become shorter, so an agent that kept the old
-   * period could notice the failure of this manager too late. A session keeps its deadline until its next heartbeat.
+   * Sends a new setting now to the agents whose period it shortens. The leader's grace period has already become shorter, so an
+   * agent that kept the old period could notice the failure of this manager too late. A session keeps its deadline until its
+   * next heartbeat, so it must not be sent a longer period here.
+   *
+   * A cluster that shrinks needs no announcement, because the minimum grace period covers the longest automatic period.
    */
   announceShorterPeriod(): void {
-    for (const session of this.#options.sessions.values())
-      session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#jittered(this.#periodMs()) });
+    for (const session of this.#options.sessions.values()) {
+      const periodMs = this.#periodOf(session);
+      if (periodMs < session.heartbeatPeriodMs)
+        session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#jittered(periodMs) });
+    }
   }
 
   #jittered(periodMs: number): number {
@@ -197,7 +208,14 @@ export class LivenessTracker {
     this.#writer.sync(nodeId);
   }
 
-  #periodMs(): number {
+  /** Returns the session's heartbeat period while the managers keep up. */
+  #periodOf({ nodeId, needsLease }: Session): number {
+    const { view, heartbeatMsPerNode } = this.#options;
+    const isManager = view.get('node', nodeId)?.Spec.Role === 'manager';
+    return isManager || needsLease ? this.#configuredPeriodMs() : workerHeartbeatPeriodMs(view, heartbeatMsPerNode);
+  }
+
+  #configuredPeriodMs(): number {
     return heartbeatPeriodMs(this.#options.view.cluster()?.Spec ?? {});
   }
 

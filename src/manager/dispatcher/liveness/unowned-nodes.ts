@@ -1,5 +1,5 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
-import { heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
+import { heartbeatPeriodMs, type Node, type NodeId, workerHeartbeatPeriodMs } from '../../../model/index.ts';
 import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
@@ -10,6 +10,7 @@ import {
   LEADERSHIP_CHANGED,
   lossOf,
   markedDown,
+  needsSteadySession,
   UNKNOWN_HEARTBEAT_FAILURE,
   withoutSession,
 } from './node-states.ts';
@@ -60,7 +61,7 @@ const MANAGER_UNREACHABLE = "the node's manager is unreachable; node is currentl
 export interface UnownedNodesOptions
   extends Pick<
     DispatcherOptions,
-    'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'uptimeNow' | 'log' | 'load'
+    'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'uptimeNow' | 'log' | 'load' | 'heartbeatMsPerNode'
   > {
   /** Returns the managers that are active Raft members from this leader's view, including itself. */
   readonly managers: () => ReadonlySet<string>;
@@ -105,17 +106,16 @@ export class UnownedNodes {
   constructor(options: UnownedNodesOptions) {
     this.#options = options;
     this.#writer = new NodeWriter({ ...options, desiredNode: (node) => this.#desiredNode(node) });
-    const shared = { ...options, periodMs: () => this.#periodMs() };
     this.#reconnectDeadlines = new HeartbeatDeadlines({
-      ...shared,
+      ...options,
       graceMs: () => options.load.graceMs,
       onExpired: (nodeId, missingNodes) => this.#onGraceExpired(nodeId, missingNodes),
     });
     this.#managerNodeDeadlines = new HeartbeatDeadlines({
-      ...shared,
+      ...options,
       graceMs: () => options.load.extraTimeoutMs,
       onExpired: (nodeId, missingNodes) => {
-        if (this.#probing.has(nodeId)) this.#managerNodeDeadlines.set(nodeId, PROBE_WAIT_MS);
+        if (this.#probing.has(nodeId)) this.#managerNodeDeadlines.set(nodeId, PROBE_WAIT_MS, this.#periodOf(nodeId));
         else this.#onExpired(nodeId, missingNodes);
       },
     });
@@ -221,16 +221,19 @@ export class UnownedNodes {
   }
 
   #setDeadline(nodeId: NodeId, isManagerNode: boolean): void {
-    const periodMs = this.#periodMs();
-    if (isManagerNode)
-      this.#managerNodeDeadlines.set(nodeId, Math.max(0, TIMEOUT_PERIODS * periodMs - this.#options.silentMs(nodeId)));
-    else this.#reconnectDeadlines.set(nodeId, Math.max(MIN_GRACE_MS, GRACE_PERIODS * periodMs));
+    const periodMs = this.#periodOf(nodeId);
+    if (isManagerNode) {
+      const remainingMs = Math.max(0, TIMEOUT_PERIODS * periodMs - this.#options.silentMs(nodeId));
+      this.#managerNodeDeadlines.set(nodeId, remainingMs, periodMs);
+    } else this.#reconnectDeadlines.set(nodeId, Math.max(MIN_GRACE_MS, GRACE_PERIODS * periodMs), periodMs);
     if (this.#reconnectDeadlines.size === MASS_RECONNECT_NODES)
       this.#massReconnectUntil = this.#options.uptimeNow() + MAX_MASS_RECONNECT_MS;
   }
 
-  #periodMs(): number {
-    return heartbeatPeriodMs(this.#options.view.cluster()?.Spec ?? {});
+  #periodOf(nodeId: NodeId): number {
+    const { view, heartbeatMsPerNode } = this.#options;
+    if (needsSteadySession(view, nodeId)) return heartbeatPeriodMs(view.cluster()?.Spec ?? {});
+    return workerHeartbeatPeriodMs(view, heartbeatMsPerNode);
   }
 
   #isTracked(nodeId: NodeId): boolean {
@@ -249,8 +252,9 @@ export class UnownedNodes {
   #onGraceExpired(nodeId: NodeId, missingNodes: number): void {
     const until = Math.min(this.#massReconnectUntil, this.#lastReconnectAt + MIN_GRACE_MS);
     const remainingMs = until - this.#options.uptimeNow();
-    if (remainingMs > 0) this.#reconnectDeadlines.set(nodeId, remainingMs);
-    else if (this.#awaitsWriterProbe(nodeId)) this.#reconnectDeadlines.set(nodeId, PROBE_WAIT_MS);
+    const postpone = (delayMs: number) => this.#reconnectDeadlines.set(nodeId, delayMs, this.#periodOf(nodeId));
+    if (remainingMs > 0) postpone(remainingMs);
+    else if (this.#awaitsWriterProbe(nodeId)) postpone(PROBE_WAIT_MS);
     else this.#onExpired(nodeId, missingNodes);
   }
 

@@ -1,0 +1,87 @@
+import { expect, test } from 'vitest';
+import { description, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
+import { cluster, clusterObject, type NodeInput, put, write } from '../../../../test/support/store/fixtures.ts';
+import { featureLevels, LEVEL_0_5, LEVEL_0_6, workerHeartbeatPeriodMs } from '../../../model/index.ts';
+import type { Store } from '../../../store/index.ts';
+
+const repeat = (length: number, input: NodeInput = {}) => Array.from({ length }, () => input);
+
+function configure(store: Store, periodMs: number, FeatureLevel: number = LEVEL_0_6): void {
+  const object = clusterObject({ Dispatcher: { HeartbeatPeriod: periodMs * 1_000_000 } });
+  write(store, [put('cluster', { ...object, Internal: { ...object.Internal, FeatureLevel } })]);
+}
+
+/** Starts a dispatcher in a cluster whose workers have a period of 3 s. Its first node is a manager. */
+function setUpLarge() {
+  const world = setUp({ nodes: [{ role: 'manager' }, ...repeat(2)] }, 1_000);
+  configure(world.store, 1_000);
+  const current = { ...description, Internal: { Ruche: { Version: '0.6.0', ...featureLevels } } };
+  return { ...world, join: (nodeId: string, to = world.dispatcher) => world.join(nodeId, to, current) };
+}
+
+test.each([
+  { live: 1_000, down: 0, settingMs: 1_000, periodMs: 1_000 },
+  { live: 2_345, down: 0, settingMs: 1_000, periodMs: 2_300 },
+  { live: 2_345, down: 0, settingMs: 0, periodMs: 2_300 },
+  { live: 6_000, down: 0, settingMs: 1_000, periodMs: 5_000 },
+  { live: 10, down: 2_000, settingMs: 1_000, periodMs: 1_000 },
+  { live: 2_345, down: 0, settingMs: 999, periodMs: 999 },
+  { live: 2_345, down: 0, settingMs: 20_000, periodMs: 20_000 },
+  { live: 2_345, down: 0, settingMs: 1_000, level: LEVEL_0_5, periodMs: 1_000 },
+])('the setting $settingMs gives $live live and $down down nodes a period of $periodMs ms', (input) => {
+  const store = cluster({ nodes: [...repeat(input.live), ...repeat(input.down, { state: 'down' })] });
+  configure(store, input.settingMs, input.level);
+  expect(workerHeartbeatPeriodMs(store)).toBe(input.periodMs);
+});
+
+test('detects the failure of a manager or a node with a lease in 3 s, and that of a worker in three of its periods', async () => {
+  const { store, clock, join } = setUpLarge();
+  const ids = ['node1', 'node2', 'node3'];
+  for (const id of ids) {
+    const agent = await join(id);
+    const heartbeat = {
+      kind: 'heartbeat',
+      sessionId: agent.joinedSessionId,
+      ...(id === 'node2' && { sentAt: 0 }),
+    } as const;
+    // The first heartbeat still has the deadline of the period that the session began with.
+    agent.send(heartbeat);
+    agent.send(heartbeat);
+  }
+  const statesAfter = async (delayMs: number) => {
+    await settle();
+    clock.advance(delayMs);
+    await settle();
+    return ids.map((id) => node(store, id).Status.State);
+  };
+  expect(await statesAfter(3_000)).toEqual(['down', 'down', 'ready']);
+  expect(await statesAfter(5_999)).toEqual(['down', 'down', 'ready']);
+  expect(await statesAfter(1)).toEqual(['down', 'down', 'down']);
+});
+
+test('does not announce a shorter setting that lengthens the period beyond the deadline of a session', async () => {
+  const { store, join } = setUpLarge();
+  configure(store, 1_200);
+  const [manager, worker] = [await join('node1'), await join('node2')];
+  configure(store, 1_000);
+  await settle();
+  expect(manager.take()).toContain('heartbeatAck');
+  expect(worker.take()).not.toContain('heartbeatAck');
+});
+
+test('gives a worker that has lost its manager six of its own periods to find another', async () => {
+  const { store, clock, join, startDispatcher, reachable } = setUpLarge();
+  const other = startDispatcher('other');
+  await join('node2', other);
+  other.stop('the manager has failed');
+  reachable.delete('other');
+  const stateAfter = async (delayMs: number) => {
+    clock.advance(delayMs);
+    await settle();
+    return node(store, 'node2').Status.State;
+  };
+  expect(await stateAfter(1_000)).toBe('unknown');
+  expect(await stateAfter(17_000)).toBe('unknown');
+  expect(await stateAfter(1_000)).toBe('down');
+});
