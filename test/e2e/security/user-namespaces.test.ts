@@ -145,6 +145,10 @@ test('a user other than root can open /dev/stdout, listen on port 80 and pass a 
   await docker('service rm web');
 });
 
+test('the log of a silent task has no message of runc', async () => {
+  expect(await fixture.daemon.docker(['logs', app])).toMatchObject({ stdout: '', stderr: '' });
+});
+
 test(
   'nginx drops its privileges and logs through a link',
   skipUnless(existsSync(NGINX), `requires ${NGINX}`),
