@@ -1,3 +1,4 @@
+import type { Stats } from 'node:fs';
 import { lstat, readdir, readlink, stat } from 'node:fs/promises';
 import { imageError } from '../errors.ts';
 import { BARE_HEADER } from '../tar/header.ts';
@@ -5,7 +6,7 @@ import { directory, type LayerFile, nameBytes, toTarName } from './layer.ts';
 
 /**
  * Lists the contents of a folder as layer files. The files are owned by root and world-readable, because the image may
- * run as a different user than the one who created them.
+ * run as a different user than the one who created them. Directories also keep the rest of their mode.
  *
  * @param destination The directory in the image that receives the folder's contents.
  */
@@ -20,7 +21,14 @@ export async function folderFiles(folder: string, destination: string): Promise<
     .map((part) => `${part}/`)
     .join('');
   const files = await listDirectory(toTarName(folder), toTarName(root));
-  return root === '' ? files : [directory(toTarName(root)), ...files];
+  return root === '' ? files : [hostDirectory(toTarName(root), stats), ...files];
+}
+
+/** Keeps the mode of a directory, such as the 1777 of `tmp`, and lets all users list it. */
+function hostDirectory(name: string, { mode }: Stats): LayerFile {
+  // Windows has no modes, and reports every directory as writable by all users.
+  if (process.platform === 'win32') return directory(name);
+  return directory(name, (mode & 0o7777) | 0o755);
 }
 
 /** `name` must be empty or end in a slash. `path` must not end in a slash. */
@@ -31,7 +39,7 @@ async function listDirectory(path: string, name: string): Promise<LayerFile[]> {
 
 async function listEntry(path: string, name: string): Promise<LayerFile[]> {
   const stats = await lstat(nameBytes(path));
-  if (stats.isDirectory()) return [directory(`${name}/`), ...(await listDirectory(path, `${name}/`))];
+  if (stats.isDirectory()) return [hostDirectory(`${name}/`, stats), ...(await listDirectory(path, `${name}/`))];
   if (stats.isSymbolicLink()) {
     const linkName = await readlink(nameBytes(path), 'latin1');
     return [{ header: { ...BARE_HEADER, name, kind: 'symlink', mode: 0o777, linkName } }];

@@ -16,6 +16,8 @@ beforeEach(async () => {
   await mkdir(join(folder, 'pages'), { recursive: true });
   await writeFile(join(folder, 'serve'), 'x', { mode: 0o700 });
   await writeFile(join(folder, 'pages/index.html'), 'hello', { mode: 0o600 });
+  // Directories keep their modes, which would otherwise depend on the umask.
+  await chmod(join(folder, 'pages'), 0o700);
   await symlink('pages/index.html', join(folder, 'start'));
 });
 afterEach(() => rm(directory, { recursive: true }));
@@ -49,6 +51,24 @@ describe('packing a folder', () => {
   test('puts the files at the destination and creates its parent directories', async () => {
     const [, layer] = (await pack({ folder: join(folder, 'pages'), destination: '/srv/www/' })).layers;
     expect(await listing(layer)).toEqual(['srv/ 755', 'srv/www/ 755', 'srv/www/index.html 644  hello']);
+  });
+
+  test.each([
+    ['1777', '1777'],
+    ['2775', '2775'],
+    ['777', '777'],
+    ['2700', '2755'],
+  ])('packs a directory of mode %s as %s', async (mode, packed) => {
+    await chmod(join(folder, 'pages'), Number.parseInt(mode, 8));
+    expect(await listing((await pack()).layers[1])).toContain(`pages/ ${packed}`);
+    const { layers } = await pack({ folder: join(folder, 'pages'), destination: '/srv' });
+    expect(await listing(layers[1])).toContain(`srv/ ${packed}`);
+  });
+
+  test.each(['/', '/tmp', '/tmp/site'])('leaves /tmp writable if a folder with tmp goes to %s', async (destination) => {
+    await mkdir(join(folder, 'tmp'), { mode: 0o755 });
+    const entries = await listing((await pack({ destination })).layers[1]);
+    expect(entries.filter((entry) => entry.startsWith('tmp/ '))).toEqual(['tmp/ 1777']);
   });
 
   test('produces the same image for the same files', async () => {

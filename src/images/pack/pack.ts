@@ -44,7 +44,7 @@ export async function packImages(from: PackedFiles, images: readonly PackedImage
   const programs = await Promise.all(from.programs.map((program) => programFiles(program, from.searchPath)));
   const baseLayerFiles = [...BASE_FILES, ...programs.flat()];
   const folder = await folderFiles(from.folder, from.destination);
-  const layers = [await packLayer(baseLayerFiles), await packLayer(folder)];
+  const layers = [await packLayer(baseLayerFiles), await packLayer(withTmpMode(folder))];
   const created = latestModificationTime([...baseLayerFiles, ...folder]);
   const content = {
     ...hostPlatform(),
@@ -63,12 +63,25 @@ export async function packImages(from: PackedFiles, images: readonly PackedImage
   }));
 }
 
+/** The directory for temporary files, in which every user can write. */
+const TMP = directory('tmp/', 0o1777);
+
+/**
+ * Gives `/tmp` its usual mode if the folder's layer contains it, because that layer overrides the first one. The folder
+ * may be copied to `/tmp/x`, or have a `tmp` from a Git checkout, which records no modes of directories.
+ */
+function withTmpMode(files: readonly LayerFile[]): readonly LayerFile[] {
+  const { name } = TMP.header;
+  if (!files.some(({ header }) => header.name.startsWith(name))) return files;
+  return [TMP, ...files.filter(({ header }) => header.name !== name)];
+}
+
 /** Files that programs expect: users and groups, a lookup order with /etc/hosts before DNS, and /tmp. */
 const BASE_FILES: readonly LayerFile[] = [
   textFile('etc/passwd', 'root:x:0:0:root:/:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n'),
   textFile('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
   textFile('etc/nsswitch.conf', 'hosts: files dns\n'),
-  directory('tmp/', 0o1777),
+  TMP,
 ];
 
 function textFile(name: string, text: string): LayerFile {
