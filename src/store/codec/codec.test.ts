@@ -31,6 +31,19 @@ test('an entry round-trips exactly, including bigints, large numbers and labels 
   expect(decodeEntry(encodeEntry({ ...entry, transactions: [] })).transactions).toEqual([]);
 });
 
+// Version 0.5 wrote a lone surrogate in a short string as three invalid bytes, and later versions write U+FFFD. Managers
+// only apply decoded entries, so their states and digests agree as long as no decoded string contains a lone surrogate.
+test('a lone surrogate does not survive in an entry, whichever version has encoded it', () => {
+  const current = Buffer.from(encodeEntry(entryOf({ kind: 'remove', table: 'task', id: 'a\ud800' })));
+  const older = Buffer.from(current);
+  older.set([0xed, 0xa0, 0x80], current.indexOf('\ufffd'));
+  for (const bytes of [current, older]) {
+    const entry = decodeEntry(bytes);
+    expect(entry.transactions[0]?.changes).toMatchObject([{ id: expect.stringMatching(/^a\ufffd+$/) }]);
+    expect(decodeEntry(encodeEntry(entry))).toEqual(entry);
+  }
+});
+
 test('encodes each transaction independently of earlier ones', () => {
   const first = encodeEntry(entryOf(put('node', nodeObject())));
   expect(encodeEntry(entryOf(put('node', nodeObject())))).toEqual(first);
