@@ -68,7 +68,7 @@ export const apiError = defineErrors({
   'what-if-label-unused': {
     kind: 'invalid',
     message: ({ label }: { label: string }) =>
-      `no node has the label ${JSON.stringify(label)}; to see the labels of a node, run: docker node inspect --pretty NODE`,
+      `no node has the label ${JSON.stringify(label)}; to see the labels of the nodes, run: ruche node ls --json`,
   },
   'what-if-scaled-twice': {
     kind: 'invalid',

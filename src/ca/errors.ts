@@ -32,7 +32,7 @@ export const caError = defineErrors({
   'backup-managers-live': {
     kind: 'conflict',
     message: ({ addresses }: { addresses: string }) =>
-      `other managers of this swarm are still running (${addresses}), and restoring would replace their state with this backup. To replace one manager, run "docker swarm join" on this host. If the swarm does not work, run "ruche status" on one of them for advice. To restore anyway, add --force`,
+      `other managers of this swarm are still running (${addresses}), and restoring would replace their state with this backup. To replace one manager, run "ruche join" on this host. If the swarm does not work, run "ruche status" on one of them for advice. To restore anyway, add --force`,
   },
   'backup-without-key': {
     kind: 'invalid',

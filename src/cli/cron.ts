@@ -116,7 +116,7 @@ async function printLogs(daemon: DaemonAddress, { TaskIDs, UnlistedTasks }: RunI
     }
   }
   if (UnlistedTasks !== undefined)
-    report(`The logs of ${UnlistedTasks} earlier tasks of this run are left out. To see all, use: docker service logs`);
+    report(`The logs of ${UnlistedTasks} earlier tasks of this run are left out. To see all, use: ruche logs`);
   return isComplete;
 }
 

@@ -427,7 +427,14 @@ function unreachable(daemon: DaemonAddress, cause: unknown): RucheError {
 
 /** Returns the `daemon-rejected` error for an error response. It has the daemon's message, and `params.status`. */
 export function responseError({ status, message }: { readonly status: number; readonly message: string }): RucheError {
-  return clientError('daemon-rejected', { status, text: message });
+  return clientError('daemon-rejected', { status, text: withRucheAdvice(message) });
+}
+
+/** The daemon repeats these sentences of Docker word for word. A user of this client may not have the docker CLI. */
+function withRucheAdvice(message: string): string {
+  return message
+    .replace('Use "docker swarm init" or "docker swarm join" to connect', 'Use "ruche init" or "ruche join" to connect')
+    .replace('Use "docker swarm leave" to leave this swarm', 'Use "ruche leave" to leave this swarm');
 }
 
 function rejectionOf({ statusCode = 0 }: IncomingMessage, body: string): RucheError {

@@ -15,7 +15,7 @@ const clusterRestoreRequestSchema = Type.Object(
     S3,
     Sftp,
     Rest,
-    AdvertiseAddr: text('the address of this node, as for "docker swarm init"'),
+    AdvertiseAddr: text('the address of this node, as for "ruche init"'),
     Cluster: Type.Optional(text('the ID of the cluster, or a prefix of it')),
     Before: Type.Optional(text('a time in RFC 3339 format, from which on snapshots are ignored')),
     IsRehearsal: flag('true for a copy that cannot affect the original'),

@@ -16,7 +16,7 @@ export const controlError = defineErrors({
     kind: 'invalid',
     rpc: 'FailedPrecondition',
     message: ({ unavailable }: { unavailable: string }) =>
-      `can't remove member from the raft: this would result in a loss of quorum. These managers are not available: ${unavailable}. Wait until "docker node ls" shows them as reachable, or demote them first`,
+      `can't remove member from the raft: this would result in a loss of quorum. These managers are not available: ${unavailable}. Wait until "ruche node ls" no longer shows them as unreachable, or demote them first`,
   },
   'node-promote-version': {
     kind: 'invalid',

@@ -5,7 +5,7 @@ export const managerError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId }: { nodeId: string }) =>
-      `node ${nodeId} already has a session with another manager. If the host just restarted, this resolves itself; if it is a clone of another node, run "docker swarm leave --force" on it and join it again`,
+      `node ${nodeId} already has a session with another manager. If the host just restarted, this resolves itself; if it is a clone of another node, run "ruche leave --force" on it and join it again`,
   },
   'join-token-invalid': {
     kind: 'invalid',
@@ -52,7 +52,7 @@ export const managerError = defineErrors({
   'cluster-state-empty': {
     kind: 'internal',
     message: () =>
-      'the state directory contains no swarm because the daemon exited during initialization. Run "docker swarm init" again',
+      'the state directory contains no swarm because the daemon exited during initialization. Run "ruche init" again',
   },
   'node-logs-unavailable': {
     kind: 'unavailable',

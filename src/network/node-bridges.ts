@@ -52,7 +52,7 @@ export class NodeBridges {
     const tasks = displacedTasks(this.#leases, { leases, errors });
     if (tasks.length > 0)
       this.#options.log.warn(
-        { tasks, advice: 'docker service update --force' },
+        { tasks, advice: 'ruche restart' },
         "bridge subnet conflicts with a swarm network; the bridge's tasks lost their addresses",
       );
     this.#leases = leases;

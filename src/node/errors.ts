@@ -53,7 +53,7 @@ export const nodeError = defineErrors({
   'join-waiting': {
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) =>
-      `this node is waiting to join the swarm, because ${reason}. It keeps trying in the background. Run "docker info" to see its status, or "docker swarm leave" to cancel`,
+      `this node is waiting to join the swarm, because ${reason}. It keeps trying in the background. Run "docker info" to see its status, or "ruche leave" to cancel`,
   },
   'join-encryption-failed': {
     kind: 'conflict',
@@ -125,7 +125,7 @@ export const nodeError = defineErrors({
   'certificate-replaced': {
     kind: 'conflict',
     message: ({ role }: { role: string }) =>
-      `the swarm has replaced this node's certificate with a newer one, probably because the node was restored from an old snapshot or cloned. Run ${role === 'manager' ? '"docker swarm leave --force" and then ' : ''}"docker swarm join" with a current token to join as a new node`,
+      `the swarm has replaced this node's certificate with a newer one, probably because the node was restored from an old snapshot or cloned. Run ${role === 'manager' ? '"ruche leave --force" and then ' : ''}"ruche join" with a current token to join as a new node`,
   },
   'address-in-use': { kind: 'conflict', message: () => 'Address already in use' },
   'network-not-received': {
@@ -153,18 +153,18 @@ export const nodeError = defineErrors({
     kind: 'conflict',
     message: ({ file, version, supported }: { file: string; version: number; supported: number }) =>
       `${file} has format version ${version}, but this version of Ruche requires ${supported}. Nothing was changed. ` +
-      'Run the version of Ruche that wrote it, or run "docker swarm leave --force" and then create or join a swarm again',
+      'Run the version of Ruche that wrote it, or run "ruche leave --force" and then create or join a swarm again',
   },
   'engine-changed': {
     kind: 'conflict',
     message: ({ previous, engine }: { previous: string; engine: string }) =>
       `this node's swarm containers run on the ${previous} engine and are not visible to the ${engine} engine: start with --engine ${previous} ` +
-      `("engine": "${previous}" in the configuration). To switch engines, first run "docker swarm leave --force" with the previous engine`,
+      `("engine": "${previous}" in the configuration). To switch engines, first run "ruche leave --force" with the previous engine`,
   },
   'node-removed': {
     kind: 'unavailable',
     message: () =>
-      'this node was removed from the swarm and its tasks were stopped. Run "docker swarm leave" on it before joining again',
+      'this node was removed from the swarm and its tasks were stopped. Run "ruche leave" on it before joining again',
   },
   'swarm-disk-full': {
     kind: 'unavailable',

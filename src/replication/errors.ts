@@ -26,7 +26,7 @@ export const replicationError = defineErrors({
     message: ({ index, term, reason }: { index: number; term: number; reason: string }) =>
       `failed to apply Raft log entry ${index} (term ${term}): ${reason}. Nothing was changed, and containers keep running. ` +
       'Start the version of Ruche that wrote the entry or a newer one, or restore the state directory from a backup. ' +
-      'To abandon this swarm, run "docker swarm leave --force"',
+      'To abandon this swarm, run "ruche leave --force"',
   },
   'request-canceled': {
     kind: 'unavailable',

@@ -59,7 +59,7 @@ export const rpcError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId, address, other }: { nodeId: string; address: string; other: string }) =>
-      `two hosts use the identity of node ${nodeId}, at ${other} and ${address}: one of them is a clone. Run "docker swarm leave --force" on the clone and join it again`,
+      `two hosts use the identity of node ${nodeId}, at ${other} and ${address}: one of them is a clone. Run "ruche leave --force" on the clone and join it again`,
   },
   'peer-removed': {
     kind: 'forbidden',

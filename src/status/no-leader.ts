@@ -24,7 +24,7 @@ export function describeNoLeader(probes: readonly ManagerProbe[]): string {
   const reachesQuorum = managers - unreachable.length > managers / 2;
   const advice = reachesQuorum
     ? 'A majority of the managers is online, so they can elect a leader. If this error persists, check their disks, their logs and the network between them.'
-    : 'Start them or restore the network. If they still run, the swarm may be working without this node. Only if they are permanently lost, run "docker swarm init --force-new-cluster" on this node.';
+    : 'Start them or restore the network. If they still run, the swarm may be working without this node. Only if they are permanently lost, run "ruche init --force-new-cluster" on this node.';
   return [NO_LEADER_MESSAGE, ...missing, advice].join(' ');
 }
 

@@ -25,7 +25,7 @@ const REPORTED_GAPS = [
   {
     field: 'ServicesAwaitingUserNamespace',
     cause: 'the node did not support them when the tasks started',
-    advice: 'to replace the tasks, run "docker service update --force SERVICE"',
+    advice: 'to replace the tasks, run "ruche restart SERVICE"',
   },
 ] as const;
 

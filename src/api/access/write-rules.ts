@@ -60,7 +60,7 @@ export function check(
   if (grant === undefined)
     throw denied(
       stack === undefined
-        ? `${what} belongs to no stack; use docker stack deploy, or set the label ${STACK_LABEL} to one of your stacks`
+        ? `${what} belongs to no stack; use ruche deploy, or set the label ${STACK_LABEL} to one of your stacks`
         : `you are not an operator of stack ${stack}`,
     );
   const missing = new Set<string>();

@@ -43,7 +43,7 @@ export async function removeStack(
   writeOutput(`The stack ${name} is removed.\n`);
   if (volumes) await printTrashAdvice(daemon, name);
   for (const { Name } of await fetchApi<Array<{ Name: string }>>(daemon, `/networks?filters=${stackFilter(name)}`))
-    writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: docker network rm ${Name}`)}\n`);
+    writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: ruche network rm ${Name}`)}\n`);
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
   for (const { Name, Hostname } of rest.ok ? rest.body.Volumes : [])
     writeOutput(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);

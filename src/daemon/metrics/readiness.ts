@@ -29,7 +29,7 @@ export function healthProblem(diskBusyMs: number): Problem {
 export function readinessProblem(membership: SwarmMembership, member: ReadinessInput | undefined): Problem {
   switch (membership.kind) {
     case 'inactive':
-      return 'this node is not part of a swarm; run "docker swarm init" or "docker swarm join"';
+      return 'this node is not part of a swarm; run "ruche init" or "ruche join"';
     case 'locked':
       return 'the swarm is locked; run "docker swarm unlock" on this node';
     case 'error':

@@ -52,6 +52,6 @@ test.each([
 test('rejects an earlier format version with advice, but still finds its node ID', async () => {
   const path = join(directory, 'member.json');
   await writeFile(path, JSON.stringify({ version: 1, ...member }));
-  await expect(readMember(path)).rejects.toThrow(/format version 1.*requires 2.*docker swarm leave --force/);
+  await expect(readMember(path)).rejects.toThrow(/format version 1.*requires 2.*ruche leave --force/);
   expect(await readNodeId(path)).toBe(member.nodeId);
 });

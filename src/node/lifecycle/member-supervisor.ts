@@ -222,7 +222,7 @@ export class MemberSupervisor {
       await this.#directory.remove(this.#context.clock.now());
       this.#state = { kind: 'inactive' };
     } catch (error) {
-      const reason = `failed to leave the swarm: ${messageOf(error)}. Run "docker swarm leave --force" again`;
+      const reason = `failed to leave the swarm: ${messageOf(error)}. Run "ruche leave --force" again`;
       this.#state = { kind: 'error', error: reason };
       this.#context.log.error({ reason }, 'failed to leave the swarm');
       throw error;

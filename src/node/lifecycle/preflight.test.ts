@@ -36,7 +36,7 @@ test('requires the original engine on a member and on a node that is leaving', a
   await writeMember(directory.memberFile, { ...member, engine: 'docker' });
   const expectedError = {
     code: 'engine-changed',
-    message: expect.stringMatching(/--engine docker.*docker swarm leave --force/),
+    message: expect.stringMatching(/--engine docker.*ruche leave --force/),
   };
   await requireSameEngine({ stateDirectory, engine: 'docker' });
   await expect(requireSameEngine({ stateDirectory, engine: 'embedded' })).rejects.toMatchObject(expectedError);

@@ -242,7 +242,7 @@ test('rejects the state of an earlier format without changing it, and leave stil
   await requireSameEngine({ stateDirectory, engine: 'embedded' });
   await requireSupportedLevel(stateDirectory, '0.1.0');
   const second = await open();
-  const error = expect.stringMatching(/format version 1.*docker swarm leave --force/);
+  const error = expect.stringMatching(/format version 1.*ruche leave --force/);
   expect(second.membership()).toMatchObject({ kind: 'error', error });
   await expect(second.init(init, signal)).rejects.toMatchObject({ code: 'already-in-swarm' });
   expect(await readState()).toEqual(before);

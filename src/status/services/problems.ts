@@ -157,9 +157,15 @@ function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding 
   const task = newestOf(slot);
   const cause = task && causeOf(view, task, now);
   if (task === undefined || cause === undefined || (cause.Reason === 'stopped' && task.Slot === 0)) return undefined;
-  const isScheduled = view.get('service', task.ServiceID)?.Internal.Cron !== undefined;
-  const hint = `The restart policy allows no further attempt. To retry, run "${isScheduled ? 'ruche cron run' : 'docker service update --force'}".`;
+  const command = retryCommand(view.get('service', task.ServiceID));
+  const hint = `The restart policy allows no further attempt. To retry, run "${command}".`;
   return { task, cause: withHint(cause, hint), isCurrent: true };
+}
+
+function retryCommand(service: Service | undefined): string {
+  if (service?.Internal.Cron !== undefined) return 'ruche cron run';
+  // `ruche restart` refuses jobs.
+  return service !== undefined && isJob(service.Spec) ? 'docker service update --force' : 'ruche restart';
 }
 
 function withHint(cause: Cause, hint: string): Cause {

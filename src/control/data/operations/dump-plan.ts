@@ -71,9 +71,7 @@ export function findLoader(
   if (Command === undefined)
     throw impossible(`${name} has no command that loads a dump; set the service label ${LABEL}, ${ALTERNATIVE}`);
   if (![...view.tasksOfSlot(service.ID, Slot)].some(isLive))
-    throw impossible(
-      `${name} has no task to load the dump; scale it up, or run: docker service update --force ${name}`,
-    );
+    throw impossible(`${name} has no task to load the dump; scale it up, or run: ruche restart ${name}`);
   const phase = view.get('stack', stackId(Stack ?? ''))?.Deployment.Phase ?? 'ended';
   if (phase !== 'ended')
     throw impossible(`the stack ${Stack} is being deployed; wait for that, or run: ruche stack cancel ${Stack}`);

@@ -1,0 +1,40 @@
+// Checks that messages name a `ruche` command where one does the job, because users may not have the docker CLI.
+import { globSync, readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { apiError } from '../../src/api/errors.ts';
+import { responseError } from '../../src/client/index.ts';
+
+const REPLACED_COMMANDS =
+  /docker (swarm (init|join|leave)|node (ls|update|promote|demote)|service (logs|ls|ps|scale)|stack (ls|ps|rm)|network (ls|rm)|(secret|config) (create|ls|rm))\b/;
+
+/** The files that have a reason to name such a command. */
+const EXCEPTIONS = [
+  // It has Docker's own messages, which the client rewords.
+  'src/api/errors.ts',
+  // The advice is for nodes that are too old for `ruche logs`.
+  'src/api/v1/logs/node-client.ts',
+  'src/client/api-client.ts',
+  // It answers an update through Docker's API.
+  'src/control/services/autoscale/requests.ts',
+  // These commands go to a Docker Engine.
+  'src/engine/errors.ts',
+  'src/provision/join.ts',
+];
+
+function namesReplacedCommand(file: string): boolean {
+  const lines = readFileSync(file, 'utf8').split('\n');
+  return lines.some((line) => !/^\s*(\/\/|\/?\*)/.test(line) && REPLACED_COMMANDS.test(line));
+}
+
+test('messages do not name a docker command that a ruche command replaces', () => {
+  const files = globSync('src/**/*.ts').filter((file) => !file.endsWith('.test.ts'));
+  expect(files.filter(namesReplacedCommand).sort()).toEqual(EXCEPTIONS);
+});
+
+test.each([
+  ['not-a-manager', 'Use "ruche init" or "ruche join"'],
+  ['already-in-swarm', 'Use "ruche leave"'],
+] as const)("the client rewords Docker's advice for %s", (code, advice) => {
+  const { message } = apiError(code);
+  expect(responseError({ status: 503, message }).message).toContain(advice);
+});
