@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs or upgrades the ruche command for the current user, on Linux or macOS. It needs curl or wget, tar and ssh-keygen.
+# Installs or upgrades the ruche command for the current user, on Linux or a Mac with Apple silicon. It needs curl or wget, tar and ssh-keygen.
 #
 #   RUCHE_RELEASE_URL  A mirror of the download site. The command gets the packages for servers from there too.
 #   RUCHE_BIN_DIR      The directory for the command. The default is one on your PATH, usually ~/.local/bin.
@@ -41,6 +41,11 @@ detect_platform() {
   esac
   # Under Rosetta, uname reports an Intel CPU.
   if [ "$system" = macos ] && [ "$(sysctl -n hw.optional.arm64 2>/dev/null)" = 1 ]; then architecture=arm64; fi
+  if [ "$system" = macos ] && [ "$architecture" = amd64 ]; then
+    fail "this installer does not support Intel Macs, because it has no Node.js with current security fixes for them.
+Install a current Node.js (24 or newer), and then the npm package of the client:
+  npm install --global $url/$version/ruche-client-$version.tgz"
+  fi
 }
 
 check_requirements() {
@@ -144,8 +149,8 @@ main() {
   [ $# -eq 0 ] || fail 'this script takes no arguments; it reads RUCHE_RELEASE_URL and RUCHE_BIN_DIR'
   url=${RUCHE_RELEASE_URL:-$default_url}
   url=${url%/}
-  detect_platform
   check_requirements
+  detect_platform
   bin=${RUCHE_BIN_DIR:-$(choose_bin_directory)}
   { mkdir -p "$bin" && [ -w "$bin" ]; } || fail "cannot write to $bin; name another directory with RUCHE_BIN_DIR"
   bin=$(cd "$bin" >/dev/null && pwd)

@@ -12,8 +12,11 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { SIGNATURE_NAMESPACE } from '../src/provision/signature.ts';
 import { skipUnless } from '../test/support/skip.ts';
 import { template } from './package/archives.ts';
+import { CLIENT_ARCHITECTURES } from './package/components.ts';
 
-const PLATFORMS = ['linux_amd64', 'linux_arm64', 'macos_amd64', 'macos_arm64'];
+const PLATFORMS = Object.entries(CLIENT_ARCHITECTURES).flatMap(([system, architectures]) =>
+  architectures.map((architecture) => `${system}_${architecture}`),
+);
 const NATIVE = process.arch === 'x64' ? 'linux_amd64' : 'linux_arm64';
 const COMMON = 'cat chmod grep gzip mkdir mktemp mv rm sed tar'.split(' ');
 const LINUX = [...COMMON, 'curl', 'sha256sum', 'ssh-keygen'];
@@ -104,13 +107,22 @@ describe('the installer of the client', skipUnless(missing.length === 0, `${miss
     // BusyBox prefers its own uname to the one on the PATH.
     [NATIVE, 'BusyBox', { shell: ['busybox', 'sh'], programs: [...COMMON, 'wget', 'sha256sum', 'ssh-keygen'] }],
     ['macos_arm64', 'the programs of macOS', { ...macos, uname: ['Darwin', 'arm64'] }],
-    ['macos_amd64', 'the programs of macOS', { ...macos, uname: ['Darwin', 'x86_64'] }],
     ['macos_arm64', 'Rosetta', { ...macos, uname: ['Darwin', 'x86_64'], scripts: { sysctl: 'echo 1' } }],
   ])('installs %s with %s', async (platform, _name, workstation) => {
     const { publish, install, ruche, url } = await setUp(workstation);
     publish('1.0.0');
     expect(await install('1.0.0')).toEqual({ ok: true, output: expect.not.stringContaining('export PATH') });
     expect(await ruche()).toBe(`1.0.0 ${platform} a b\n${url}\n`);
+  });
+
+  test.each(['exit 1', 'echo 0'])('names the npm package on an Intel Mac, where sysctl does "%s"', async (sysctl) => {
+    const { publish, install, url, bin } = await setUp({ ...macos, uname: ['Darwin', 'x86_64'], scripts: { sysctl } });
+    publish('1.0.0');
+    const { ok, output } = await install('1.0.0');
+    expect(ok).toBe(false);
+    expect(output).toContain('does not support Intel Macs');
+    expect(output).toContain(`npm install --global ${url}/1.0.0/ruche-client-1.0.0.tgz`);
+    expect(fs.existsSync(bin)).toBe(false);
   });
 
   test('replaces the earlier version, and remembers a mirror', async () => {

@@ -11,6 +11,7 @@ import { buildDeb, buildTarball } from './package/archives.ts';
 import { buildClientArchive, buildNpmClient, bundleClient } from './package/client.ts';
 import {
   type Architecture,
+  CLIENT_ARCHITECTURES,
   fetchRuntime,
   formatLicenses,
   formatSbom,
@@ -84,6 +85,10 @@ async function buildClients(work: string): Promise<void> {
   const client = await bundleClient(version, [setVersion], join(work, 'ruche-client.mjs'));
   for (const system of systems.filter((name) => format.includes(`client-${name}`))) {
     for (const architecture of arch) {
+      if (!CLIENT_ARCHITECTURES[system].includes(architecture)) {
+        process.stderr.write(`Skipping the client for ${system} on ${architecture}, which needs the npm package\n`);
+        continue;
+      }
       process.stderr.write(`Building the client for ${system} on ${architecture}\n`);
       const name = `ruche-client_${version}_${system}_${architecture}`;
       const runtime = await fetchRuntime(system, architecture, work);
