@@ -14,10 +14,10 @@ export function taskCapacityWarnings(view: View): ClusterStatus['Warnings'] {
   const tasks = view.count('task');
   if (capacity === undefined || tasks < capacity.tasks * TASKS_WARNING_SHARE) return [];
   const { manager } = capacity;
-  const memory = formatBytes(Number(manager.Description?.Resources?.MemoryBytes));
+  const memory = formatBytes(capacity.memoryBytes);
   const usage = `the cluster stores ${tasks} tasks, including those that have stopped`;
   const limit = `manager ${nameOf('node', manager)} has ${memory} of memory, which is enough for ${capacity.tasks}`;
-  const effect = 'Above that, stopped tasks and their logs are deleted early';
+  const effect = 'Above that, most stopped tasks and their logs are deleted early';
   return [{ Message: `${usage}, and ${limit}. ${effect}: give the managers more memory to keep them` }];
 }
 

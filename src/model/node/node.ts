@@ -51,6 +51,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
      */
     readonly ManagerAddr?: string;
     readonly Ruche?: RucheVersion;
+    /** All memory of the machine, which sizes the daemon's heap. `Resources` has only the part that tasks can reserve. */
+    readonly MachineMemoryBytes?: number;
     readonly DataPath?: DataPath;
     /**
      * The node's tunnel keys, with the preferred key first. Absent if the host has no WireGuard support, in which case

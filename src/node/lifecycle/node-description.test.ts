@@ -7,6 +7,7 @@ test("uses the engine's resources when nothing is configured", () => {
   expect(
     applyConfiguration({ hostname: '', offerCpus: 0, offerMemoryBytes: 0, nodeGenericResources: [] }, described),
   ).toEqual({
+    Internal: { MachineMemoryBytes: 8_000 },
     Resources: { NanoCPUs: 4_000_000_000, MemoryBytes: 8_000 },
   });
 });
@@ -19,6 +20,7 @@ test('uses the configured hostname, and caps the offered resources at what the h
     ),
   ).toEqual({
     Hostname: 'node2',
+    Internal: { MachineMemoryBytes: 8_000 },
     Resources: { NanoCPUs: 500_000_000, MemoryBytes: 3_000 },
   });
   expect(

@@ -141,7 +141,7 @@ export function applyConfiguration(
   const memoryBytes = Number(Resources?.MemoryBytes ?? 0);
   const generic = parseGenericResources(nodeGenericResources) ?? [];
   return {
-    ...(described.Internal && { Internal: described.Internal }),
+    Internal: { ...described.Internal, MachineMemoryBytes: memoryBytes },
     ...(hostname === '' ? {} : { Hostname: hostname }),
     Resources: {
       ...Resources,

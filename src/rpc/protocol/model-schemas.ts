@@ -235,6 +235,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       DataPath: object({}, { Address: ipAddress, PrivateAddr: ipAddress, MTU: count }),
       Ranges: list(object({ Prefix: cidr, Kind: oneOf('address', 'route'), Interface: displayLine }), MAX_RANGES),
       ManagerAddr: ipAddressAndPort,
+      MachineMemoryBytes: count,
       Ruche: object({ Version: matching('a version', /^\w[\w.+~-]{0,63}$/), OldestLevel: count, NewestLevel: count }),
       TunnelKeys: tunnelKeys,
       ConflictingPorts: list(matching('a protocol and a port', /^(tcp|udp|sctp)\/\d{1,5}$/), MAX_PORT_CONFLICTS),

@@ -104,6 +104,7 @@ export class World {
   addNode(options: NodeOptions = {}): Node {
     const id = newId(this.random) as NodeId;
     const createdAt = timestamp(this.clock.now());
+    const memoryBytes = (options.memoryMiB ?? 4096) * 2 ** 20;
     const node: Node = {
       ID: id,
       Version: { Index: 0 },
@@ -115,9 +116,10 @@ export class World {
         Platform: { Architecture: 'x86_64', OS: 'linux' },
         Resources: {
           NanoCPUs: (options.cpus ?? 4) * 1e9,
-          MemoryBytes: (options.memoryMiB ?? 4096) * 2 ** 20,
+          MemoryBytes: memoryBytes,
           ...(options.generic && { GenericResources: options.generic }),
         },
+        ...(options.role === 'manager' && { Internal: { MachineMemoryBytes: memoryBytes } }),
       },
       Status: { State: 'ready' },
       Internal: { Revision: 0, Role: options.role ?? 'worker', Membership: 'accepted' },

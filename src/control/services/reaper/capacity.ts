@@ -13,21 +13,27 @@ export interface TaskCapacity {
   readonly tasks: number;
   /** The manager with the least memory. Every manager holds the whole state. */
   readonly manager: Node;
+  /** The memory of that manager's machine. */
+  readonly memoryBytes: number;
 }
 
 /** Returns the capacity, or nothing if no manager has reported its memory. Scans all nodes. */
 export function taskCapacity(view: View): TaskCapacity | undefined {
   let smallest: TaskCapacity | undefined;
   for (const manager of view.list('node')) {
-    const tasks = Math.floor(managerMemoryBytes(manager) / MACHINE_BYTES_PER_TASK);
-    if (tasks > 0 && (smallest === undefined || tasks < smallest.tasks)) smallest = { tasks, manager };
+    const memoryBytes = managerMemoryBytes(manager);
+    const tasks = Math.floor(memoryBytes / MACHINE_BYTES_PER_TASK);
+    if (tasks > 0 && (smallest === undefined || tasks < smallest.tasks)) smallest = { tasks, manager, memoryBytes };
   }
   return smallest;
 }
 
-/** Returns 0 for a worker, and for a manager that has not reported its memory. */
+/**
+ * Returns 0 for a worker, and for a manager that has not reported its machine's memory, such as one of version 0.5. The memory in
+ * `Resources` is no substitute, because a dedicated manager may offer almost none to tasks.
+ */
 function managerMemoryBytes(node: Node | undefined): number {
-  return node?.Spec.Role === 'manager' ? Number(node.Description?.Resources?.MemoryBytes ?? 0) : 0;
+  return node?.Spec.Role === 'manager' ? (node.Description?.Internal?.MachineMemoryBytes ?? 0) : 0;
 }
 
 /** Decides when the reaper deletes history that the retention limit would keep. */

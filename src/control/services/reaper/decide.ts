@@ -1,4 +1,5 @@
 import {
+  endedOnItsOwn,
   equalCanonical,
   hasComposeStartup,
   isJob,
@@ -10,6 +11,7 @@ import {
   taskHistoryLimit,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { MAX_FAILED_STARTS } from '../../replicas/state/index.ts';
 import {
   countedAttempts,
   findCompletion,
@@ -47,8 +49,23 @@ export function shouldDelete(view: View, task: Task): boolean {
  */
 export function surplusHistory(view: View, service: Service, slot: SlotRef, isTrimming: boolean): readonly Task[] {
   const tasks = tasksInSlot(view, service.ID, slot);
+  const surplus = historyBeyond(view, service, tasks, taskHistoryLimit(view.cluster()?.Spec ?? {}));
+  if (!isTrimming) return surplus;
+  const exits = recentExits(tasks);
+  return historyBeyond(view, service, tasks, 0).filter((task) => !exits.includes(task) || surplus.includes(task));
+}
+
+/**
+ * Returns the exits that trimming keeps. They are the only evidence of a crash loop, of a periodic replica, and of repeated
+ * rejections. Most of the history consists of tasks that updates have shut down, and those are still deleted.
+ */
+function recentExits(tasks: readonly Task[]): readonly Task[] {
+  const newestFirst = tasks.filter(endedOnItsOwn).sort((a, b) => (isNewer(a, b) ? -1 : 1));
+  return newestFirst.slice(0, MAX_FAILED_STARTS);
+}
+
+function historyBeyond(view: View, service: Service, tasks: readonly Task[], clusterLimit: number): readonly Task[] {
   const maxAttempts = retryLimit(service, restartPolicy(service.Spec.TaskTemplate ?? {}).maxAttempts);
-  const clusterLimit = isTrimming ? 0 : taskHistoryLimit(view.cluster()?.Spec ?? {});
   const limit = historyLimit(clusterLimit, service, maxAttempts, tasks);
   if (limit < 0) return [];
   const surplus = tasks.length - limit;
