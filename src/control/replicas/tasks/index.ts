@@ -12,6 +12,7 @@ export {
   toleratedConditions,
 } from './conditions.ts';
 export { isDirty, isOutdated } from './dirty.ts';
+export { extraDrainMs, longestDrainMs } from './drain-limit.ts';
 export {
   fencedAt,
   findUnfencedTasks,

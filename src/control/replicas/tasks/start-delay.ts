@@ -10,6 +10,7 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { longestDrainMs } from './drain-limit.ts';
 import { fencedAt } from './fencing.ts';
 import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
@@ -17,8 +18,8 @@ import { isAssigned, newestOf } from './slot.ts';
 /** The shortest time after which a replacement stops waiting for its predecessor. Docker Swarm never waits longer. */
 export const STOP_WAIT_MS = 60_000;
 
-/** The time for the endpoint drain and for a slow engine, in milliseconds. */
-const STOP_MARGIN_MS = 40_000;
+/** The time for a slow engine, in milliseconds. */
+const STOP_MARGIN_MS = 10_000;
 
 /** Returns how long a task may take to stop according to its own spec, in milliseconds. */
 export function allowedStopMs(view: View, { ServiceID, Internal }: Task): number {
@@ -31,7 +32,7 @@ export function allowedStopMs(view: View, { ServiceID, Internal }: Task): number
 
 /** Returns how long others wait for a task after its shutdown request, in milliseconds. */
 export function stopWaitMs(view: View, task: Task): number {
-  return Math.max(STOP_WAIT_MS, allowedStopMs(view, task) + STOP_MARGIN_MS);
+  return Math.max(STOP_WAIT_MS, longestDrainMs(view) + allowedStopMs(view, task) + STOP_MARGIN_MS);
 }
 
 /** Reports whether the task may still be running on a node that can report when it stops. */

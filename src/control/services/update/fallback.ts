@@ -13,6 +13,7 @@ import { freesAddressForTask, networkExhaustedReason } from '../../network/alloc
 import { fitsOnNode } from '../../placement/scheduler/index.ts';
 import {
   createTask,
+  extraDrainMs,
   isDirty,
   isLive,
   isRolling,
@@ -113,7 +114,7 @@ function freesAddress(view: View, blocked: Task, old: readonly Task[], now: Inst
 /** Returns the time after which a task no longer waits for other slots, which may be stuck themselves. */
 function waitLimit(view: View, service: Service, task: Task): Instant {
   const graceMs = stopGraceMs(service.Spec.TaskTemplate?.ContainerSpec ?? {});
-  return creationTime(task, clockOffsetMs(view)) + graceMs + STOP_WAIT_MS;
+  return creationTime(task, clockOffsetMs(view)) + graceMs + STOP_WAIT_MS + extraDrainMs(view);
 }
 
 /**

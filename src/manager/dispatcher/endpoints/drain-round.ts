@@ -1,4 +1,5 @@
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
+import { extraDrainMs, longestDrainMs } from '../../../control/index.ts';
 import type { NetworkId, Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { NetworksChange } from '../../../rpc/index.ts';
@@ -10,28 +11,10 @@ import type { ManagerContact } from './manager-contact.ts';
 const ROUND_TIMEOUT_MS = 12_000;
 /** The interval at which a round checks its timeout and probes the managers that have not responded. */
 const CHECK_INTERVAL_MS = 4_000;
-/**
- * However often its timeout restarts, a round ends after this time plus `extraDrainMs`. The agents' `DRAIN_TIMEOUT_MS` must be
- * longer.
- */
-const MAX_ROUND_MS = 30_000;
 /** The delay before retrying a query to an unreachable manager. */
 const RETRY_MS = 250;
-
-/** In a cluster of up to this many nodes, those of a failed manager reconnect well within `MAX_ROUND_MS`. */
-const MAX_NODES_WITHOUT_EXTRA_TIME = 500;
-/** A third of the nodes lose their manager together, and busy managers accept as few as 15 of them per second. */
-const EXTRA_MS_PER_NODE = 25;
-/** The share of the extra time that also extends `ROUND_TIMEOUT_MS`. With their long heartbeat period, nodes notice a failure late. */
+/** The share of `extraDrainMs` that also extends `ROUND_TIMEOUT_MS`. With their long heartbeat period, nodes notice a failure late. */
 const EXTRA_TIMEOUT_SHARE = 0.25;
-
-/**
- * Returns how many milliseconds longer a drain may last in a very large cluster. After a manager has failed, its nodes keep sending
- * connections to a stopping task until they have reconnected, and thousands of them need more than a minute for that.
- */
-export function extraDrainMs(view: View): number {
-  return Math.max(0, view.count('node') - MAX_NODES_WITHOUT_EXTRA_TIME) * EXTRA_MS_PER_NODE;
-}
 
 /** Resolves with that manager's store index once all of its nodes have acknowledged the change or timed out. */
 export type QueryManager = (manager: NodeId, change: NetworksChange, signal: AbortSignal) => Promise<number>;
@@ -68,6 +51,7 @@ export class DrainRound {
   readonly #outdatedManagers = new Set<NodeId>();
   /** Nodes that must still reconnect to a manager. */
   readonly #pendingNodes = new Set<NodeId>();
+  /** However often its timeout restarts, the round ends at this time. */
   readonly #latestEnd: Instant;
   readonly #timeoutMs: number;
   /** The uptime at which the round or its timeout last started. */
@@ -84,9 +68,8 @@ export class DrainRound {
     this.#options = options;
     this.#networks = new Set(options.change.networks);
     this.#requiredIndex = options.change.index;
-    const extraMs = extraDrainMs(options.view);
-    this.#latestEnd = options.clock.now() + MAX_ROUND_MS + extraMs;
-    this.#timeoutMs = ROUND_TIMEOUT_MS + extraMs * EXTRA_TIMEOUT_SHARE;
+    this.#latestEnd = options.clock.now() + longestDrainMs(options.view);
+    this.#timeoutMs = ROUND_TIMEOUT_MS + extraDrainMs(options.view) * EXTRA_TIMEOUT_SHARE;
     this.#restartedAt = options.uptimeNow();
     this.#cancelTimer = options.clock.after(CHECK_INTERVAL_MS, () => this.#checkTimeout());
   }

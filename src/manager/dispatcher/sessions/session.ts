@@ -1,6 +1,6 @@
 import type { Instant } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
-import { releaseCheckOf } from '../../../control/index.ts';
+import { extraDrainMs, releaseCheckOf } from '../../../control/index.ts';
 import {
   compareStates,
   type EndpointRecord,
@@ -26,7 +26,6 @@ import { templateKey, type View } from '../../../store/index.ts';
 import { type AssignmentContent, EMPTY_CONTENT } from '../assignments/chunks.ts';
 import { AssignmentQueue } from '../assignments/queue.ts';
 import { mayStart, SentPayloads } from '../assignments/sent-payloads.ts';
-import { extraDrainMs } from '../endpoints/drain-round.ts';
 import { LogStreams } from '../logs/log-streams.ts';
 
 /** The endpoint records that a node had when it opened its session. */

@@ -212,6 +212,14 @@ describe('the deadline', () => {
     expect([State, Notes]).toEqual(['succeeded', undefined]);
   });
 
+  test('does not count the longer drain of a very large cluster', () => {
+    const world = released([web(1)]);
+    world.addNodes(2_500);
+    world.agents.setBehavior('web:1', { stopMs: 55_000 });
+    const { State, Notes } = world.deploy([web(2)], SHORT);
+    expect([State, Notes]).toEqual(['succeeded', undefined]);
+  });
+
   test('ends the wait for a task that outlasts its grace period', () => {
     const world = released([web(1, { container })]);
     world.agents.setBehavior('web:1', { stopMs: 3_600_000 });

@@ -1,6 +1,6 @@
 import type { StoredStack } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { allowedStopMs, isDirty, isKnownToRun, isLive } from '../../../replicas/tasks/index.ts';
+import { allowedStopMs, extraDrainMs, isDirty, isKnownToRun, isLive } from '../../../replicas/tasks/index.ts';
 import { servicesOfStack } from '../revisions/lookup.ts';
 
 export interface StoppingTasks {
@@ -26,7 +26,7 @@ export function stoppingTasks(view: View, { Spec, Deployment }: StoredStack): St
       if (isLive(task) || !isKnownToRun(view, task)) continue;
       if (service !== undefined && task.DesiredState !== 'remove' && !isDirty(view, service, task)) continue;
       count++;
-      graceMs = Math.max(graceMs, allowedStopMs(view, task));
+      graceMs = Math.max(graceMs, extraDrainMs(view) + allowedStopMs(view, task));
     }
   }
   return { count, graceMs };
