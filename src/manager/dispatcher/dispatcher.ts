@@ -191,6 +191,7 @@ export class Dispatcher {
 
   #onChange(changed: Changed): void {
     this.#assignments.onChange(changed);
+    this.#liveness.onChange(changed);
     if (changed.table === 'task') {
       if (this.#sessions.has(changed.after?.NodeID)) this.drainer.onTaskChanged(changed);
     } else if (changed.table === 'node') {

@@ -12,7 +12,7 @@ const HEARTBEAT_STEP_MS = 100;
 export const MAX_AUTOMATIC_HEARTBEAT_MS = 5_000;
 
 /**
- * Returns the heartbeat period of workers without a lease, in milliseconds. Managers and nodes with a lease always use
+ * Returns the heartbeat period of ordinary workers, in milliseconds. Managers and nodes with a lease or a primary probe always use
  * `heartbeatPeriodMs`, because failovers wait for the detection of their failure.
  *
  * The default setting grows with the number of nodes that are not down, and any other setting is used as it is. A leader

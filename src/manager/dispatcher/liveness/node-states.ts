@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import { isExclusive, isTerminal, type Node, type NodeId, type Task } from '../../../model/index.ts';
+import { hasPrimaryProbe, isExclusive, isTerminal, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** These status messages match SwarmKit's. */
@@ -47,7 +47,18 @@ export function hasExclusiveTask(view: View, nodeId: NodeId): boolean {
   return [...view.tasksOfNode(nodeId)].some((task) => !isTerminal(task.Status.State) && needsLease(task));
 }
 
-/** Whether the node must neither wait for admission, nor be moved to another manager, nor get a longer heartbeat period. */
+/** Whether the node may be running a task that is a primary, or that can become one at any time. */
+function hasPrimaryCandidate(view: View, nodeId: NodeId): boolean {
+  const isCandidate = ({ ServiceID, Internal }: Task) =>
+    hasPrimaryProbe(view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec);
+  return [...view.tasksOfNode(nodeId)].some((task) => !isTerminal(task.Status.State) && isCandidate(task));
+}
+
+/**
+ * Whether a failover would wait for the detection of the node's failure. That node must neither wait for admission, nor be moved to
+ * another manager, nor get a longer heartbeat period. Scans the node's tasks.
+ */
 export function needsSteadySession(view: View, nodeId: NodeId): boolean {
-  return view.get('node', nodeId)?.Spec.Role === 'manager' || hasExclusiveTask(view, nodeId);
+  const isManager = view.get('node', nodeId)?.Spec.Role === 'manager';
+  return isManager || hasExclusiveTask(view, nodeId) || hasPrimaryCandidate(view, nodeId);
 }

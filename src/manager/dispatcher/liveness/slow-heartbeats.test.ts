@@ -1,11 +1,45 @@
 import { expect, test } from 'vitest';
 import { description, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
-import { cluster, clusterObject, type NodeInput, put, write } from '../../../../test/support/store/fixtures.ts';
-import { featureLevels, LEVEL_0_5, LEVEL_0_6, workerHeartbeatPeriodMs } from '../../../model/index.ts';
+import {
+  cluster,
+  clusterObject,
+  type NodeInput,
+  put,
+  serviceObject,
+  taskObject,
+  write,
+} from '../../../../test/support/store/fixtures.ts';
+import {
+  featureLevels,
+  LEVEL_0_5,
+  LEVEL_0_6,
+  type ServiceSpec,
+  workerHeartbeatPeriodMs,
+} from '../../../model/index.ts';
 import type { Store } from '../../../store/index.ts';
 
 const repeat = (length: number, input: NodeInput = {}) => Array.from({ length }, () => input);
+
+const WITH_LEASE: ServiceSpec = { Labels: { 'ruche.unreachable.action': 'stop' } };
+const WITH_PRIMARY_PROBE: ServiceSpec = {
+  TaskTemplate: {
+    ContainerSpec: {
+      Image: 'db',
+      Labels: { 'ruche.probe.primary': 'tcp://:1' },
+      EnabledLabels: ['ruche.probe.primary'],
+    },
+  },
+};
+const WITH_FAILOVER = [
+  ['a lease', WITH_LEASE],
+  ['a primary probe', WITH_PRIMARY_PROBE],
+] as const;
+
+function runOnNode2(store: Store, spec: ServiceSpec): void {
+  write(store, [put('service', serviceObject({ spec }))]);
+  write(store, [put('task', taskObject(store, { node: 'node2', state: 'running' }))]);
+}
 
 function configure(store: Store, periodMs: number, FeatureLevel: number = LEVEL_0_6): void {
   const object = clusterObject({ Dispatcher: { HeartbeatPeriod: periodMs * 1_000_000 } });
@@ -35,16 +69,15 @@ test.each([
   expect(workerHeartbeatPeriodMs(store)).toBe(input.periodMs);
 });
 
-test('detects the failure of a manager or a node with a lease in 3 s, and that of a worker in three of its periods', async () => {
+test.each(
+  WITH_FAILOVER,
+)('detects the failure of a manager or a node with %s in 3 s, and that of a worker in three of its periods', async (_name, spec) => {
   const { store, clock, join } = setUpLarge();
   const ids = ['node1', 'node2', 'node3'];
-  for (const id of ids) {
-    const agent = await join(id);
-    const heartbeat = {
-      kind: 'heartbeat',
-      sessionId: agent.joinedSessionId,
-      ...(id === 'node2' && { sentAt: 0 }),
-    } as const;
+  const agents = [await join('node1'), await join('node2'), await join('node3')];
+  runOnNode2(store, spec);
+  for (const agent of agents) {
+    const heartbeat = { kind: 'heartbeat', sessionId: agent.joinedSessionId } as const;
     // The first heartbeat still has the deadline of the period that the session began with.
     agent.send(heartbeat);
     agent.send(heartbeat);
@@ -60,6 +93,23 @@ test('detects the failure of a manager or a node with a lease in 3 s, and that o
   expect(await statesAfter(1)).toEqual(['down', 'down', 'down']);
 });
 
+test("follows a service's label and the end of a task without a new session", async () => {
+  const { store, join } = setUpLarge();
+  runOnNode2(store, {});
+  const agent = await join('node2');
+  const isSlowed = async () => {
+    agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
+    await settle();
+    const reply = agent.received.findLast((message) => message.kind === 'heartbeatAck');
+    return Number(reply?.heartbeatPeriodMs) > 1_000;
+  };
+  expect(await isSlowed()).toBe(true);
+  write(store, [put('service', serviceObject({ spec: WITH_LEASE }))]);
+  expect(await isSlowed()).toBe(false);
+  write(store, [put('task', taskObject(store, { node: 'node2', state: 'failed' }))]);
+  expect(await isSlowed()).toBe(true);
+});
+
 test('does not announce a shorter setting that lengthens the period beyond the deadline of a session', async () => {
   const { store, join } = setUpLarge();
   configure(store, 1_200);
@@ -70,8 +120,12 @@ test('does not announce a shorter setting that lengthens the period beyond the d
   expect(worker.take()).not.toContain('heartbeatAck');
 });
 
-test('gives a worker that has lost its manager six of its own periods to find another', async () => {
+test.each([
+  { worker: 'an ordinary worker', spec: {}, graceMs: 18_000 },
+  { worker: 'a worker with a primary probe', spec: WITH_PRIMARY_PROBE, graceMs: 15_000 },
+])('gives $worker that has lost its manager $graceMs ms to find another', async ({ spec, graceMs }) => {
   const { store, clock, join, startDispatcher, reachable } = setUpLarge();
+  runOnNode2(store, spec);
   const other = startDispatcher('other');
   await join('node2', other);
   other.stop('the manager has failed');
@@ -82,6 +136,6 @@ test('gives a worker that has lost its manager six of its own periods to find an
     return node(store, 'node2').Status.State;
   };
   expect(await stateAfter(1_000)).toBe('unknown');
-  expect(await stateAfter(17_000)).toBe('unknown');
+  expect(await stateAfter(graceMs - 1_000)).toBe('unknown');
   expect(await stateAfter(1_000)).toBe('down');
 });

@@ -2,11 +2,12 @@ import type { Instant } from '../../../base/index.ts';
 import {
   equalCanonical,
   heartbeatPeriodMs,
+  isExclusive,
   type Node,
   type NodeId,
   workerHeartbeatPeriodMs,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import type { Changed, View } from '../../../store/index.ts';
 import { withoutImitatedTunnelKeys } from '../../tunnel-keys.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { Session } from '../sessions/session.ts';
@@ -18,6 +19,7 @@ import {
   HEARTBEAT_FAILURE,
   LEADERSHIP_CHANGED,
   markedDown,
+  needsSteadySession,
   withoutSession,
 } from './node-states.ts';
 import { NodeWriter } from './node-writer.ts';
@@ -62,6 +64,8 @@ export class LivenessTracker {
   readonly #reconnectBy = new Map<NodeId, Instant>();
   /** The nodes whose last session was closed from their side; see `onClosedByHost`. */
   readonly #closedByHost = new Set<NodeId>();
+  /** Caches `needsSteadySession`, which is too expensive for every heartbeat. */
+  readonly #isSteady = new Map<NodeId, boolean>();
   readonly #deadlines: HeartbeatDeadlines;
   readonly #writer: NodeWriter;
 
@@ -87,8 +91,19 @@ export class LivenessTracker {
     this.#absences.clear();
     this.#reconnectBy.clear();
     this.#closedByHost.clear();
+    this.#isSteady.clear();
     this.#deadlines.clear();
     this.#writer.stop();
+  }
+
+  /** Must be called for every change to the store. */
+  onChange({ table, id, before, after }: Changed): void {
+    if (table === 'node') this.#isSteady.delete(id as NodeId);
+    else if (table === 'task') {
+      const nodeId = (after ?? before)?.NodeID;
+      if (nodeId !== undefined) this.#isSteady.delete(nodeId);
+    } else if (table === 'service' && isExclusive(before?.Spec.Labels) !== isExclusive(after?.Spec.Labels))
+      this.#isSteady.clear();
   }
 
   onSessionOpened(session: Session): void {
@@ -209,10 +224,11 @@ export class LivenessTracker {
   }
 
   /** Returns the session's heartbeat period while the managers keep up. */
-  #periodOf({ nodeId, needsLease }: Session): number {
+  #periodOf({ nodeId }: Session): number {
     const { view, heartbeatMsPerNode } = this.#options;
-    const isManager = view.get('node', nodeId)?.Spec.Role === 'manager';
-    return isManager || needsLease ? this.#configuredPeriodMs() : workerHeartbeatPeriodMs(view, heartbeatMsPerNode);
+    const isSteady = this.#isSteady.get(nodeId) ?? needsSteadySession(view, nodeId);
+    this.#isSteady.set(nodeId, isSteady);
+    return isSteady ? this.#configuredPeriodMs() : workerHeartbeatPeriodMs(view, heartbeatMsPerNode);
   }
 
   #configuredPeriodMs(): number {

@@ -175,7 +175,6 @@ export class SessionManager {
 
   #acknowledgeHeartbeat(session: Session, sentAt: number | undefined): void {
     const { liveness, view, confirmedAgoMs: readAge } = this.#options;
-    session.needsLease = sentAt !== undefined;
     const confirmedAgoMs = sentAt === undefined ? undefined : readAge?.();
     const node = view.get('node', session.nodeId);
     // A node that is stored as down may already have replacements that are counting from that moment.

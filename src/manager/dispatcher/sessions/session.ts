@@ -70,8 +70,6 @@ export class Session {
   #networkIndex = 0;
   /** The heartbeat period last sent to the agent, which learns of a new period with its next heartbeat. */
   heartbeatPeriodMs = 0;
-  /** Whether the agent's last heartbeat requested a lease. */
-  needsLease = false;
   isClosed = false;
   /** Whether the store has recorded this session as the node's session. */
   isRegistered = false;
