@@ -18,6 +18,14 @@ const emptyAssignments: Assignments = {
   removedTemplates: [],
 };
 
+const record = {
+  Kind: 'node',
+  Network: 'demo',
+  ID: 'node2',
+  Addresses: [],
+  DataPathAddr: '192.0.2.2',
+} as unknown as EndpointRecord;
+
 /** Creates a session loop with no-op defaults for every option that the test does not override. */
 const sessionsWith = (overrides: Pick<SessionOptions, 'transport'> & Partial<SessionOptions>): SessionLoop =>
   new SessionLoop({
@@ -373,13 +381,6 @@ test.each([
 }) => {
   const clock = new ManualClock();
   const stopping = new AbortController();
-  const record = {
-    Kind: 'node',
-    Network: 'demo',
-    ID: 'node2',
-    Addresses: [],
-    DataPathAddr: '192.0.2.2',
-  } as unknown as EndpointRecord;
   let heartbeats = 0;
   let lostAt: number | undefined;
   const sessions = sessionsWith({
@@ -408,5 +409,40 @@ test.each([
   }
   expect([lostAt, heartbeats]).toEqual([startedAt + lostAfterMs, 2]);
   stopping.abort();
+  await running;
+});
+
+test.each([
+  0, 8_000,
+])('a leaving node waits for its drain for 5 s plus the broadcast pause of %i ms', async (broadcastPauseMs) => {
+  const clock = new ManualClock();
+  const stopping = new AbortController();
+  let isClosed = false;
+  const transport = memoryTransport((connection) => {
+    connection.onClose(() => {
+      isClosed = true;
+    });
+    connection.onMessage(({ kind }) => {
+      const heartbeatPeriodMs = 60_000;
+      if (kind === 'heartbeat') connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
+      if (kind !== 'openSession') return;
+      connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
+      connection.send({
+        kind: 'assignments',
+        assignments: { ...emptyAssignments, records: [record] },
+        broadcastPauseMs,
+      });
+    });
+  });
+  const isClosedAfter = async (delayMs: number) => {
+    clock.advance(delayMs);
+    for (let step = 0; step < 5; step++) await new Promise((resolve) => setImmediate(resolve));
+    return isClosed;
+  };
+  const running = sessionsWith({ clock, transport, willRestart: () => false }).run(stopping.signal);
+  await isClosedAfter(0);
+  stopping.abort();
+  expect(await isClosedAfter(4_999 + broadcastPauseMs)).toBe(false);
+  expect(await isClosedAfter(1)).toBe(true);
   await running;
 });

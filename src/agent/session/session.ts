@@ -67,7 +67,10 @@ const ACK_TIMEOUT_MS = 10_000;
 const SAVE_RETRY_MS = 1000;
 /** How long a stopping agent waits for its manager to record the stop, in milliseconds. It covers a leader election. */
 const STOP_ACK_TIMEOUT_MS = 3000;
-/** How long a leaving agent waits for its tasks to be drained, in milliseconds. A dead peer is marked down sooner. */
+/**
+ * How long a leaving agent waits for its tasks to be drained, in milliseconds. Unless heartbeats are slowed, a dead peer is marked
+ * down sooner. The manager's broadcast pause of up to 8 s is added, and the sum must stay below the daemon's `LEAVE_TIMEOUT_MS`.
+ */
 const LEAVE_DRAIN_TIMEOUT_MS = 5000;
 
 type LeaseRenewal = NonNullable<Extract<ManagerMessage, { kind: 'heartbeatAck' }>['lease']>;
@@ -162,6 +165,8 @@ export class Session {
   #epoch: number | undefined;
   #periodMs: number;
   #extraTimeoutMs: number;
+  /** The broadcast pause that the manager announced with its latest records. */
+  #broadcastPauseMs = 0;
   #retry: SessionRetry | undefined;
   /** Whether heartbeats are scheduled often enough for a lease. */
   #isRenewing = false;
@@ -355,6 +360,7 @@ export class Session {
   #assign(assignments: Assignments, broadcastPauseMs: number): void {
     const quietMs = Math.max(QUIET_AFTER_RECORDS_MS, QUIET_BROADCAST_PAUSES * broadcastPauseMs);
     if (assignments.records?.length) {
+      this.#broadcastPauseMs = broadcastPauseMs;
       if (this.#periodMs > quietMs) this.#timers.set('quiet', quietMs, () => this.#sendHeartbeatEarly());
       else this.#timers.cancel('quiet');
     }
@@ -526,7 +532,7 @@ export class Session {
 
   /** Requests a drain of the node's tasks. The session stays open, because the drain needs this node's acknowledgment. */
   #announceLeave(sessionId: string): void {
-    this.#timers.set('leave', LEAVE_DRAIN_TIMEOUT_MS, () => {
+    this.#timers.set('leave', LEAVE_DRAIN_TIMEOUT_MS + this.#broadcastPauseMs, () => {
       this.#options.log.warn({}, 'the manager did not confirm the drain; stopping the tasks anyway');
       this.#close('this node is leaving the swarm');
     });
