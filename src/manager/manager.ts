@@ -276,7 +276,16 @@ export class Manager {
     const uptimeNow = () => this.#uptime.now();
     const storeNow = () => this.storeNow();
     const { timeCommit } = options;
-    this.#proposer = new Proposer({ log, machine, view: store, clock, storeNow, nextTurn: yieldTurn, timeCommit });
+    this.#proposer = new Proposer({
+      log,
+      machine,
+      view: store,
+      clock,
+      storeNow,
+      nextTurn: yieldTurn,
+      timeCommit,
+      heapPercents: () => this.#load.heapPercents,
+    });
     this.#removal = removal;
     this.#probeManager = (id, index, limit) =>
       withTimeout(clock, { what: `probing manager ${id}`, ...limit }, async (inner) =>

@@ -3,10 +3,10 @@ import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { MemoryWal, settle, startLocalRaft } from '../../test/support/replication/fixtures.ts';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
-import { kinds, LEVEL_0_5, LEVEL_0_6 } from '../model/index.ts';
+import { kinds, LEVEL_0_5, LEVEL_0_6, type NodeId } from '../model/index.ts';
 import { raftError } from '../raft/index.ts';
 import { nextTurn, openRaftClient, StoreStateMachine } from '../replication/index.ts';
-import { decodeEntry, Store, type Transaction } from '../store/index.ts';
+import { type Change, decodeEntry, Store, type Transaction } from '../store/index.ts';
 import {
   MAX_ENTRY_CHANGES,
   MAX_QUEUE_TRANSACTIONS,
@@ -30,10 +30,19 @@ async function setUp() {
   });
   const storeClock = new StoreClock(clock, store);
   storeClock.start();
-  const proposer = new Proposer({ log, machine, view: store, clock, storeNow: () => storeClock.now(), nextTurn });
+  const heapPercents = new Map<NodeId, number>();
+  const proposer = new Proposer({
+    log,
+    machine,
+    view: store,
+    clock,
+    storeNow: () => storeClock.now(),
+    nextTurn,
+    heapPercents: () => heapPercents,
+  });
   const commands = () => wal.recovered().records.filter(({ kind = 0 }) => kind === 0);
   const entries = () => commands().map(({ bytes }) => decodeEntry(bytes).transactions.length);
-  return { wal, store, clock, log, proposer, commands, entries };
+  return { wal, store, clock, log, proposer, commands, entries, heapPercents };
 }
 
 const create = (number: number): Transaction => ({
@@ -275,7 +284,7 @@ test.each([
 ])('logs the change of a task as a $logged at feature level $level', async ({ level, logged }) => {
   const { proposer, store, commands } = await setUp();
   const cluster = clusterObject();
-  const submit = (...changes: Transaction['changes']) => proposer.submit({ preconditions: [], changes }, 'request');
+  const submit = (...changes: Change[]) => proposer.submit({ preconditions: [], changes }, 'request');
   await submit(put('cluster', { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: level } }));
   await submit(put('service', serviceObject()));
   await submit(put('task', taskObject(store, { id: 'a' })));
@@ -288,4 +297,24 @@ test.each([
   const { bytes } = commands().at(-1) ?? expect.unreachable('no entry');
   expect(decodeEntry(bytes).transactions[0]?.changes).toMatchObject([{ kind: logged }]);
   expect(store.get('task', 'a')?.DesiredState).toBe('shutdown');
+});
+
+test("rejects only new configs and secrets while a manager's heap is nearly full", async () => {
+  const { proposer, store, heapPercents } = await setUp();
+  const request = (...changes: Change[]) => proposer.submit({ preconditions: [], changes }, 'request');
+  const manager = nodeObject({ role: 'manager' }, 1);
+  // The store needs only these fields of a config or a secret.
+  const payload = (table: 'config' | 'secret', ID: string) =>
+    ({ kind: 'put', table, object: { ID, Spec: { Name: ID }, Internal: {} } }) as unknown as Change;
+  await request(put('node', manager));
+  heapPercents.set(manager.ID, 84);
+  await request(payload('config', 'first'));
+
+  heapPercents.set(manager.ID, 85);
+  const full = { code: 'manager-memory-full', message: expect.stringContaining('uses 85% of the memory') };
+  await expect(request(payload('config', 'second'))).rejects.toMatchObject(full);
+  await expect(request(payload('secret', 'password'))).rejects.toMatchObject(full);
+  await request(payload('config', 'first'), put('node', nodeObject({}, 2)));
+  await request({ kind: 'remove', table: 'config', id: 'first' });
+  expect([store.count('config'), store.count('secret'), store.count('node')]).toEqual([0, 0, 2]);
 });

@@ -8,6 +8,7 @@ import {
   RucheError,
   type Stopwatch,
 } from '../base/index.ts';
+import type { NodeId } from '../model/index.ts';
 import { raftError } from '../raft/index.ts';
 import { type NextTurn, type ReplicatedLog, replicationError, type StoreStateMachine } from '../replication/index.ts';
 import {
@@ -23,6 +24,7 @@ import {
   type View,
   withTaskPatches,
 } from '../store/index.ts';
+import { checkHeapRoom } from './heap-room.ts';
 
 /**
  * The origin of a proposal. Each kind has its own queue, and the queues are served round-robin within every entry, so
@@ -63,6 +65,8 @@ export interface ProposerOptions {
   readonly nextTurn: NextTurn;
   /** Measures the time from proposing each entry until it is applied locally. */
   readonly timeCommit?: Stopwatch | undefined;
+  /** Returns the share of each manager's heap limit that is in use. */
+  readonly heapPercents?: () => ReadonlyMap<NodeId, number>;
 }
 
 interface Proposal {
@@ -112,12 +116,15 @@ export class Proposer {
 
   /**
    * Rejects with `transaction-too-large` above the entry size limit, or above `MAX_REQUEST_BYTES` for a client. Rejects
-   * with `feature-unavailable` if the transaction needs a higher feature level than the cluster has.
+   * with `feature-unavailable` if the transaction needs a higher feature level than the cluster has, and with
+   * `manager-memory-full` if a client adds a config or secret that a manager has no room for.
    */
   async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
-    checkFeatureLevel(this.#options.view, transaction);
+    const { view, heapPercents } = this.#options;
+    checkFeatureLevel(view, transaction);
+    if (kind === 'request' && heapPercents !== undefined) checkHeapRoom(view, transaction, heapPercents);
     const queue = this.#queues[kind];
-    const bytes = encodeTransaction(withTaskPatches(this.#options.view, transaction));
+    const bytes = encodeTransaction(withTaskPatches(view, transaction));
     if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)
       throw storeError('transaction-too-large', {
         size: `${formatBytes(bytes.length)}`,

@@ -113,6 +113,7 @@ export {
   type RucheVersion,
   releaseOfLevel,
 } from './cluster/feature-level.ts';
+export { HEAP_FULL_PERCENT, HEAP_PROBLEM_PERCENT } from './cluster/heap.ts';
 export { MAX_AUTOMATIC_HEARTBEAT_MS, workerHeartbeatPeriodMs } from './cluster/heartbeat.ts';
 export { presentSwarm } from './cluster/kind.ts';
 export {

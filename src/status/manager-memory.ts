@@ -1,12 +1,11 @@
 import { formatBytes } from '../base/index.ts';
 import type { ClusterStatus } from '../contract/index.ts';
 import { taskCapacity } from '../control/index.ts';
-import { type NodeId, nameOf } from '../model/index.ts';
+import { HEAP_FULL_PERCENT, HEAP_PROBLEM_PERCENT, type NodeId, nameOf } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
-/** Both warnings leave time to act. The first is below the level that trimming leaves, so trimming is never silent. */
+/** The warning leaves time to act. It is below the level that trimming leaves, so trimming is never silent. */
 const TASKS_WARNING_SHARE = 0.7;
-const HEAP_PROBLEM_PERCENT = 70;
 
 /** Warns that the task history is being trimmed, or soon will be. */
 export function taskCapacityWarnings(view: View): ClusterStatus['Warnings'] {
@@ -32,6 +31,7 @@ export function heapProblems(view: View, heapPercents: ReadonlyMap<NodeId, numbe
     if (manager === undefined || percent < HEAP_PROBLEM_PERCENT) return [];
     const usage = `manager ${nameOf('node', manager)} uses ${percent}% of the memory that its daemon may use`;
     const advice = 'give the machine more memory, or remove unused services, configs and secrets';
-    return { Key: `manager-memory/${id}`, Message: `${usage}, and restarts at 100%: ${advice}` };
+    const effect = `New configs and secrets are rejected from ${HEAP_FULL_PERCENT}%, and the daemon cannot run at 100%`;
+    return { Key: `manager-memory/${id}`, Message: `${usage}. ${effect}: ${advice}` };
   });
 }

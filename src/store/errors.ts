@@ -10,6 +10,11 @@ export const storeError = defineErrors({
     message: ({ size, limit }: { size: string; limit: string }) =>
       `the transaction is too large: ${size} exceeds the limit of ${limit}`,
   },
+  'manager-memory-full': {
+    kind: 'conflict',
+    message: ({ manager, percent }: { manager: string; percent: number }) =>
+      `cannot add a config or secret, because manager ${manager} uses ${percent}% of the memory that its daemon may use: give the machine more memory, or remove unused services, configs and secrets and wait a minute`,
+  },
   'feature-unavailable': {
     kind: 'conflict',
     message: ({ feature, release, remedy }: { feature: string; release: string; remedy: string }) =>

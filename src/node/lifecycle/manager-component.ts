@@ -4,6 +4,7 @@ import { fetchExcerpt, History } from '../../history/index.ts';
 import type { PublishChallenge } from '../../ingress/index.ts';
 import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
+import { HEAP_PROBLEM_PERCENT } from '../../model/index.ts';
 import { heapUsagePercent, replaceFile } from '../../os/index.ts';
 import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
 import { isHostRunning, managerLoad, networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
@@ -275,7 +276,7 @@ function openManager(
     portProber: node.network.status.portProber,
     nodeId,
     isHostRunning,
-    heapPercent: heapUsagePercent,
+    heapPercent: () => heapUsagePercent(HEAP_PROBLEM_PERCENT),
     queryLoad: (manager, signal) => peers.call(manager, managerLoad, undefined, { signal }),
     ...ports,
     ...startup,
