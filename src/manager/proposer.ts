@@ -24,7 +24,7 @@ import {
   type View,
   withTaskPatches,
 } from '../store/index.ts';
-import { checkHeapRoom } from './heap-room.ts';
+import { checkHeapCapacity } from './heap-capacity.ts';
 
 /**
  * The origin of a proposal. Each kind has its own queue, and the queues are served round-robin within every entry, so
@@ -117,12 +117,12 @@ export class Proposer {
   /**
    * Rejects with `transaction-too-large` above the entry size limit, or above `MAX_REQUEST_BYTES` for a client. Rejects
    * with `feature-unavailable` if the transaction needs a higher feature level than the cluster has, and with
-   * `manager-memory-full` if a client adds a config or secret that a manager has no room for.
+   * `manager-memory-full` if a client adds a config or secret while a manager is nearly out of memory.
    */
   async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
     const { view, heapPercents } = this.#options;
     checkFeatureLevel(view, transaction);
-    if (kind === 'request' && heapPercents !== undefined) checkHeapRoom(view, transaction, heapPercents);
+    if (kind === 'request' && heapPercents !== undefined) checkHeapCapacity(view, transaction, heapPercents);
     const queue = this.#queues[kind];
     const bytes = encodeTransaction(withTaskPatches(view, transaction));
     if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)

@@ -8,7 +8,7 @@ import { execOutput } from '../../src/os/index.ts';
 export type Architecture = 'amd64' | 'arm64';
 export type System = 'linux' | 'macos';
 
-/** The architectures that get an archive of the client. npm's Node.js for Intel Macs lacks security fixes. */
+/** The architectures that get an archive of the client. npm's Node.js for Intel Macs is missing security fixes. */
 export const CLIENT_ARCHITECTURES: Readonly<Record<System, readonly Architecture[]>> = {
   linux: ['amd64', 'arm64'],
   macos: ['arm64'],

@@ -13,7 +13,7 @@ const SECTOR_BYTES = 4096;
 /** The unit of `Stats.blocks`. */
 const BLOCK_BYTES = 512;
 
-/** Reports a failure that says nothing about the file, so that nobody repairs or discards intact data. */
+/** Reports a failure that is unrelated to the file, so that the user does not repair or discard intact data. */
 function rejectLoopDevice(error: unknown): never {
   throw failed(
     `snapshots need a loop device, which a server that is itself a container may not have: ${messageOf(error)}`,

@@ -21,7 +21,7 @@ test('a stop-first replacement waits for the longest drain of a very large clust
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
 });
 
-test('a start-first update does not fall back while a drain in a very large cluster is about to make room', () => {
+test('a start-first update does not fall back while a drain in a very large cluster is about to free capacity', () => {
   const world = new World();
   world.addNodes(NODES - 3);
   world.addNodes(3, { labels: { pool: 'web' } });

@@ -16,7 +16,7 @@ export function describeListeners(entries: readonly string[], port: number): str
   const found = `the task listens on ${formatList(listeners.map((each) => `${each.host}:${each.port}`))}`;
   const onPort = listeners.filter((each) => each.port === port);
   if (onPort.length === 0) return `${found}, so check ruche.http.port`;
-  // A socket on [::] usually accepts IPv4 too, so a task that has just begun to listen there may well be correct.
+  // A socket on [::] usually accepts IPv4 too, so a task that has just started to listen there may well be correct.
   if (onPort.some(({ host }) => host === '[::]')) return `${found}; check that it accepts IPv4 there`;
   return onPort.some(({ host }) => host === '0.0.0.0') ? found : `${found}, but the proxy needs 0.0.0.0:${port}`;
 }

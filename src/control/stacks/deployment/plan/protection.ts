@@ -29,7 +29,7 @@ import type { Need } from './single-host-needs.ts';
 
 const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
 const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
-const asksForGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
+const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
 
 /** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */
 export function withProtectionLabels(
@@ -56,7 +56,7 @@ export function withProtectionLabels(
   });
   const labeled = { ...proposed, content: { ...proposed.content, Services } };
   // Otherwise, `withProtectionWarnings` names the services that lack what the others have.
-  const hasNoMember = asksForGroup(protection) && ![...specsOf(labeled), ...others].some(hasSnapshots);
+  const hasNoMember = requiresGroup(protection) && ![...specsOf(labeled), ...others].some(hasSnapshots);
   return hasNoMember ? withFindings(labeled, warnAboutObstacles(obstacles)) : labeled;
 }
 
@@ -97,7 +97,7 @@ function describeSplitGroups(changes: readonly ServiceChange[]): string[] {
 
 /** Returns the need of the protected services for one node, without which their snapshots would not show one instant. */
 export function protectionNeeds(proposed: ProposedRevision, protection: StackProtection | undefined): Need[] {
-  if (!asksForGroup(protection)) return [];
+  if (!requiresGroup(protection)) return [];
   const specs = findProtectedSpecs(specsOf(proposed));
   return specs.length < 2 ? [] : [{ kind: 'data', specs, reason: 'x-ruche protects their data as of one instant' }];
 }
@@ -164,8 +164,8 @@ export function withProtectionWarnings(
       `${Name}: replicates itself, so after a failover its data can be newer than that of the other services`,
     ),
   );
-  // If `x-ruche` has asked for one group, the placement step has already said why there are several.
-  const separation = asksForGroup(protection)
+  // If `x-ruche` requires one group, the placement step has already reported why there are several.
+  const separation = requiresGroup(protection)
     ? []
     : [describeSeparateGroups(findProtectedGroups(specs)), describeSeparateBackups(specs, protection)];
   const separate = separation.flatMap((message) =>
@@ -174,7 +174,7 @@ export function withProtectionWarnings(
   return withFindings(proposed, [...gaps, ...separate, ...notes]);
 }
 
-/** Returns a warning if `x-ruche` asks only for backups. Without snapshots, those of several services show different instants. */
+/** Returns a warning if `x-ruche` enables only backups. Without snapshots, those of several services show different instants. */
 function describeSeparateBackups(
   specs: readonly ServiceSpec[],
   protection: StackProtection | undefined,

@@ -10,7 +10,7 @@ import { type Change, storeError, type Transaction, type View } from '../store/i
  * @param heapPercents Returns the share of each manager's heap limit that is in use.
  * @throws `manager-memory-full`
  */
-export function checkHeapRoom(
+export function checkHeapCapacity(
   view: View,
   { changes }: Transaction,
   heapPercents: () => ReadonlyMap<NodeId, number>,
