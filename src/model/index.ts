@@ -681,6 +681,7 @@ export {
   recordedMounts,
   snapshotMounts,
   standbyObstacle,
+  targetsWithoutBackup,
   volumeAffinityOf,
   writtenDataNames,
 } from './service/local-volumes.ts';

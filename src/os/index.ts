@@ -90,6 +90,7 @@ export {
 } from './processes.ts';
 export { removeTree } from './remove-tree.ts';
 export {
+  defectOf,
   findProgram,
   inspectProgram,
   installCommand,

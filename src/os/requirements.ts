@@ -25,6 +25,8 @@ export interface ProgramRequirement {
   /** If this is set, the check runs the program with this argument. */
   readonly versionArgument?: string;
   readonly oldestVersion?: string;
+  /** A defect of the versions that are supported, but older than `fixedIn`. Ruche cannot work around it. */
+  readonly defect?: { readonly fixedIn: string; readonly effect: string; readonly fix: string };
   /** How to get a newer version than the distribution's, by its release or by default. */
   readonly upgrades?: Readonly<Record<string, string>>;
 }
@@ -71,6 +73,11 @@ const requirements = {
     versionArgument: '-v',
     // Earlier versions cannot add servers while they run.
     oldestVersion: '2.6',
+    defect: {
+      fixedIn: '3.0',
+      effect: 'a download without Content-Length can look complete over HTTP/2 although its task has crashed',
+      fix: 'send Content-Length with downloads, or install HAProxy 3.0, which Debian 13 has',
+    },
     upgrades: { 'ubuntu 22.04': 'add-apt-repository ppa:vbernat/haproxy-2.8 && apt-get install haproxy' },
   },
   perl: {
@@ -202,6 +209,12 @@ export async function inspectProgram(name: ProgramName, host = localProgramHost(
     upgrades.default ??
     `upgrade the distribution, or install a newer ${name} in /usr/local`;
   return { kind: 'too-old', detail: `version ${version} is older than ${oldestVersion}; ${purpose}`, fix };
+}
+
+/** Returns the known defect of a usable version of a program. */
+export function defectOf(name: ProgramName, version: string): ProgramRequirement['defect'] {
+  const { defect } = PROGRAM_REQUIREMENTS[name];
+  return defect !== undefined && isBelow(version, defect.fixedIn) ? defect : undefined;
 }
 
 /**

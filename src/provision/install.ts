@@ -126,12 +126,12 @@ echo '${hash('sha256', archive)}  ruche.${format}' | sha256sum --quiet -c >&2
     throw machine.error(`it still runs Ruche ${running}; check the unit with: systemctl cat ruche`);
 }
 
-/** Runs `ruche doctor`, reports outdated programs, and starts the daemon unless it is running. */
+/** Runs `ruche doctor`, reports outdated and defective programs, and starts the daemon unless it is running. */
 export async function startDaemon(machine: Machine): Promise<void> {
   const output = await machine.run(START, START_FAILURE);
   // A login script may print something before the list.
   const findings: readonly Finding[] = JSON.parse(output.slice(output.search(/^\[(\{|$)/m)));
-  for (const { name, detail, fix } of findings.filter(({ isOutdated }) => isOutdated))
+  for (const { name, detail, fix } of findings.filter(({ isOutdated, hasDefect }) => isOutdated || hasDefect))
     machine.report(`warning: ${name}: ${detail}. To fix it: ${fix}`);
 }
 

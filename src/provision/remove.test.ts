@@ -65,3 +65,30 @@ test('with force, demotes and removes a manager that is down and unreachable', a
   await removeNode(session as unknown as SshSession, socket, 'lost', options);
   expect(writes).toMatchObject([{ Availability: 'drain' }, { Role: 'worker' }, '/nodes/lost?force=true']);
 });
+
+test('changes nothing until another manager has a copy of each needed image', async () => {
+  const old = { ID: 'old', Version: { Index: 1 }, Status: { State: 'ready' }, Spec: { Role: 'manager' } };
+  const image = { Name: 'shop-web', Services: ['shop_web'], Copies: ['old'] };
+  const responses: Record<string, unknown> = {
+    '/info': { Swarm: { NodeID: 'other' } },
+    '/nodes/old': old,
+    '/ruche/v1/images': [image],
+  };
+  const socket = await serveJson(async (request) => responses[request.url ?? ''] ?? []);
+  const reports: string[] = [];
+  const session = {
+    connect: () => Promise.reject(new Error('no route to host')),
+    report(_name: string, message: string) {
+      reports.push(message);
+      image.Copies.push('other');
+    },
+  };
+  const options = {
+    force: false,
+    moveTo: undefined,
+    moveData: () => expect.unreachable(),
+    confirmRemoval: () => expect.unreachable(),
+  };
+  await expect(removeNode(session as unknown as SshSession, socket, 'old', options)).rejects.toThrow('without SSH');
+  expect(reports).toEqual(['waiting: it has the only copy of the image shop-web']);
+});

@@ -51,6 +51,7 @@ export async function removeNode(
     moveTo ?? records.find(({ Name }) => Volumes.includes(Name))?.StandbyID;
   const moving = (await dataReplicas(cluster, node)).filter((replica) => targetOf(replica) !== undefined);
   if (!force && moveTo === undefined) await requireNoData(cluster, node, moving);
+  if (!force) await waitForImageCopies(cluster, node, (message) => session.report(name, message));
   const machine = await connectToMember(session, node).catch((error) => {
     if (!force && node.Status.State !== 'down')
       throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
@@ -151,6 +152,21 @@ async function requireNoLastCopy(cluster: DaemonAddress, node: Node): Promise<vo
     nameOf(node),
     `it is the standby of volume ${lost.Name}, which is not available on ${lost.Hostname}, so it may have the last copy; see "ruche status", or use --force to give that copy up`,
   );
+}
+
+/** Waits while the node has the only copy of an image that a service needs, as right after other managers have joined. */
+async function waitForImageCopies(
+  cluster: DaemonAddress,
+  node: Node,
+  report: (message: string) => void,
+): Promise<void> {
+  const name = nameOf(node);
+  const advice = 'see "ruche image ls", or use --force to give that copy up';
+  await waitUntilClear({ failure: `${name} was not removed`, advice, report }, async () => {
+    const images = await fetchApi(cluster, v1('GET /images'));
+    const last = images.find(({ Services, Copies }) => Services.length > 0 && Copies.join() === name);
+    return last && `it has the only copy of the image ${last.Name}`;
+  });
 }
 
 /** Rejects if the node has data that would be lost, apart from that of the replicas which are about to move. */

@@ -1,4 +1,4 @@
-import { formatBytes, type Instant } from '../base/index.ts';
+import { formatBytes, formatList, type Instant } from '../base/index.ts';
 import type { BackupStatus, ClusterStatus } from '../contract/index.ts';
 import {
   type BackupState,
@@ -25,6 +25,7 @@ import {
   type Permissions,
   type SavedSnapshot,
   subjectOfOperation,
+  targetsWithoutBackup,
   timestamp,
   type VolumeOperation,
 } from '../model/index.ts';
@@ -50,11 +51,12 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
   const Stack = service && stackOf(service);
   const Name = service === undefined ? 'the cluster state' : nameOf('service', service);
-  const { shrinkage, omission, pipeline, coverage, loading, recovery } = doubtsAbout(Name, state);
+  const { shrinkage, omission, pipeline, mounts, coverage, loading, recovery } = doubtsAbout(Name, state);
   const Warnings = [
     shrinkage,
     omission,
     pipeline,
+    mounts,
     coverage,
     loading,
     recovery,
@@ -114,7 +116,13 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
   const nodes = new Set(snapshots.filter(({ Volumes }) => Volumes.length > 0).map(({ NodeID }) => NodeID));
   const needsManualRestore =
     isGlobal && nodes.size > 0 && (nodes.size > 1 || dump !== undefined || stackOf(service) === undefined);
+  const hasFiles = snapshots.some(({ Kind }) => Kind === 'files');
+  const omittedTargets = hasFiles ? targetsWithoutBackup(service?.Spec.TaskTemplate) : [];
   return {
+    mounts:
+      omittedTargets.length > 0
+        ? `the backup of ${name} does not include ${formatList(omittedTargets)}, because it copies only named local volumes; use ruche.backup.command for other data`
+        : undefined,
     recovery: needsManualRestore
       ? `a recovery does not restore the backups of the global service ${name}; make it a replicated service, or plan to restore them yourself`
       : undefined,

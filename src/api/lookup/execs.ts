@@ -20,9 +20,9 @@ const PEER_TIMEOUT_MS = 5_000;
 const isExecId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
 
 interface Entry {
-  /** It is absent if this manager has only run the process, on behalf of another one. */
+  /** It is absent if this node is a worker, which does not locate containers. */
   location?: ContainerLocation;
-  /** Whether this manager has answered the client's request to start it, and so knows how its stream ended. */
+  /** Whether this process has answered the client's request to start it, and so knows how its stream ended. */
   isStartedHere?: boolean;
   /** The error with which the container's node cut off the stream. */
   failure?: Error;
@@ -83,12 +83,7 @@ export class ExecRegistry {
     this.#touch(id).failure = failure;
   }
 
-  /** Records that this node runs an instance whose output another manager relays. */
-  recordRelayedStart(id: string): void {
-    if (isExecId(id) && this.#ports.swarm.manager() !== undefined) this.#touch(id);
-  }
-
-  /** Records that this manager delivers the output of an instance. It returns the response to send in place of `response`. */
+  /** Records that this process delivers the output of an instance. It returns the response to send in place of `response`. */
   recordStart(id: string, response: ApiResponse): ApiResponse {
     const entry = this.#touch(id);
     entry.isStartedHere = true;
@@ -104,10 +99,12 @@ export class ExecRegistry {
     };
   }
 
-  /** Reports whether an instance is known, but its output, if it has started, went through another manager. */
-  mayBeRelayedElsewhere(id: string): boolean {
-    const entry = this.#entries.get(id);
-    return entry !== undefined && entry.isStartedHere !== true;
+  /**
+   * Reports whether this process has delivered the output of an instance. Otherwise, another manager may have done so, or
+   * an earlier process on this node, whose instances a Docker Engine still knows.
+   */
+  isStartedHere(id: string): boolean {
+    return this.#entries.get(id)?.isStartedHere === true;
   }
 
   /**
@@ -118,7 +115,7 @@ export class ExecRegistry {
    */
   async confirmOutput(id: string, signal: AbortSignal): Promise<void> {
     const record = await this.#queryPeers(id, ({ IsStarted }) => IsStarted, signal);
-    const reason = record === undefined ? 'the manager that relayed it has stopped or is unreachable' : record.Failure;
+    const reason = record === undefined ? 'the daemon that relayed it has stopped or is unreachable' : record.Failure;
     if (reason !== undefined) throw apiError('exec-output-unconfirmed', { reason });
   }
 

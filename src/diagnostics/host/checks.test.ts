@@ -28,6 +28,13 @@ test('reports the version of a program, and fails for an old one only if the dae
   expect(await checkProgram('restic', hostWith('restic 0.12.1'))).toMatchObject({ state: 'note', isOutdated: true });
 });
 
+test('notes the defect of a supported version, without calling that version outdated', async () => {
+  const finding = await checkProgram('haproxy', hostWith('HAProxy version 2.6.12'));
+  expect(finding).toMatchObject({ state: 'note', hasDefect: true, detail: expect.stringContaining('Content-Length') });
+  expect(finding).not.toHaveProperty('isOutdated');
+  expect(await checkProgram('haproxy', hostWith('HAProxy version 3.0.11'))).toMatchObject({ state: 'ok' });
+});
+
 test('reports a missing default group as a note and any other missing group as an error', () => {
   const groups = 'root:x:0:\nrucher:x:7:\n';
   expect(groupFinding('root', groups).state).toBe('ok');

@@ -3,6 +3,7 @@ import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
 import {
+  defectOf,
   findProgram,
   findRunc,
   findUserNamespaceObstacle,
@@ -66,10 +67,16 @@ const program =
 /** Checks a program against its requirement. A problem with an optional program is only a note. */
 export async function checkProgram(name: ProgramName, host: ProgramHost): Promise<Finding> {
   const found = await inspectProgram(name, host);
-  if (found.kind === 'usable')
-    return { name, state: 'ok', detail: found.version ? `${found.path}, version ${found.version}` : found.path };
+  if (found.kind === 'usable') return describeUsable(name, found.path, found.version);
   const state = PROGRAM_REQUIREMENTS[name].isOptional ? 'note' : 'missing';
   return { name, state, detail: found.detail, fix: found.fix, ...(found.kind === 'too-old' && { isOutdated: true }) };
+}
+
+function describeUsable(name: ProgramName, path: string, version: string | undefined): Finding {
+  if (version === undefined) return { name, state: 'ok', detail: path };
+  const defect = defectOf(name, version);
+  if (defect === undefined) return { name, state: 'ok', detail: `${path}, version ${version}` };
+  return { name, state: 'note', detail: `with version ${version}, ${defect.effect}`, fix: defect.fix, hasDefect: true };
 }
 
 /** Returns the findings of `checkHost` about programs and kernel features that are too old, without its other checks. */

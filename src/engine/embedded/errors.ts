@@ -234,6 +234,11 @@ export const embeddedError = defineErrors({
     message: ({ path }: { path: string }) =>
       `cannot copy ${path} because it belongs to a kernel file system such as /proc or /sys: use docker exec instead`,
   },
+  'container-archive-capabilities': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `cannot copy the file capabilities of ${name}: copy it without them, and run setcap in the container`,
+  },
   'container-copies-busy': {
     kind: 'unavailable',
     retryable: true,

@@ -24,6 +24,13 @@ export function localVolumeMounts(spec: TaskSpec | undefined): readonly Mount[] 
   return spec?.ContainerSpec?.Mounts?.filter(isLocalVolume) ?? none;
 }
 
+/** Returns the targets of the writable mounts that a backup of the files leaves out, such as host paths and network volumes. */
+export function targetsWithoutBackup(spec: TaskSpec | undefined): readonly string[] {
+  return (spec?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => mount.Type !== 'tmpfs' && mount.ReadOnly !== true && !isLocalVolume(mount))
+    .map(({ Target = '' }) => Target);
+}
+
 /** Reports whether a mount makes its source the data of its service, which is recorded, moved and copied with it. */
 export function countsAsWritable({ ReadOnly, VolumeOptions }: Mount): boolean {
   return ReadOnly !== true || VolumeOptions?.Labels?.[COPIED_VOLUME_LABEL] !== undefined;

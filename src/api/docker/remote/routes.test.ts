@@ -6,6 +6,7 @@ import { engineRoutes } from '../../engine-routes.ts';
 import { bind } from '../../http/listeners.ts';
 import type { Middleware } from '../../http/pipeline.ts';
 import { FrameAligner, frame } from '../../http/raw-stream.ts';
+import type { Handler } from '../../http/route.ts';
 import { Router } from '../../http/router.ts';
 import { createHttpServer } from '../../http/server.ts';
 import { ContainerLocator } from '../../lookup/locator.ts';
@@ -14,8 +15,8 @@ import { withRemoteTasks } from './routes.ts';
 
 const EXEC_ID = 'e'.repeat(64);
 
-/** Starts the API of a manager whose task `web.1` is on a worker that responds with `respond`. */
-async function start(respond: RequestListener) {
+/** Starts the API of a manager whose task `web.1` is on a worker that responds with `respond`. `handle` is its own engine. */
+async function start(respond: RequestListener, handle?: Handler) {
   const store = cluster({ nodes: 2, service: { name: 'web' }, tasks: [{ node: 'node2', state: 'running' }] });
   const openTunnel = async () => {
     const [near, far] = duplexPair();
@@ -33,8 +34,9 @@ async function start(respond: RequestListener) {
     located.push((await locator.locate(exchange))?.task);
     return next();
   };
+  const localRoutes = engineRoutes(undefined).map((route) => ({ ...route, ...(handle && { handle }) }));
   const server = createHttpServer({
-    router: new Router(engineRoutes(undefined).map((route) => withRemoteTasks(ports, locator, route))),
+    router: new Router(localRoutes.map((route) => withRemoteTasks(ports, locator, route))),
     middleware: [observe],
     log: console,
     stopping: new AbortController().signal,
@@ -59,6 +61,21 @@ test('middleware learns the task of a container and of its exec instances', asyn
   expect(located).toEqual(Array(2).fill({ id: 'task1', serviceId: 'service1' }));
   // A node cannot take over an exec instance by returning its ID.
   expect((await call('/containers/web.1/exec', { method: 'POST' })).status).toBe(500);
+});
+
+test.each([
+  { Running: true, ExitCode: null },
+  { Running: false, ExitCode: 0 },
+])('an exec instance from before a restart of the daemon has no exit code: %j', async (state) => {
+  const { call } = await start(
+    () => expect.unreachable(),
+    async () => ({ kind: 'json', status: 200, body: state }),
+  );
+  const response = await call(`/exec/${EXEC_ID}/json`);
+  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('may be incomplete')]);
+
+  await call(`/exec/${EXEC_ID}/start`, { method: 'POST' });
+  expect(await (await call(`/exec/${EXEC_ID}/json`)).json()).toEqual(state);
 });
 
 test('a worker sees no credentials, and cannot set cookies, redirect or serve a page', async () => {

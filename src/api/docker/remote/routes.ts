@@ -79,20 +79,15 @@ async function trackExec(
 ): Promise<ApiResponse> {
   const { route, identity, caller } = exchange;
   const id = exchange.param('id');
-  const isStart = EXEC_START_PATHS.has(route.path);
-  if (caller.kind === 'node') {
-    if (isStart) execs.recordRelayedStart(id);
-    return response;
-  }
-  if (route.path === '/exec/{id}/json' && execs.mayBeRelayedElsewhere(id)) {
+  if (caller.kind === 'node') return response;
+  if (route.path === '/exec/{id}/json' && !execs.isStartedHere(id)) {
     const { Running, ExitCode } = documentOf(response);
     const isUnstarted = Running === false && ExitCode === null;
     if (!isUnstarted) await execs.confirmOutput(id, exchange.signal);
   }
-  if (location === undefined) return response;
-  if (route.path === '/containers/{id}/exec')
+  if (route.path === '/containers/{id}/exec' && location !== undefined)
     execs.add(String(documentOf(response).Id), { ...location, ...(identity && { principal: principalOf(identity) }) });
-  return isStart ? execs.recordStart(id, response) : response;
+  return EXEC_START_PATHS.has(route.path) ? execs.recordStart(id, response) : response;
 }
 
 /** Sends a request to the node that its `node` parameter names. */

@@ -197,6 +197,22 @@ describe('the status', () => {
     expect(warningsAfterSaving(home, other)).toEqual([expect.stringContaining('the global service agent')]);
   });
 
+  test('names the mounts that a requested backup of the files has left out', () => {
+    const { world, now, record, home } = begin();
+    const Mounts = [
+      { Type: 'volume', Source: 'cache', Target: '/cache' },
+      { Type: 'bind', Source: '/srv/uploads', Target: '/uploads' },
+      { Type: 'bind', Source: '/etc/app', Target: '/config', ReadOnly: true },
+    ] as const;
+    const TaskTemplate = { ContainerSpec: { Image: 'app', Mounts: [...Mounts] } };
+    const { ID } = world.createService({ Name: 'app', TaskTemplate });
+    const snapshot = { ID: 'a', Kind: 'files', Volumes: ['cache'], SizeBytes: 1, At: now(), NodeID: home.ID } as const;
+    record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots: [snapshot], errors: [] } });
+    expect(backupStatuses(world.view, now()).flatMap(({ Warnings = [] }) => Warnings)).toEqual([
+      expect.stringContaining('the backup of app does not include /uploads,'),
+    ]);
+  });
+
   test('reports damage through new settings and failed checks, and then the backups that the repair has deleted', () => {
     const { world, home, apply, record, setRepository, save, problems } = begin();
     const job = maintenanceJob({ maintain: noIo, verify: noIo });

@@ -22,6 +22,7 @@ import {
   type ServiceSpec,
   serviceModeKind,
   snapshotMounts,
+  targetsWithoutBackup,
   taskNetworks,
   taskSpecOf,
   updatePolicy,
@@ -160,10 +161,7 @@ function restoreWarnings({ Labels = {} }: ServiceSpec): readonly string[] {
 /** Names the writable mounts that a scheduled copy of the files leaves out. */
 function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly string[] {
   if (!hasBackupSchedule({ Labels }) || Labels['ruche.backup.command'] !== undefined) return [];
-  const copied = localVolumeMounts(TaskTemplate);
-  const omitted = (TaskTemplate?.ContainerSpec?.Mounts ?? [])
-    .filter((mount) => mount.Type !== 'tmpfs' && mount.ReadOnly !== true && !copied.includes(mount))
-    .map(({ Target = '' }) => Target);
+  const omitted = targetsWithoutBackup(TaskTemplate);
   if (omitted.length === 0) return [];
   return [
     `backups do not include ${formatList(omitted)}, because they copy only named local volumes: use ruche.backup.command for other data`,
@@ -198,7 +196,7 @@ function snapshotWarnings(spec: ServiceSpec): readonly string[] {
 function standbyWarnings(spec: ServiceSpec): readonly string[] {
   if (!hasStandby(spec) || isJob(spec) || spec.Labels?.['ruche.unreachable.action'] !== undefined) return [];
   return [
-    'the standby takes over by itself only with three managers, and the tasks then stop if those lose their quorum; with fewer, the cluster is degraded; to fail over only by hand, set the service label ruche.unreachable.action=keep',
+    'a failover loses the writes since the last sync; the standby takes over by itself only with three managers, and the tasks then stop if those lose their quorum; with fewer, the cluster is degraded; to fail over only by hand, set the service label ruche.unreachable.action=keep',
   ];
 }
 

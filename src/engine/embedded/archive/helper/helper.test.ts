@@ -124,6 +124,13 @@ describe('unpacking', () => {
     expect(await readFile(containerPath('etc/file'), 'utf8')).toBe('old');
   });
 
+  test('rejects a file whose capabilities it would drop, and keeps the old one', async () => {
+    const archive = buildArchive([{ name: 'file', xattrs: new Map([['security.capability', 'x']]) }]);
+    const options = { noOverwriteDirNonDir: false, rejectsCapabilities: true, owner } as const;
+    await expect(unpack(root, '/etc', inChunks(archive), options)).rejects.toThrow('file capabilities of file');
+    expect(await readFile(containerPath('etc/file'), 'utf8')).toBe('old');
+  });
+
   test('creates a FIFO whose name is neither valid UTF-8 nor a safe argument', async () => {
     await extract('/etc/deep', [{ name: '--help\xff', kind: 'fifo' }]);
     expect(await readdir(containerPath('etc/deep'), 'latin1')).toEqual(['--help\xff']);

@@ -16,6 +16,8 @@ export interface ExtractOptions {
   readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
   /** Root takes the place of the user and group IDs in the archive that are this large or larger. */
   readonly idLimit?: number;
+  /** Fails at a file with capabilities, instead of writing a program that does not work without them. */
+  readonly rejectsCapabilities?: true;
   /** Throws if an entry must not be written to `path`, in which symlinks are already resolved. */
   readonly check?: (path: string, isDirectory: boolean) => void;
 }
@@ -61,6 +63,8 @@ class Extractor implements Disposable {
     const { parent, name } = this.#locate(header.name);
     // The destination directory itself is left unchanged.
     if (name === '') return;
+    if (this.#options.rejectsCapabilities && header.xattrs.has('security.capability'))
+      throw embeddedError('container-archive-capabilities', { name: displayName(name) });
     const directory = this.#openParent(parent);
     const isDirectory = header.kind === 'directory';
     this.#options.check?.(directory.childPath(name), isDirectory);
