@@ -72,11 +72,8 @@ test('after a quick second failure, the service waits for the node with the newe
 
 test('a primary that returns during the failover keeps its data', async () => {
   await searchSeeds('the failover is abandoned', async (seed) => {
-    // The managers do not notice so short a partition, but it delays the steps on the standby.
-    const events = [
-      lossOfPrimary('powerLoss', 0, 38_000 + 500 * seed),
-      faultAfter(37_500, { kind: 'partition', node: 'worker2', forMs: 2_000 }),
-    ];
+    // The failover starts about 23 seconds after the power failure, and promotes the standby 8 seconds later.
+    const events = [lossOfPrimary('powerLoss', 0, 25_000 + 500 * seed)];
     const { failure, counts } = await runScenario({ scenario: generateScenario(afterSetUp(events), seed) });
     expect(failure).toBeUndefined();
     return counts.has('branch operation from standby failed') && !counts.has('branch automatic failover');
