@@ -6,6 +6,10 @@ test.each([
   [['00000000:1F90', `${'0'.repeat(32)}:0050`], '[::]:80, 0.0.0.0:8080, so check ruche.http.port'],
   [['00000000:0050', '0100007F:0BB8'], '127.0.0.1:3000, 0.0.0.0:80, but the proxy needs 0.0.0.0:3000'],
   [[`${'0'.repeat(32)}:0BB8`], '[::]:3000; check that it accepts IPv4 there'],
+  [
+    ['0300000A:0BB8'],
+    '10.0.0.3:3000, but the proxy needs 0.0.0.0:3000; for a server that listens on its hostname, such as Next.js, set HOSTNAME=0.0.0.0',
+  ],
   [[`${'0'.repeat(24)}01000000:0BB8`], '[::1]:3000, but the proxy needs 0.0.0.0:3000'],
 ])('describes the listeners %j', (entries, text) => {
   expect(describeListeners(entries, 3000)).toBe(`the task listens on ${text}`);

@@ -18,5 +18,8 @@ export function describeListeners(entries: readonly string[], port: number): str
   if (onPort.length === 0) return `${found}, so check ruche.http.port`;
   // A socket on [::] usually accepts IPv4 too, so a task that has just started to listen there may well be correct.
   if (onPort.some(({ host }) => host === '[::]')) return `${found}; check that it accepts IPv4 there`;
-  return onPort.some(({ host }) => host === '0.0.0.0') ? found : `${found}, but the proxy needs 0.0.0.0:${port}`;
+  if (onPort.some(({ host }) => host === '0.0.0.0')) return found;
+  const isLoopback = onPort.every(({ host }) => host.startsWith('127.') || host === '[::1]');
+  const advice = isLoopback ? '' : '; for a server that listens on its hostname, such as Next.js, set HOSTNAME=0.0.0.0';
+  return `${found}, but the proxy needs 0.0.0.0:${port}${advice}`;
 }
