@@ -131,7 +131,7 @@ interface Operation {
   start(scene: Scene): () => Result;
   /** The broken kinds for which only a person or a client's timeout ends the wait. */
   readonly waitsFor?: readonly Kind[];
-  /** The result for a one-shot service, if the operation needs a task that keeps running. */
+  /** The result for a one-shot service, if the operation needs a task that keeps running, or compares it with one that did. */
   readonly oneShot?: Result;
 }
 
@@ -144,6 +144,7 @@ const operations: Record<string, Operation> = {
     },
   },
   'a release': {
+    oneShot: 'failed',
     start(scene) {
       scene.prepare();
       scene.turn();

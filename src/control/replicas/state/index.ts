@@ -8,6 +8,8 @@ export { findDisconnection, findDisconnections } from './disconnected.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';
 export {
   completionsOf,
+  findEarlyCompletion,
+  hasSkippedRun,
   isCompletedOneShot,
   jobsToRepeat,
   jobWarnings,

@@ -1,6 +1,8 @@
 /** A one-shot service that has completed counts as a job. Ruche repeats neither by itself after a loss of data. */
+import type { Instant } from '../../../base/index.ts';
 import {
   clockOffsetMs,
+  endedOnItsOwn,
   hasCompleted,
   haveSameContainers,
   type ImagePin,
@@ -9,6 +11,7 @@ import {
   pinDigest,
   pinOf,
   restartPolicy,
+  runningSince,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
@@ -16,9 +19,14 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
-import { newestOf } from '../tasks/index.ts';
-import { isCompletion } from './exits.ts';
+import { isOutdated, newestOf } from '../tasks/index.ts';
+import { isCompletion, monitorPeriodMs, wasStable } from './exits.ts';
 import { replicasOf, slotsOf } from './service.ts';
+
+interface ServiceVersion {
+  readonly Spec: ServiceSpec;
+  readonly Pin?: ImagePin | undefined;
+}
 
 /** Returns the tasks with which the replicas of a service have completed. */
 export function completionsOf(view: View, service: Service): Task[] {
@@ -41,24 +49,61 @@ export function isCompletedOneShot(view: View, service: Service): boolean {
  * version tell that. The present version may be a one-shot service that has failed, or a server whose bad release has
  * exited with code 0.
  */
-export function staysCompleted(
-  view: View,
-  live: Service,
-  { Spec, Pin }: { readonly Spec: ServiceSpec; readonly Pin?: ImagePin | undefined },
-): boolean {
+export function staysCompleted(view: View, live: Service, { Spec, Pin }: ServiceVersion): boolean {
   if (isJob(live.Spec)) return false;
-  const hasOlderVersion = (task: Task) => {
-    const template = view.template(live.ID, task.Internal.SpecVersion);
-    const pin = pinOf(template?.Image);
-    if (Pin !== undefined && pin !== undefined && pinDigest(pin) !== pinDigest(Pin)) return false;
-    const { ContainerSpec = {} } = template?.Spec ?? {};
-    return haveSameContainers({ ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec } }, Spec);
-  };
+  const hasOlderVersion = (task: Task) => hasRunVersion(view, task, { Spec, Pin });
   const lastRuns = slotsOf(view, live).slots.flatMap((tasks) => newestOf(tasks.filter(hasOlderVersion)) ?? []);
   const restartsAlways = restartPolicy(Spec.TaskTemplate ?? {}).condition === 'any';
   const isDone = (task: Task) =>
     restartsAlways ? hasCompleted(Spec, task) : isCompletion(view, { ...live, Spec }, task);
   return lastRuns.length > 0 && lastRuns.every(isDone);
+}
+
+/**
+ * Reports whether a rollback has given a job its present version without running it, so that the work of the undone
+ * version is still in place, because that has completed. The rotation of a secret skips a run too, but it leaves nothing to redo.
+ */
+export function hasSkippedRun(view: View, live: Service, version: ServiceVersion): boolean {
+  const isSkipped = isJob(live.Spec) ? live.JobStatus?.IsSkipped : live.Internal.KeepsCompletion;
+  if (isSkipped !== true || isScheduled(live.Spec)) return false;
+  const last = newestOf([...view.tasksOfService(live.ID)]);
+  if (last?.Status.State !== 'complete') return false;
+  const { Secrets = [], Configs = [] } = containerOf(view, last);
+  const { TaskTemplate } = version.Spec;
+  const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Secrets, Configs };
+  const Spec = { ...version.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
+  return !hasRunVersion(view, last, { Spec, Pin: version.Pin });
+}
+
+function hasRunVersion(view: View, task: Task, { Spec, Pin }: ServiceVersion): boolean {
+  const pin = pinOf(view.template(task.ServiceID, task.Internal.SpecVersion)?.Image);
+  if (Pin !== undefined && pin !== undefined && pinDigest(pin) !== pinDigest(Pin)) return false;
+  const ContainerSpec = containerOf(view, task);
+  return haveSameContainers({ ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec } }, Spec);
+}
+
+function containerOf(view: View, { ServiceID, Internal }: Task) {
+  return view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
+}
+
+/**
+ * Returns a task that has completed at once, although the task that it replaced had kept running. A broken start script does
+ * that to a worker. Reads all tasks of the service.
+ *
+ * @param since The store time at which the service was updated.
+ */
+export function findEarlyCompletion(view: View, service: Service, since: Instant): Task | undefined {
+  if (isJob(service.Spec)) return undefined;
+  const isCurrent = (task: Task) => !isOutdated(view, service, task);
+  const early = completionsOf(view, service).find((task) => isCurrent(task) && !wasStable(service, task));
+  if (early === undefined) return undefined;
+  const hasKeptRunning = (task: Task) => {
+    const endedAt = task.Status.State === 'running' ? view.storeTime : task.Internal.AppliedAt;
+    const startedAt = runningSince(task) ?? since;
+    return !endedOnItsOwn(task) && endedAt >= since && since - startedAt > monitorPeriodMs(service);
+  };
+  const replaced = [...view.tasksOfService(service.ID)].filter((task) => !isCurrent(task));
+  return replaced.some(hasKeptRunning) ? early : undefined;
 }
 
 /**

@@ -25,7 +25,7 @@ import { withLatestRecord } from '../revisions/lookup.ts';
 import { servicesWithUntrackedData } from '../revisions/untracked-data.ts';
 import { noRollbackWarnings } from '../rollout/fail-deployment.ts';
 import { plannedWaits } from '../rollout/gates.ts';
-import { baselineWarnings, takeBaseline } from '../rollout/health-baseline.ts';
+import { baselineWarnings, crashWarnings, takeBaseline } from '../rollout/health-baseline.ts';
 import { DEFAULT_TIMEOUT_MS, initialProgress } from '../rollout/progress.ts';
 import { readRolloutState } from '../rollout/rollout-state.ts';
 import { checkDistinctRoutes } from '../rollout/route-order.ts';
@@ -114,7 +114,10 @@ export function decideSubmission(
   const needsRevision = adoptsData || proposed.restores !== undefined || previews.Preview !== undefined;
   const mayBeUnchanged = stored !== undefined && !hasFailed(stored) && !needsRevision;
   if (mayBeUnchanged && fallback?.number !== undefined && isAlreadyRunning(proposed, changes, fallback.content, now))
-    return { submission: { changes, revision: fallback.number }, findings: regroupings };
+    return {
+      submission: { changes, revision: fallback.number },
+      findings: [...regroupings, ...crashWarnings(view, changes, now)],
+    };
 
   checkRevision(proposed, changes);
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);

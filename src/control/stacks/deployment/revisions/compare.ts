@@ -26,6 +26,7 @@ import {
   withAutoscaledReplicas,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
+import { hasSkippedRun } from '../../../replicas/state/index.ts';
 import { isPaused } from '../../../replicas/tasks/index.ts';
 import { nameOfSpec, servicesOfStack } from './lookup.ts';
 import { versionsByVolume } from './project-files.ts';
@@ -181,6 +182,8 @@ function compareService(
   const change: ServiceChange = hasNewCredentials
     ? { ...subject, action: 'update', startsTasks: false, reason: 'its registry credentials changed' }
     : { ...subject, action: 'none', startsTasks: false };
+  if (options.runsJobs && hasSkippedRun(view, live, desired))
+    return withNewTasks(change, 'it has not run since its rollback', options);
   if (assessService(view, live, options.now).state !== 'failed') return change;
   if (mayStart) return withNewTasks(change, 'it has failed', options);
   return { ...subject, action: 'update', startsTasks: false, reason: 'its failed run is discarded' };

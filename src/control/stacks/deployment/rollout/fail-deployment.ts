@@ -188,7 +188,7 @@ export function cancelDeployment(view: View, stack: StoredStack, user: string | 
 }
 
 export function describeJobs(names: readonly string[]): string {
-  return `A rollback does not run jobs, so it does not undo the work of ${formatList(names)}.`;
+  return `A rollback does not run jobs, so it does not undo the work of ${formatList(names)}. A deployment of the older version runs them.`;
 }
 
 export function withNote(stack: StoredStack, note: string): StoredStack {

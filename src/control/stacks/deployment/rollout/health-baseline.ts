@@ -73,6 +73,15 @@ export function baselineWarnings(baseline: ReadonlyMap<string, Faults>): Warning
   );
 }
 
+/** Names the services of an unchanged stack that run at this moment, but keep crashing. */
+export function crashWarnings(view: View, changes: readonly ServiceChange[], now: Instant): Warning[] {
+  return changes.flatMap(({ name, live }) => {
+    const message = live && findFaults(view, live, now).message;
+    if (message === undefined) return [];
+    return warning('already-failing', name, `${name} keeps failing: ${message}; see: ruche explain ${name}`);
+  });
+}
+
 /** Returns the fault of a service that is not ready, if the release is not to blame for it. */
 export function unrelatedFault(
   view: View,

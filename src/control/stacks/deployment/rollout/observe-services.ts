@@ -1,5 +1,14 @@
 /** Decides whether each service that a deployment has started is done, has failed or is still rolling out. */
-import type { RevisionService, Service, ServiceProgress } from '../../../../model/index.ts';
+import type { Instant } from '../../../../base/index.ts';
+import {
+  COMPARE_LABEL,
+  labelValue,
+  type RevisionService,
+  type Service,
+  type ServiceProgress,
+} from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { findEarlyCompletion } from '../../../replicas/state/index.ts';
 import { describeFailedUpdate } from '../../../services/update/index.ts';
 import { matches, matchesDuringDeployment } from '../revisions/compare.ts';
 import { observeService, type Readiness } from '../revisions/readiness.ts';
@@ -30,7 +39,9 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
   if (!hasWrittenSpec(state, Name)) return { entry: withState(entry, 'failed', describeFailedUpdate(view, live)) };
 
   const version = Action === 'none' || Action === 'restart' ? 'current' : 'new';
-  const ofTasks = observeService(view, live, { since: StartedAt, now, version });
+  const observed = observeService(view, live, { since: StartedAt, now, version });
+  const isCompared = state.kind === 'release' && Action === 'update' && labelValue(live.Spec, COMPARE_LABEL);
+  const ofTasks = isCompared ? withEarlyCompletion(view, live, observed, StartedAt) : observed;
   const readiness = withConversion(view, live, ofTasks, StartedAt);
   const message = state.disconnections.get(Name);
   if (message !== undefined)
@@ -47,6 +58,14 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
     entry.HasTouchedData ?? olderVersionsOf(state, Name).some((older) => mayHaveConvertedData(view, live, older));
   const judged = withState(counted, resultOf(state, readiness) ?? entry.State, readiness);
   return { entry: { ...judged, ...(hasTouchedData && { HasTouchedData: true }) }, readiness };
+}
+
+/** Fails a service that was a server or a worker until this release, and now exits at once. */
+function withEarlyCompletion(view: View, live: Service, readiness: Readiness, since: Instant): Readiness {
+  const task = findEarlyCompletion(view, live, since);
+  if (task === undefined) return readiness;
+  const message = `it exited at once with code 0, but the previous version kept running; if that is intended, set the label ${COMPARE_LABEL}=false`;
+  return { ...readiness, state: 'failed', message, taskId: task.ID };
 }
 
 function resultOf({ stack, kind, now }: RolloutState, { state, ready, desired }: Readiness) {

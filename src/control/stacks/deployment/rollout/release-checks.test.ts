@@ -258,6 +258,75 @@ test('a deployment that changes nothing fails if a service has no working replic
   expect([State, Failure?.Service]).toEqual(['rolled-back', 'shop_worker']);
 });
 
+test('a deployment that changes nothing warns of a service that runs between two crashes', () => {
+  const worker = service('worker', 'worker:1');
+  const world = running(worker);
+  expect(world.start([worker]).warnings).toEqual([]);
+  for (let crashes = 0; crashes < 3; crashes++) {
+    world.agents.exit(world.assignedTask(world.named('worker').ID), 1);
+    world.run(15);
+  }
+  expect(world.start([worker]).warnings).toMatchObject([
+    { message: expect.stringContaining('shop_worker keeps failing') },
+  ]);
+});
+
+describe.each([
+  ['no restart policy', {}],
+  ['restart: on-failure', { TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }],
+  ['a stop-first update', STOP_FIRST],
+] as const)('a service with %s whose new version exits at once with code 0', (_, options) => {
+  const ONE_SHOT = { exitsAfterMs: 500, exitCode: 0, completes: true } as const;
+
+  function release(world: SiteWorld, Labels = {}) {
+    world.run(10);
+    world.agents.setBehavior('worker:2', ONE_SHOT);
+    return world.deploy([service('worker', 'worker:2', { ...options, Labels })]);
+  }
+
+  test('fails if the old one kept running, which then runs again', () => {
+    const world = running(service('worker', 'worker:1', options));
+    const { State, Failure } = release(world);
+    expect([State, Failure?.Message]).toEqual(['rolled-back', expect.stringContaining('exited at once')]);
+    world.run(10);
+    expect(world.assignedTask(world.named('worker').ID).Status.State).toBe('running');
+  });
+
+  test('succeeds if the comparison is off', () => {
+    const world = running(service('worker', 'worker:1', options));
+    expect(release(world, { 'ruche.update.compare': 'false' }).State).toBe('succeeded');
+  });
+
+  test('succeeds if the old one has completed too', () => {
+    const world = new SiteWorld();
+    world.agents.setBehavior('worker:1', { ...ONE_SHOT, exitsAfterMs: 20_000 });
+    world.deploy([service('worker', 'worker:1', options)]);
+    world.run(30);
+    expect(release(world).State).toBe('succeeded');
+  });
+});
+
+test.each([
+  ['job', job],
+  ['one-shot service', service],
+])('a deployment runs a %s that a rollback has skipped, and only once', (_, create) => {
+  const world = new SiteWorld();
+  const stack = (version: number) => [create('assets', `assets:${version}`), web('web:1')];
+  for (const version of [1, 2]) {
+    world.agents.setBehavior(`assets:${version}`, { exitsAfterMs: 500, exitCode: 0, completes: true });
+    expect(world.deploy(stack(version)).State).toBe('succeeded');
+  }
+  expect(world.rollBack().State).toBe('succeeded');
+  world.run(600);
+
+  expect(world.start(stack(1)).changes[0]).toMatchObject({
+    startsTasks: true,
+    reason: 'it has not run since its rollback',
+  });
+  expect(world.finish().State).toBe('succeeded');
+  expect(world.start(stack(1)).changes[0]).toMatchObject({ action: 'none' });
+});
+
 test('the repetition of a failed deployment fails if another service has no working replica', () => {
   const worker = service('worker', 'worker:1');
   const world = running(web('web:1', STOP_FIRST), worker);

@@ -148,7 +148,7 @@ test('the progress starts with the replicas of the autoscaler, and with no task 
 test('the note of a rollback does not name a scheduled job, which no deployment has run', () => {
   const world = new StackWorld();
   const app = (image: string, web: string) => [...shop({ migrate: image, web }), job('report', image, nightly)];
-  const Notes = [expect.stringMatching(/the work of shop_migrate\.$/)];
+  const Notes = [expect.stringMatching(/the work of shop_migrate\. /)];
   world.deploy(app('job:1', 'web:1'));
   expect(world.deploy(app('job:2', 'crash:1'))).toMatchObject({ State: 'rolled-back', Notes });
   world.deploy(app('job:2', 'web:2'));
