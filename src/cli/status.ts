@@ -129,7 +129,7 @@ function diagnosisRows({ Diagnosis, Warnings }: ClusterStatus): string[][] {
 
 /** Returns one row for each sentence. */
 function noLeaderRows({ Problem = 'There is no leader.' }: ClusterStatus['Quorum']): string[][] {
-  const sentences = [...Problem.split(/(?<=\.) /), 'Tasks keep running, but the state below may be out of date.'];
+  const sentences = [...Problem.split(/(?<=\.) /), 'The state below is from before the leader was lost.'];
   return sentences.map((sentence) => [sentence]);
 }
 

@@ -251,6 +251,7 @@ export type { TaskUsage, UsageReader } from './services/autoscale/index.ts';
 export { manualRun, requireSchedule, runCancellation } from './services/cron/index.ts';
 export {
   Forecast,
+  hasLeases,
   type Prediction,
   type ReplicaOutcome,
   type Scenario,

@@ -42,7 +42,7 @@ import { failoverFindings } from './failovers.ts';
 import { imageWarnings } from './images.ts';
 import { type IngressEnvironment, ingressProblems } from './ingress.ts';
 import { heapProblems, taskCapacityWarnings } from './manager-memory.ts';
-import { describeNoLeader } from './no-leader.ts';
+import { describeNoLeader, describeTasksWithoutLeader } from './no-leader.ts';
 import { protectionGapWarnings } from './protection-gaps.ts';
 import { rebalanceWarnings } from './rebalance.ts';
 import { recordingWarnings } from './recording-warnings.ts';
@@ -101,7 +101,7 @@ export function* assessCluster(
   manager: StatusSource,
   { probes, own, permissions, accessWarnings, environment, standbyResponses }: StatusOptions,
 ): Generator<undefined, ClusterStatus> {
-  const Quorum = quorumStatus(manager, probes);
+  const Quorum = quorumStatus(manager, probes, permissions);
   const { Services, Rollouts } = yield* serviceStatuses(manager, permissions);
   const view = manager.view();
   const protection = { view, now: manager.storeNow(), responses: standbyResponses, permissions };
@@ -232,7 +232,11 @@ function byName(a: { readonly Name: string }, b: { readonly Name: string }): num
 }
 
 /** @param probes The result of probing the managers, if there is no leader to record their reachability. */
-function quorumStatus(manager: StatusSource, probes: readonly ManagerProbe[] | undefined): ClusterStatus['Quorum'] {
+function quorumStatus(
+  manager: StatusSource,
+  probes: readonly ManagerProbe[] | undefined,
+  permissions: Permissions | undefined,
+): ClusterStatus['Quorum'] {
   const Available = probes === undefined;
   const unresponsive = probes?.filter(({ state }) => state === 'unreachable').map(({ node }) => node);
   const log = manager.stats?.().log;
@@ -252,12 +256,14 @@ function quorumStatus(manager: StatusSource, probes: readonly ManagerProbe[] | u
   const voters = nodes.filter(({ ManagerStatus }) => ManagerStatus?.Reachability !== 'unknown');
   const Required = Math.floor(voters.length / 2) + 1;
   const spare = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length - Required;
+  const Problem =
+    probes && `${describeNoLeader(probes)} ${describeTasksWithoutLeader(visibleView(manager.view(), permissions))}`;
   return {
     Available,
     Required,
     FailuresTolerated: Available ? Math.max(0, spare) : 0,
     Managers,
-    ...(probes && { Problem: describeNoLeader(probes) }),
+    ...(Problem !== undefined && { Problem }),
   };
 }
 

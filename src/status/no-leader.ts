@@ -1,6 +1,7 @@
 import { formatList } from '../base/index.ts';
-import type { ManagerProbe } from '../model/index.ts';
-import { NO_LEADER_MESSAGE } from '../store/index.ts';
+import { hasLeases } from '../control/index.ts';
+import { type ManagerProbe, nameOf, TASK_LEASE_MS } from '../model/index.ts';
+import { NO_LEADER_MESSAGE, type View } from '../store/index.ts';
 
 /**
  * Explains why this manager has no leader, given the probes of all other managers.
@@ -26,6 +27,15 @@ export function describeNoLeader(probes: readonly ManagerProbe[]): string {
     ? 'A majority of the managers is online, so they can elect a leader. If this error persists, check their disks, their logs and the network between them.'
     : 'Start them or restore the network. If they still run, the swarm may be working without this node. Only if they are permanently lost, run "ruche init --force-new-cluster" on this node.';
   return [NO_LEADER_MESSAGE, ...missing, advice].join(' ');
+}
+
+/** Says which of the services in a view stop on a node that has no contact with a quorum. */
+export function describeTasksWithoutLeader(view: View): string {
+  const leased = [...view.list('service')].filter((service) => hasLeases(view, service));
+  if (leased.length === 0) return 'Tasks keep running.';
+  const services = formatList(leased.map((service) => nameOf('service', service)).sort());
+  const seconds = TASK_LEASE_MS / 1000;
+  return `These services stop after ${seconds} seconds without a quorum, to prevent two writers: ${services}. Other tasks keep running.`;
 }
 
 function names(probes: readonly ManagerProbe[]): string {

@@ -3,7 +3,7 @@ import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
 import { service } from '../../test/support/control/stack-world.ts';
 import { acceptStackRequest, putIfUnchanged } from '../control/index.ts';
 import { runToCompletion } from '../control/runtime/steps.ts';
-import { type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
+import { type ManagerProbe, type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
 import { findingsOf } from './findings.ts';
 
@@ -27,11 +27,11 @@ class Site extends RouteWorld {
     }));
   }
 
-  assess(permissions?: Permissions) {
+  assess(permissions?: Permissions, probes?: readonly ManagerProbe[]) {
     const manager = { view: () => this.view, storeNow: () => this.clock.now(), leader: () => undefined };
     const environment = { now: 0, sha256: (text: string) => text };
     const steps = assessCluster(manager, {
-      probes: undefined,
+      probes,
       own: undefined,
       permissions,
       accessWarnings: [],
@@ -41,6 +41,13 @@ class Site extends RouteWorld {
     for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
   }
 }
+
+test('without a quorum, the status names the services that stop', () => {
+  expect(new Site().assess(undefined, []).Quorum.Problem).toMatch(/ Tasks keep running\.$/);
+  const exclusive = { Labels: { 'ruche.unreachable.action': 'stop' }, UpdateConfig: { Order: 'stop-first' } } as const;
+  const site = new Site([service('db', 'db:1', exclusive), service('worker', 'worker:1')]);
+  expect(site.assess(undefined, []).Quorum.Problem).toContain('to prevent two writers: shop_db. Other tasks');
+});
 
 test('a stopped daemon is no outage, unless its host is gone too', () => {
   const site = new Site();

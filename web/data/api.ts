@@ -1,4 +1,5 @@
 import { QueryClient, type QueryFilters, useQuery } from '@tanstack/react-query';
+import { plainMessageOf } from '../../src/base/index.ts';
 import type { StreamTransport } from '../../src/client/live/transport.ts';
 import { type V1Request, v1 } from '../../src/contract/request.ts';
 
@@ -48,7 +49,8 @@ export async function request(path: string, init?: RequestInit): Promise<Respons
     else void queries.invalidateQueries({ queryKey: ['session'] }, { cancelRefetch: false });
   }
   const isJson = response.headers.get('content-type')?.includes('json');
-  throw new ApiError(response.status, isJson ? (await response.json()).message : `HTTP status ${response.status}`);
+  const message = isJson ? plainMessageOf((await response.json()).message) : `HTTP status ${response.status}`;
+  throw new ApiError(response.status, message);
 }
 
 /** Sends a request for Ruche's own API. `get`, `post` and `remove` are for the Docker API. */

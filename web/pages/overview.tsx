@@ -20,7 +20,7 @@ const verdicts = {
   healthy: ['good', 'The cluster is healthy', 'The managers have a quorum, and no service is missing tasks.'],
   degraded: ['warn', 'The cluster is degraded', 'It accepts changes, but some nodes or services need attention.'],
   outage: ['bad', 'A site is down', 'Its visitors get errors.'],
-  unavailable: ['bad', 'This manager has no leader', 'Tasks keep running, but this manager cannot make changes.'],
+  unavailable: ['bad', 'This manager has no leader', 'It cannot make changes, and its state may be out of date.'],
 } as const;
 
 export function Overview() {

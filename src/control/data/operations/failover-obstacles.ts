@@ -117,7 +117,9 @@ function findCopyObstacle(
   const kind = outage === undefined ? 'pending' : 'final';
   if (report.state === 'behind') {
     if (outage === undefined) return { kind, reason: `the copy on ${host} has too much lag` };
-    return { kind, reason: `the copy on ${host} had a lag of ${formatMs(report.ageMs)} when the node was lost` };
+    // Without a quorum, the managers notice a lost node much later, and the service may have stopped long before.
+    const lag = `${formatMs(report.ageMs)} when the managers found the node lost`;
+    return { kind, reason: `the copy on ${host} had a lag of ${lag}` };
   }
   if (report.state !== 'mismatched') return { kind, reason: `${host} has no complete copy` };
   const time = timeOfDay(view, report.copy.confirmedAt);
