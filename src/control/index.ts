@@ -316,6 +316,7 @@ export {
   type DeploymentPlan,
   decideRotation,
   decideVariableChange,
+  describeDataRollback,
   type ExamineNode,
   examineServices,
   FAILURE_LOG_LINES,

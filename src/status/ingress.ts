@@ -136,7 +136,9 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
   if (Routes.length > 0 && hasNoProxy(view))
     warnings.push({ Key: 'outage/ingress', Message: 'no node runs the HTTP proxy' });
   const dead = deadRouteProblems(view, Routes);
-  const errors = errorProblems(view, visible).filter(({ Key }) => !dead.some((other) => other.Key === Key));
+  const errors = errorProblems(view, visible, environment.now).filter(
+    ({ Key }) => !dead.some((other) => other.Key === Key),
+  );
   warnings.push(...omittedRouteProblems(Routes), ...dead, ...errors);
   const withTls = Routes.filter(({ Certificate }) => Certificate !== undefined);
   const onePerHost = new Map(withTls.map((each) => [each.Host, each])).values();

@@ -1,6 +1,14 @@
 /** Distinguishes a site that is down from one that has only lost redundancy. */
-import { formatList } from '../base/index.ts';
-import { failureReports, findAuthService, hasFailingCanary, stackOf, workingTasks } from '../control/index.ts';
+import { formatList, type Instant } from '../base/index.ts';
+import {
+  describeDataRollback,
+  failureReports,
+  findAuthService,
+  hasFailingCanary,
+  latestRecord,
+  stackOf,
+  workingTasks,
+} from '../control/index.ts';
 import {
   type ClusterProblem,
   describeMissingAuth,
@@ -13,9 +21,13 @@ import {
   nameOf,
   type Service,
   serviceModeKind,
+  stackId,
   unreachablePeersOf,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+
+/** For this long after the rollback of a failed release, the status suspects its data as the cause of errors. */
+const RECENT_ROLLBACK_MS = 60 * 60_000;
 
 /** Reports whether a node is down only because of its daemon. Its containers and its proxy then keep working. */
 export function hasLostOnlyDaemon(view: View, node: Node | undefined): boolean {
@@ -55,8 +67,8 @@ export function hasNoProxy(view: View): boolean {
     .every((node) => isDead(node) || node.Description?.Internal?.Proxy?.Ports.length === 0);
 }
 
-/** Returns the routes and the canaries from which the proxies get errors, among the services in `visible`. */
-export function errorProblems(view: View, visible: View): ClusterProblem[] {
+/** Returns the routes and the canaries from which the proxies get errors, among the services in `visible`. `now` is the time of day. */
+export function errorProblems(view: View, visible: View, now: Instant): ClusterProblem[] {
   const reports = failureReports(view);
   if (reports.length === 0) return [];
   const failing = Map.groupBy(
@@ -72,7 +84,10 @@ export function errorProblems(view: View, visible: View): ClusterProblem[] {
       .filter((route) => !route.Maintenance && failing.get(service.ID)?.some(({ Name }) => Name === route.Name))
       .flatMap(({ Hosts, Path }) => Hosts.map((host) => host + Path));
     if (addresses.length > 0)
-      add(`outage/${service.ID}`, `${name} responds to most requests for ${formatList(addresses)} with errors`);
+      add(
+        `outage/${service.ID}`,
+        `${name} responds to most requests for ${formatList(addresses)} with errors${describeRecentRollback(view, Stack, now)}`,
+      );
     if (hasFailingCanary(view, service))
       add(
         `canary/${service.ID}`,
@@ -80,4 +95,14 @@ export function errorProblems(view: View, visible: View): ClusterProblem[] {
       );
   }
   return problems;
+}
+
+/** An old version often fails on the data that a failed release has migrated. Returns the end of a message, or an empty string. */
+function describeRecentRollback(view: View, name: string | undefined, now: Instant): string {
+  const stack = name === undefined ? undefined : view.get('stack', stackId(name));
+  if (stack === undefined) return '';
+  const { State, Number: revision, EndedAt = '' } = latestRecord(stack);
+  const isRecent = State === 'rolled-back' && now - Date.parse(EndedAt) < RECENT_ROLLBACK_MS;
+  const advice = isRecent ? describeDataRollback(stack) : undefined;
+  return advice === undefined ? '' : `, after the rollback of revision ${revision}. ${advice}`;
 }

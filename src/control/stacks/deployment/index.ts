@@ -62,7 +62,7 @@ export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-
 export { stackVolumeLocations } from './revisions/stack-volumes.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
-export { cancelDeployment, stopDeployment } from './rollout/fail-deployment.ts';
+export { cancelDeployment, describeDataRollback, stopDeployment } from './rollout/fail-deployment.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './rollout/failure-log.ts';
 export { stackLoop } from './rollout/loop.ts';
 export { recordsWrittenBy, releaseSnapshotJob } from './rollout/release-snapshots.ts';

@@ -4,7 +4,8 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../../test/support/control/operation-job.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
 import { job, Labels, service } from '../../../../../test/support/control/stack-world.ts';
-import { MAX_OPERATION_VOLUMES, type ServiceSpec } from '../../../../model/index.ts';
+import { httpRoutes, MAX_OPERATION_VOLUMES, type ServiceSpec } from '../../../../model/index.ts';
+import { errorProblems } from '../../../../status/outages.ts';
 import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
@@ -141,6 +142,31 @@ test.each([
   ).toContain(reason);
   expect(world.finish().State).toBe('failed');
   expect(world.restored).toEqual([]);
+});
+
+test('the plan, the result and a later outage say that a migration of another volume stays', () => {
+  const Mounts = [{ ...container.Mounts[0], Source: 'shop_files' }];
+  const app = (image: string) =>
+    service('app', image, {
+      container: { Mounts },
+      Labels: { 'ruche.volume.snapshots': '1h', 'ruche.http.host': 'a.test', 'ruche.http.port': '80' },
+    });
+  const world = new DataWorld([db('db:1'), app('app:1')]);
+  const notes = world.start([db('db:1'), app('unready:1')]).notes.map(({ message }) => message);
+  expect(notes).toContainEqual(expect.stringContaining('changed in volume shop_data, such as a migration, stays'));
+  expect(world.finish().Notes).toContainEqual(expect.stringMatching(/does not undo .* in volume shop_data/));
+
+  const { ID } = world.named('app');
+  const FailingRoutes = httpRoutes(world.named('app').Spec.Labels).map(({ Name }) => ({ ServiceID: ID, Name }));
+  world.changeNode(world.assignedTask(ID).NodeID, (node) => ({
+    ...node,
+    Description: { ...node.Description, Internal: { Proxy: { Ports: [80], FailingRoutes } } },
+  }));
+  const endedAt = Date.parse(world.record.EndedAt ?? '');
+  const outageAfter = (minutes: number) =>
+    errorProblems(world.view, world.view, endedAt + minutes * 60_000)[0]?.Message;
+  expect(outageAfter(1)).toContain('ruche rollback shop 1 --data');
+  expect(outageAfter(61)).toMatch(/with errors$/);
 });
 
 test('the plans say that a group has too many volumes for a rollback of its data', () => {

@@ -94,9 +94,13 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
 function describeRemainingData(stack: StoredStack, restore: DataRollback | undefined, hasChanges: boolean): string[] {
   const restored = new Set(restore?.Remaining.flatMap(volumesOfSnapshot));
   const { Snapshots = [] } = latestRecord(stack);
-  const isLeft = Snapshots.flatMap(volumesOfSnapshot).some((volume) => !restored.has(volume));
-  const command = hasChanges && isLeft ? describeDataRollback(stack) : undefined;
-  if (command !== undefined) return [command];
+  const left = Snapshots.flatMap(volumesOfSnapshot).filter((volume) => !restored.has(volume));
+  const command = hasChanges && left.length > 0 ? describeDataRollback(stack) : undefined;
+  if (command !== undefined)
+    return [
+      `The rollback does not undo what the release has changed in ${describeVolumes(left)}, such as a migration.`,
+      command,
+    ];
   if (restore === undefined) return [];
   return [
     `The rollback does not undo what ${formatList(restore.Services)} changed in other services, such as a database.`,
@@ -104,7 +108,7 @@ function describeRemainingData(stack: StoredStack, restore: DataRollback | undef
 }
 
 /** Names the one command that returns all volumes with snapshots to the start of the release, if that is possible. */
-function describeDataRollback(stack: StoredStack): string | undefined {
+export function describeDataRollback(stack: StoredStack): string | undefined {
   const { RollbackTo, Snapshots = [] } = latestRecord(stack);
   const taken = Snapshots.filter((snapshot) => snapshot.State === 'taken');
   if (taken.length === 0 || taken.length < Snapshots.length) return undefined;

@@ -8,6 +8,7 @@
 
 import type { Instant } from '../../../../base/index.ts';
 import {
+  describeVolumes,
   desiredReplicas,
   endedOnItsOwn,
   hasSnapshots,
@@ -26,6 +27,7 @@ import {
   updatePolicy,
   type VolumeRecord,
   volumeLock,
+  volumesOfSnapshot,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { isAssigned } from '../../../replicas/tasks/index.ts';
@@ -81,9 +83,18 @@ export function planPreReleaseSnapshots(
     const { SpecVersion } = live.Internal;
     const EarlierTasks = Array.from(view.tasksOfService(live.ID), ({ ID }) => ID);
     preReleaseSnapshots.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
-    notes.push(`If ${name} fails before it is ready, it is rolled back automatically, together with its data.`);
+    notes.push(describeAutomaticRollback(name, Snapshot, snapshots));
   }
   return { preReleaseSnapshots, notes };
+}
+
+/** Users count a database as the data of the application that migrates it, so the note names what is not rolled back. */
+function describeAutomaticRollback(name: string, own: ReleaseSnapshot, all: readonly ReleaseSnapshot[]): string {
+  const restored = volumesOfSnapshot(own);
+  const others = all.flatMap(volumesOfSnapshot).filter((volume) => !restored.includes(volume));
+  const rollback = `If ${name} fails before it is ready, it is rolled back automatically, together with`;
+  if (others.length === 0) return `${rollback} its data.`;
+  return `${rollback} ${describeVolumes(restored)}. What it has changed in ${describeVolumes(others)}, such as a migration, stays.`;
 }
 
 /**
