@@ -26,6 +26,7 @@ import {
   removedVariables,
   replacedDotenvLines,
   storedVariables,
+  warnOfShadowedVariables,
 } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
@@ -88,6 +89,7 @@ export async function readStack(
   const project =
     flags.preview === undefined ? loaded : asPreview(loaded, flags.preview, checkout.deployed.PreviewDomain);
   compareVariables(checkout, project.variableUsage, request.variables);
+  warnOfShadowedVariables(checkout, project);
   const files = checkoutFiles(checkout, request.files);
   const paths = {
     hostPaths: checkout.deployed.HostPaths,

@@ -20,6 +20,7 @@ export {
   loadProject,
   loadVariableFile,
   locateProject,
+  type Project,
   type ProjectLocation,
   type ProjectRequest,
   traceVariables,

@@ -481,6 +481,17 @@ test('a removed variable returns with a local .env, but not with the deployed on
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
+test('a plan warns while an env_file keeps a stored variable from a service', async () => {
+  const compose = (fields: string) => `services: {web: {image: busybox, env_file: app.env, ${fields}}}`;
+  write('ci', { 'compose.yaml': compose(''), 'app.env': 'KEY=leaked\nMODE=production' });
+  await env('set', 'KEY=rotated', 'MODE=production');
+  expect((await deploy('ci')).output).toContain('Services get KEY from app.env, and not from "ruche env".');
+
+  write('ci', { 'compose.yaml': compose('environment: [KEY]') });
+  expect((await deploy('ci')).output).not.toContain('from app.env');
+  expect(await webEnvironment()).toEqual(['KEY=rotated', 'MODE=production']);
+});
+
 test('variables can precede the stack, stand for "env_file: .env", and stay until its volumes are removed', async () => {
   write('ci', {
     'compose.yaml': 'services: {web: {image: busybox, env_file: .env}}',

@@ -1,5 +1,5 @@
 import { formatList } from '../../base/index.ts';
-import type { ClusterValue, KeptVariableFiles, UntrustedValue, VariableUsage } from '../../compose/index.ts';
+import type { ClusterValue, KeptVariableFiles, Project, UntrustedValue, VariableUsage } from '../../compose/index.ts';
 import { equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
 import type { Checkout } from './checkout.ts';
 
@@ -93,6 +93,28 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
       `The references in deployed and imported files do not see your value of ${formatList(usage.unseen)}. To change it for them too, use "ruche env set".`,
     );
   for (const name of usage.withValues) checkout.variablesWithValues.add(name);
+}
+
+/**
+ * Warns about each stored variable for which a service gets another value from an `env_file`. Someone who has replaced a
+ * leaked key must learn that the old one is still in use.
+ */
+export function warnOfShadowedVariables(checkout: Checkout, { model, variableUsage }: Project): void {
+  const stored = storedVariables(checkout);
+  const services = Object.values(model.services);
+  for (const [file, { kind, variables }] of variableUsage.files) {
+    const path = checkout.relative(file);
+    if (kind !== 'service' || path === '.env') continue;
+    const shadowing = [...variables].filter(([name, { value, template }]) => {
+      const differs = stored.has(name) && template === undefined && stored.get(name)?.value !== value;
+      return differs && services.some(({ environment }) => environment?.[name] === value);
+    });
+    if (shadowing.length === 0) continue;
+    const names = formatList(shadowing.map(([name]) => name));
+    checkout.warnings.add(
+      `Services get ${names} from ${path}, and not from "ruche env". Change that file, or list the variables under "environment".`,
+    );
+  }
 }
 
 /** A line with references is the same if only the stored variables or the preview have changed its value. */

@@ -22,7 +22,7 @@ function findNamesake(services: readonly Service[], stack: string, keys: readonl
 }
 
 function adviceFor(namesake: string): string {
-  return `The stack ${namesake} has the same services. If you mean that one, add "name: ${namesake}" to the Compose file.`;
+  return `The stack ${namesake} has services with the same names. Only if it is this application, add "name: ${namesake}" to the Compose file.`;
 }
 
 /** Returns a warning for a plan that would create a second stack. Call it only for a project that its directory has named. */

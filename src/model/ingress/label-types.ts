@@ -37,7 +37,7 @@ function parseList(text: string, maxItems: number, parseItem: (item: string) => 
 
 export const hostListType: LabelType<readonly string[]> = {
   name: 'host names',
-  expected: `up to ${MAX_HOSTS} lowercase host names that are separated by commas, such as example.com,*.example.com`,
+  expected: `up to ${MAX_HOSTS} lowercase host names that are separated by commas, such as example.com,*.example.com, in Punycode and without a scheme, a port or a path`,
   parse: (text) => parseList(text, MAX_HOSTS, (host) => (isRouteHost(host) ? host : undefined)),
 };
 
