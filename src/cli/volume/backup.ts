@@ -211,8 +211,9 @@ function protectionProblem(record: VolumeRecordInfo, scheduled: ReadonlySet<stri
   if (isHostPath(record.Name)) return 'host paths are not backed up; use a volume';
   if (users.length > 0 && !users.some((name) => scheduled.has(name)))
     return `${users[0]} has no label ruche.backup.schedule`;
-  if (record.LastBackup !== undefined) return undefined;
-  return users.length === 0 ? 'no service writes to it; save it with: ruche volume export' : 'run: ruche backup now';
+  // Only services have backups. An earlier one lacks the last writes before the stack was removed.
+  if (users.length === 0) return 'no service writes to it, so it gets no new backup; save it with: ruche volume export';
+  return record.LastBackup === undefined ? 'run: ruche backup now' : undefined;
 }
 
 function printUnprotected(unprotected: readonly UnprotectedData[]): void {
