@@ -199,9 +199,20 @@ export function backupWarnings(
     const Key = `${changesNode(Spec.Source) ? 'move' : 'restore'}/${ID}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };
     if (Status.Error === undefined) notes.push({ Message: `${what} is ${Status.Phase}`, ...stack });
-    else problems.push({ Key, Message: `${what} is repeating a step: ${Status.Error}`, ...stack });
+    else
+      problems.push({
+        Key,
+        Message: `${what} is repeating a step: ${Status.Error}${describeWayOut(view, operation)}`,
+        ...stack,
+      });
   }
   return { problems, notes };
+}
+
+/** A restore that has begun to replace the data waits for its node without a limit, and a failover waits for the restore. */
+function describeWayOut(view: View, { ID, Spec: { Source, Target } }: VolumeOperation): string {
+  if (changesNode(Source) || view.get('node', Target.NodeID)?.Status.State !== 'down') return '';
+  return `; to continue without ${Target.Hostname}, run: ruche volume restore --cancel ${ID} --yes`;
 }
 
 /** `failoverFindings` reports an automatic failover until its promotion, unless a step has failed. */

@@ -104,10 +104,6 @@ export function planConversion(
   return { spec, node, services, warnings: [], rejection: budgetRejection(view, held) };
 }
 
-export function findLoss(view: View, { Spec: { Target } }: VolumeOperation): string | undefined {
-  return view.get('node', Target.NodeID)?.Status.State === 'down' ? `${Target.Hostname} is down` : undefined;
-}
-
 /**
  * Returns 0 if the copy may start now, or `undefined` while it must wait for a task that the conversion cannot stop,
  * such as that of a job. The services keep running during that wait.

@@ -85,7 +85,7 @@ test('runs only the database until the dump is loaded, and holds jobs, backups a
   expect(world.live(world.named('migrate').ID)[0]?.Status.Err).toContain('waiting for restore r');
   const backupInput = () => backupJob({ backUp: noIo }).input(world.view, world.named('db').ID);
   expect(backupInput()).toBeUndefined();
-  expect(() => world.start([database()])).toThrow('a dump is being restored');
+  expect(() => world.start([database()])).toThrow('data is being restored');
   const [loader] = world.running(world.named('db').ID);
   reach('complete');
   expect(keys.flatMap(nodesOf)).toHaveLength(4);

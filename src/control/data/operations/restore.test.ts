@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { toReplicas, web } from '../../../../test/support/control/specs.ts';
-import { service } from '../../../../test/support/control/stack-world.ts';
+import { job, service } from '../../../../test/support/control/stack-world.ts';
 import { type Node, nameOf, oldCopiesOf } from '../../../model/index.ts';
 import { dependentServices } from '../../cluster/recovery/index.ts';
 import { findOperation } from '../../volumes/records/index.ts';
@@ -52,6 +52,42 @@ describe("a restore into another service's volume", () => {
     expect(() => plan('shop_test')).toThrow('--node');
     expect(plan('shop_test', nodeOf('test')).restarted).toEqual(['shop_test.1']);
   });
+});
+
+describe.each(['files', 'dump'] as const)('a restore of %s', (kind) => {
+  function restoreUntil(phase: string) {
+    const { world, nodeOf } = deploy(db);
+    const home = nodeOf('db');
+    world.agents.setBehavior('db:1', { stopMs: 10_000 });
+    world.startRestore(world.snapshot('db', kind));
+    while (world.operation.Phase !== phase) world.step();
+    return { world, home };
+  }
+
+  test.each(['staging', 'stopping'])('fails and frees its locks if the node dies in the phase %s', (phase) => {
+    const { world, home } = restoreUntil(phase);
+    world.loseNode(home.ID);
+    world.work(2);
+    expect(world.operation).toMatchObject({ Phase: 'failed', Error: expect.stringContaining('is down') });
+  });
+
+  test.each(['staging', 'stopping'])('prevents a release and the removal of the volumes in the phase %s', (phase) => {
+    const { world } = restoreUntil(phase);
+    const refusal = 'data is being restored in the stack shop';
+    expect(() => world.start([db, job('migrate', 'job:1')])).toThrow(refusal);
+    expect(() => world.submit({ kind: 'removal', stack: 'shop', forgetsVolumes: true })).toThrow(refusal);
+    world.work(60);
+    expect(world.operation.Phase).toBe('complete');
+    expect(world.deploy([db, service('web', 'web:1')]).State).toBe('succeeded');
+  });
+});
+
+test('a restore warns that it discards the migration of a deployment in progress', () => {
+  const { world } = deploy(db);
+  world.start([db, job('migrate', 'job:1')]);
+  expect(world.startRestore(world.snapshot('db', 'files'))).toEqual([
+    expect.stringContaining('shop is being deployed'),
+  ]);
 });
 
 test('a restore does not silently go to the copy of a replica that was scaled away', () => {

@@ -28,6 +28,11 @@ export function expireUpload(view: View, operation: VolumeOperation, { now }: Wr
   return { state: 'failed', reason: 'the upload was interrupted' };
 }
 
+/** An operation that waited for a dead node would keep its locks, and so prevent the failover of the data. */
+export function findDownTarget(view: View, { Spec: { Target } }: VolumeOperation): string | undefined {
+  return view.get('node', Target.NodeID)?.Status.State === 'down' ? `${Target.Hostname} is down` : undefined;
+}
+
 export function movedSlotKeys({ MovedSlots }: VolumeOperation['Spec']): SlotKey[] {
   return MovedSlots.map(({ ServiceID, Slot }) => slotKey(ServiceID, { kind: 'slot', slot: Slot }));
 }

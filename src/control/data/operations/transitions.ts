@@ -40,13 +40,14 @@ export interface Transition {
   readonly conclude?: (view: View, operation: VolumeOperation, context: WriteContext) => Verdict;
 }
 
-const stopping: Transition = { dueAt: whenStopped, next: 'swapping', onFailure: 'abort' };
+/** Until the swap, the previous data is untouched, so the loss of the node ends the operation. */
+const onTarget = { findLoss: restore.findDownTarget, onFailure: 'abort' } as const;
+const stopping: Transition = { ...onTarget, dueAt: whenStopped, next: 'swapping' };
 const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'starting', onFailure: 'retry' };
 const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
 /** A move never changes its source, so until the tasks start on the target, any failure can abort it. */
 const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
 const onStandby = { findLoss: failover.findLoss, onFailure: 'abort' } as const;
-const inPlace = { findLoss: conversion.findLoss, onFailure: 'abort' } as const;
 const awaitingLoader = { dueAt: dump.loaderDueAt, onFailure: 'revert' } as const;
 
 const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, Transition>>> = {
@@ -70,41 +71,41 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
   },
   conversion: {
     staging: {
-      ...inPlace,
+      ...onTarget,
       dueAt: conversion.copyDueAt,
       io: 'copy',
       attempts: 5,
       conclude: conversion.checkStop,
       next: 'stopping',
     },
-    stopping: { ...inPlace, dueAt: whenStopped, next: 'finishing' },
+    stopping: { ...onTarget, dueAt: whenStopped, next: 'finishing' },
     finishing: { findLoss: conversion.findOtherUser, io: 'finish', attempts: 2, next: 'swapping', onFailure: 'abort' },
     // A conversion stays on its node, so this swap replaces the source volume itself.
     swapping: { ...swapping, conclude: conversion.handOver },
     starting,
   },
   snapshot: {
-    staging: { io: 'unpack', attempts: 3, next: 'stopping', onFailure: 'abort' },
+    staging: { ...onTarget, io: 'unpack', attempts: 3, next: 'stopping' },
     stopping,
     swapping,
     starting,
   },
   'local-snapshot': {
-    staging: { io: 'clone', attempts: 3, next: 'stopping', onFailure: 'abort' },
+    staging: { ...onTarget, io: 'clone', attempts: 3, next: 'stopping' },
     stopping: { ...stopping, next: 'finishing' },
-    finishing: { io: 'preserve', attempts: 2, next: 'swapping', onFailure: 'abort' },
+    finishing: { ...onTarget, io: 'preserve', attempts: 2, next: 'swapping' },
     swapping,
     starting,
   },
   upload: {
     // The manager that receives the archive completes this phase. The leader only notices if that manager is gone.
-    staging: { dueAt: restore.uploadDeadline, conclude: restore.expireUpload, next: 'stopping', onFailure: 'abort' },
+    staging: { ...onTarget, dueAt: restore.uploadDeadline, conclude: restore.expireUpload, next: 'stopping' },
     stopping,
     swapping,
     starting,
   },
   dump: {
-    staging: { io: 'stageEmpty', attempts: 3, next: 'stopping', onFailure: 'abort' },
+    staging: { ...onTarget, io: 'stageEmpty', attempts: 3, next: 'stopping' },
     stopping,
     swapping: { ...swapping, next: 'initializing' },
     initializing: { ...awaitingLoader, conclude: dump.concludeInitialization, next: 'loading' },

@@ -15,6 +15,7 @@ import {
   type Service,
   type ServiceSpec,
   STACK_LABEL,
+  stackId,
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -123,7 +124,7 @@ export function jobsToRepeat(view: View, users: readonly Service[], savedAt?: nu
 }
 
 /**
- * Returns a warning for each job that `jobsToRepeat` names.
+ * Returns a warning for each job that `jobsToRepeat` names, and for a deployment that may still run one.
  *
  * @param snapshotTimes The times of the snapshots that the users continue with. Without any, they continue with empty data.
  */
@@ -134,11 +135,25 @@ export function jobWarnings(view: View, users: readonly Service[], snapshotTimes
   const problem = isEmpty
     ? 'ran with the previous data; if it sets up or migrates that data'
     : 'ran after the data was saved; if it migrates that data';
-  return jobsToRepeat(view, users, savedAt).map((name) =>
+  const completed = jobsToRepeat(view, users, savedAt).map((name) =>
     warning(
       'job-not-repeated',
       name,
       `the job ${name} ${problem}, repeat it afterward: docker service update --force ${name}`,
     ),
   );
+  const deploying = new Set(users.flatMap((user) => stackInDeployment(view, user) ?? []));
+  const pending = Array.from(deploying, (name) =>
+    warning(
+      'job-not-repeated',
+      name,
+      `the stack ${name} is being deployed, and what that writes in the meantime is lost too, such as a migration`,
+    ),
+  );
+  return [...completed, ...pending];
+}
+
+function stackInDeployment(view: View, { Spec }: Service): string | undefined {
+  const stack = view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''));
+  return stack?.Deployment.Phase === 'rollout' ? stack.Spec.Name : undefined;
 }

@@ -7,6 +7,7 @@
 import { formatList } from '../../../../base/index.ts';
 import {
   COMPOSE_HOSTNAME_ADVICE,
+  changesNode,
   describeVolumes,
   desiredReplicas,
   isHostPath,
@@ -22,7 +23,7 @@ import { StagedView } from '../../../runtime/staged-view.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { type Finding, finding, warningsAbout } from '../../../runtime/write-context.ts';
 import {
-  activeDumpRestores,
+  activeOperations,
   copiesOf,
   describeRecordProblem,
   describeSplit,
@@ -269,11 +270,21 @@ export function findUnusableData(view: View, changes: readonly ServiceChange[]):
   });
 }
 
-/** @throws {RucheError} `stack-conflict` while a dump is restored in a stack, because none of its tasks could start. */
-export function checkNoDumpRestore(view: View, stack: string): void {
-  const restore = activeDumpRestores(view).find(({ Spec }) => Spec.Stack === stack);
+/**
+ * Refuses to change a stack while a restore or an import is about to replace its data. That would silently undo a migration, or
+ * bring back the volumes that a removal has moved to the trash. During the restore of a dump, no new task could start at all.
+ *
+ * @param usesData Whether the change can write to the data or remove it. Removing only the services does not.
+ * @throws {RucheError} `stack-conflict`
+ */
+export function checkNoRestore(view: View, stack: string, usesData: boolean): void {
+  const restore = activeOperations(view).find(({ Spec: { Stack, Source, HeldSlots } }) => {
+    if (Stack !== stack || changesNode(Source) || Source.Kind === 'conversion') return false;
+    // A restore that stops no task is into a volume that no service uses. Any new user waits for it.
+    return Source.Kind === 'dump' || (usesData && HeldSlots.length > 0);
+  });
   if (restore === undefined) return;
-  const reason = `a dump is being restored in the stack ${stack}; wait for that, or run: ruche volume restore --cancel ${restore.ID}`;
+  const reason = `data is being restored in the stack ${stack}; wait for that, or run: ruche volume restore --cancel ${restore.ID}`;
   throw controlError('stack-conflict', { reason });
 }
 

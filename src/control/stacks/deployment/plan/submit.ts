@@ -32,7 +32,7 @@ import { checkDistinctRoutes } from '../rollout/route-order.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from './data-steps.ts';
 import { dryRunWrites } from './dry-run.ts';
 import { endEarlierDeployment } from './earlier-deployment.ts';
-import { checkNoDumpRestore, checkNoRecovery, findUnusableData } from './existing-volumes.ts';
+import { checkNoRecovery, checkNoRestore, findUnusableData } from './existing-volumes.ts';
 import { chooseFallback, hasFailed, isStackReady, touchedData, withAdoptedData } from './fallback.ts';
 import { outageWarnings } from './outage-warnings.ts';
 import { previewFields } from './previews.ts';
@@ -97,7 +97,7 @@ export function decideSubmission(
   const { now } = options;
   const previews = previewFields(proposed, now);
   const { stored, ...earlier } = endEarlierDeployment(proposed, now, options.user);
-  checkNoDumpRestore(view, name);
+  checkNoRestore(view, name, origin !== 'removal' || options.forgetsVolumes === true);
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
   options.authorize(fallback?.content);
