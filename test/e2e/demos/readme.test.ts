@@ -17,6 +17,8 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 import { OPERATION_TIMEOUT_MS, TEST_TIMEOUT_MS } from '../../support/timing.ts';
 import { firstBlock } from '../../support/tutorial.ts';
 
+/** The README promises about one interval of 10 seconds. A sync on a busy machine can take two more. */
+const MAX_LOSS_MS = 30_000;
 const WRITE_INTERVAL_MS = 1_000;
 const REQUEST_TIMEOUT_MS = 3_000;
 /** The notes that are saved before the failure, and again after it. They span several copies to the standby. */
@@ -87,6 +89,7 @@ describe("the README's application", { ...requiresBtrfs, timeout: TEST_TIMEOUT_M
     expect(failover).toMatchObject({ Kind: 'standby', Source: primary.node, Target: successor.node });
 
     const missingSince = Date.parse(failover?.WritesMissingSince ?? '');
+    expect(failedAt - missingSince).toBeLessThan(MAX_LOSS_MS);
     const earlierWrites = writes.filter(({ endedAt }) => endedAt < missingSince);
     const earlierOutcomes = earlierWrites.map(({ outcome }) => outcome);
     expect(earlierOutcomes).toContain('kept');
