@@ -157,7 +157,9 @@ function describeGroup(
   const { NodeID, FormerNodeID } = record.Standby ?? {};
   const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
   const repair = outageOf(primary)?.cause === 'pool' ? `repair the disk of ${host}` : `bring ${host} back`;
-  const refusal = `${names} did not fail over from ${host}: ${state.reason}; to lose nothing, ${repair}, or else`;
+  // A removed node cannot bring its data back.
+  const alternative = primary === undefined ? 'to continue,' : `to lose nothing, ${repair}, or else`;
+  const refusal = `${names} did not fail over from ${host}: ${state.reason}; ${alternative}`;
   const toFormerPrimary = describeReturn(view, group);
   if (toFormerPrimary !== undefined) {
     const { advice, command } = toFormerPrimary;

@@ -55,7 +55,7 @@ export const accessError = defineErrors({
   'access-unconfirmed': {
     kind: 'unavailable',
     message: () =>
-      "this manager has no leader and may have missed a revocation, so users can only read the cluster's state, and no logs or history; use another manager or the local socket",
+      "this manager has no leader and may have missed a revocation, so users can only read the cluster's state, and no logs or history; use another manager, or run the command as root on this server",
   },
   'viewer-no-manager': {
     kind: 'unavailable',

@@ -147,7 +147,7 @@ function stallNotice(stack: string, first: Entry | undefined): string[] {
   if (first === undefined) return [];
   const service = printable(first.Name);
   return [
-    `${service} may only be slow, so the deployment waits until its --timeout (10 minutes by default).`,
+    `${service} is not ready. It may only be slow, so the deployment waits until its --timeout (10 minutes by default).`,
     `  To see its output:  ruche logs ${service}`,
     `  To stop waiting:    ruche stack cancel ${stack}`,
   ];

@@ -16,6 +16,8 @@ import { detachOnInterrupt } from '../interrupt.ts';
 import { paint, printable, terminalText } from '../output.ts';
 import { type ProgressDisplay, progressDisplay, type Screen } from './progress.ts';
 
+/** A log with this many lines may have been cut. */
+const LONG_LOG_LINES = 20;
 /** How long the manager may be unreachable or without a leader before the command gives up, in milliseconds. */
 const MAX_OUTAGE_MS = 120_000;
 const RETRY_DELAY_MS = 1_000;
@@ -200,5 +202,8 @@ function describeLog({ Revision, FailureLog, FailureLogError }: DeploymentStatus
   if (FailureLog === undefined) return [];
   if (FailureLog.length === 0) return ['The failed task wrote nothing to its log.'];
   const lines = FailureLog.map((line) => `  ${paint('dim', '|')} ${printable(line)}`);
-  return ['', printable(`Last log lines of ${Revision.Failure?.Service}:`), ...lines, ''];
+  const service = Revision.Failure?.Service;
+  // A stack trace often pushes the cause out of the last lines.
+  const more = lines.length < LONG_LOG_LINES ? [] : [printable(`For all lines, run: ruche logs --previous ${service}`)];
+  return ['', printable(`Last log lines of ${service}:`), ...lines, ...more, ''];
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
-import { type ApiTarget, callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type ApiTarget, callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type BackupStatus, describeSavedSnapshots, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import { hasBackupSchedule, isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
@@ -9,7 +9,7 @@ import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
-import { volumeCliError } from './errors.ts';
+import { usageError, volumeCliError } from './errors.ts';
 import { ageOf, progressPrinter } from './output.ts';
 
 export interface BackupFlags extends ConnectionOptions {
@@ -21,6 +21,8 @@ export interface BackupFlags extends ConnectionOptions {
 
 /** A backup that has read nothing for this long gets an explanation. */
 const SILENCE_MS = 15_000;
+const OPERATOR_ADVICE =
+  'only an administrator can back up the whole cluster; to save a service with its group, run: ruche backup now SERVICE';
 
 /** Adds the options for the backup of one service. */
 export function withBackupOptions(command: Command): Command {
@@ -79,7 +81,8 @@ export async function backUpState(daemon: DaemonAddress): Promise<void> {
 export async function backUpEverything(flags: ConnectionOptions): Promise<void> {
   const daemon = await resolveDaemon(flags);
   // This rejects a cluster without a repository, and a user who cannot save its state.
-  await fetchApi(daemon, v1('GET /backup-repository'));
+  const repository = await callApi(daemon, v1('GET /backup-repository'));
+  if (!repository.ok) throw repository.status === 403 ? usageError(OPERATOR_ADVICE) : responseError(repository);
   const isSaved = await excludingPreviews(daemon);
   const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(({ Stack }) => isSaved(Stack));
   const allServices = await fetchApi<Service[]>(daemon, '/services');

@@ -44,7 +44,8 @@ const BROKEN_POOL_DELAY_MS = 30_000;
  */
 const MAX_REJECTED_NODES = 3;
 
-const NO_NODE = 'no other node could run all its services; a standby needs btrfs and the embedded engine';
+const NO_NODE =
+  'no other node could run all its services; a standby needs a second node with btrfs and the embedded engine';
 
 /**
  * The loop examines only records that are in the btrfs pool or have a standby. Other records get their assignment from
