@@ -6,7 +6,7 @@ export interface Finding {
   readonly fix?: string;
   /** Set if a program or the kernel is too old. The installation and the status repeat these findings. */
   readonly isOutdated?: true;
-  /** Set for a program that works, but has a known defect. The installation warns about it. */
+  /** Set for a program that works, but has a known defect. The installation names it. */
   readonly hasDefect?: true;
 }
 

@@ -118,7 +118,9 @@ echo '${hash('sha256', archive)}  ruche.${format}' | sha256sum --quiet -c >&2
 (${format === 'deb' ? INSTALL_DEB : INSTALL_TARBALL}) >log 2>&1 9>&- || { tail -n 20 log >&2; exit 1; }`;
     await machine.run(script, 'the installation failed', archive);
   }
-  await startDaemon(machine);
+  const findings = await startDaemon(machine);
+  for (const { name, detail, fix } of findings.filter(({ hasDefect }) => hasDefect))
+    machine.report(`note: ${name}: ${detail}; ${fix}`);
   if ((await runningVersion(machine.daemon)) === version) return;
   await machine.run('systemctl restart ruche.service', START_FAILURE);
   const running = await runningVersion(machine.daemon);
@@ -126,13 +128,14 @@ echo '${hash('sha256', archive)}  ruche.${format}' | sha256sum --quiet -c >&2
     throw machine.error(`it still runs Ruche ${running}; check the unit with: systemctl cat ruche`);
 }
 
-/** Runs `ruche doctor`, reports outdated and defective programs, and starts the daemon unless it is running. */
-export async function startDaemon(machine: Machine): Promise<void> {
+/** Runs `ruche doctor`, reports outdated programs, and starts the daemon unless it is running. Returns all findings. */
+export async function startDaemon(machine: Machine): Promise<readonly Finding[]> {
   const output = await machine.run(START, START_FAILURE);
   // A login script may print something before the list.
   const findings: readonly Finding[] = JSON.parse(output.slice(output.search(/^\[(\{|$)/m)));
-  for (const { name, detail, fix } of findings.filter(({ isOutdated, hasDefect }) => isOutdated || hasDefect))
+  for (const { name, detail, fix } of findings.filter(({ isOutdated }) => isOutdated))
     machine.report(`warning: ${name}: ${detail}. To fix it: ${fix}`);
+  return findings;
 }
 
 /** Returns a daemon's Ruche version, or `undefined` if it is a Docker Engine. */
