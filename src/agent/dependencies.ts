@@ -181,11 +181,13 @@ export interface ProbeRequest {
   readonly target:
     | ProbeTarget
     | { readonly protocol: 'h2c'; readonly port: number }
+    /** Sends the request of a route or a published port, and follows the redirects that stay within it. */
+    | { readonly protocol: 'site'; readonly request: RouteRequest }
     /**
-     * Succeeds if the task listens on one of these TCP ports, or on any if there is no list. The loopback address does
-     * not count. It opens no connection, which some databases would count as a failed login.
+     * Succeeds if the task listens on a TCP port. The loopback address does not count. It opens no connection, which
+     * some databases would count as a failed login.
      */
-    | { readonly protocol: 'listener'; readonly ports?: readonly number[] | undefined };
+    | { readonly protocol: 'listener' };
   /** Makes an HTTP probe look like a request from the proxy. Without it, the host name is `localhost`. */
   readonly origin?: (ProbeOrigin & Pick<RouteRequest, 'Prefix'>) | undefined;
   /** Makes a TCP probe that cannot connect name the addresses on which the task listens. */
@@ -200,6 +202,8 @@ export interface ProbeResult {
   readonly message: string;
   /** The status of the response to an HTTP probe, if there was one. */
   readonly status?: number;
+  /** The ports that a probe for listeners has found. */
+  readonly ports?: readonly number[];
 }
 
 /** Runs HTTP and TCP probes against the node's tasks. */

@@ -20,7 +20,7 @@ import { offerIngress } from './stack/ingress-offer.ts';
 import { describeNamesake } from './stack/name-hint.ts';
 import { printExpiry } from './stack/previews.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
-import { isVerbose, planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './stack/submit.ts';
+import { failureFields, isVerbose, planAndApply, type SubmitFlags, withSubmitOptions } from './stack/submit.ts';
 
 interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly allowEmptyVolumes?: true;
@@ -97,7 +97,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   // The YAML library and the Compose schema would slow down the start of every other command.
   const { printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
-  const timeout = timeoutField(flags);
+  const failureRules = failureFields(flags);
   if (flags.withData && (flags.preview === undefined || services.length > 0))
     throw cliError('preview-data-unavailable', { reason: 'it needs --preview, and it deploys all services' });
   if (flags.offline) {
@@ -148,7 +148,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
       absolutePaths.map(({ path }) => path),
     ),
     ...(NewAbsolutePaths.length > 0 && { NewAbsolutePaths }),
-    ...timeout,
+    ...failureRules,
     ...(flags.allowEmptyVolumes && { AllowsEmptyVolumes: true }),
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),

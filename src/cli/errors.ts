@@ -181,6 +181,11 @@ export const cliError = defineErrors({
     message: ({ name }: { name: string }) =>
       `the docker context "${name}" belongs to another cluster; choose another name with --name`,
   },
+  'accepted-status-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) =>
+      `invalid --accept-status "${value}"; use one HTTP status from 400 to 599`,
+  },
   'duration-flag-invalid': {
     kind: 'invalid',
     message: ({ option, value }: { option: string; value: string }) =>

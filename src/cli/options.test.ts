@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { parseSeconds } from './options.ts';
 import { createProgram } from './program.ts';
-import { timeoutField } from './stack/submit.ts';
+import { failureFields } from './stack/submit.ts';
 
 const descendants = (command: Command): Command[] =>
   command.commands.flatMap((child) => [child, ...descendants(child)]);
@@ -31,7 +31,11 @@ test.each([
   ['1d12h', 129_600],
 ])('the duration %s has %d seconds', (text, seconds) => {
   expect(parseSeconds('--ttl', text)).toBe(seconds);
-  expect(timeoutField({ timeout: text })).toEqual({ TimeoutSeconds: seconds });
+  expect(failureFields({ timeout: text })).toEqual({ TimeoutSeconds: seconds });
+});
+
+test.each(['200', '40', '404,403'])('rejects the accepted status %j', (acceptStatus) => {
+  expect(() => failureFields({ acceptStatus })).toThrow('invalid --accept-status');
 });
 
 test.each(['', 'd', '1.5d', '7'])('rejects the duration %j', (text) => {

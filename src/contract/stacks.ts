@@ -143,6 +143,7 @@ const serviceProgress = named('ServiceProgress', {
   AwaitsCheck: optional(flag('That task runs, but it has yet to pass its health check or its probes.')),
   StartPeriodSeconds: optional(integer('For how long the checks of a new task are expected to fail.')),
   AwaitsPromotion: optional(flag('The canary of the service runs, and it waits to be promoted.')),
+  HasErrors: optional(flag('Its tasks get the traffic, but a route or a published port that worked before now fails.')),
   Ready: integer('The number of tasks that have run or completed so far.'),
   Desired: integer(),
 });
@@ -183,6 +184,9 @@ const rollbackRequestSchema = Type.Object(
   {
     Revision: optional(Type.Integer({ minimum: 1, description: 'a revision number' })),
     Data: optional(flag('Also restores the snapshots from the end of that revision, which discards all later writes.')),
+    AcceptedStatus: optional(
+      Type.Integer({ minimum: 400, maximum: 599, description: 'an HTTP status from 400 to 599' }),
+    ),
     TimeoutSeconds: optional(Type.Integer({ minimum: 1, maximum: 2 ** 32, description: 'a number of seconds' })),
   },
   { title: 'RollbackRequest', additionalProperties: false },

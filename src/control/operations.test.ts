@@ -9,7 +9,7 @@ import { SiteWorld } from '../../test/support/control/site-world.ts';
 import { toImage, toReplicas } from '../../test/support/control/specs.ts';
 import { type RequestedService, service, Labels as stackLabels } from '../../test/support/control/stack-world.ts';
 import { gateOnly } from '../../test/support/skip.ts';
-import { isInProgress, type ServiceSpec, type Task } from '../model/index.ts';
+import { isInProgress, REDIRECT_LOOP_STATUS, type ServiceSpec, type Task } from '../model/index.ts';
 import { assessCluster } from '../status/index.ts';
 import {
   AvailabilityBudget,
@@ -272,7 +272,7 @@ describe.each(Object.entries(operations))('%s', (_name, { start, waitsFor = [], 
   });
 });
 
-/** A change to a service without a health check. */
+/** A change to a service. */
 interface Release {
   readonly before: ImageBehavior;
   readonly after: ImageBehavior;
@@ -281,8 +281,10 @@ interface Release {
   /** The settings of both versions, and those that only the new one has. */
   readonly settings?: Parameters<typeof service>[2];
   readonly newSettings?: Parameters<typeof service>[2];
+  /** The status that the deployment of the new version accepts. */
+  readonly accepts?: number;
   /** `broken for visitors` is a release whose damage only their requests show. */
-  readonly is: 'good' | 'still broken' | 'broken' | 'broken for visitors';
+  readonly is: 'good' | 'different' | 'still broken' | 'not listening' | 'broken' | 'broken for visitors';
 }
 
 const always = (status: number): ImageBehavior => ({ respond: () => status });
@@ -294,6 +296,9 @@ const server = { exposes: [3306], ports: [3306] };
 const worker = { ...server, ports: [] };
 const PASSWORD_FILE = `alice:$2y$05$${'a'.repeat(53)}\n`;
 const withPassword = { Labels: { 'ruche.http.r0.basic-auth': 'secret:shop_users' } };
+const withHealthCheck = { container: { Healthcheck: { Test: ['CMD', 'true'] } } };
+const publishing = (TargetPort: number) =>
+  ({ isUnrouted: true, settings: { EndpointSpec: { Ports: [{ PublishedPort: 9000, TargetPort }] } } }) as const;
 
 const releases: Record<string, Release> = {
   'always responds with 500': { before: {}, after: always(500), is: 'broken' },
@@ -309,7 +314,31 @@ const releases: Record<string, Release> = {
   },
   'was broken, and is repaired': { before: always(500), after: {}, is: 'good' },
   'was broken, and still is': { before: always(500), after: always(500), is: 'still broken' },
-  'has authentication': { before: {}, after: onRoot(500), settings: withPassword, is: 'good' },
+  'starts to respond to / with 403': { before: {}, after: onRoot(403), is: 'broken' },
+  'starts to redirect in a loop': { before: {}, after: always(REDIRECT_LOOP_STATUS), is: 'broken' },
+  'adds a login': { before: {}, after: always(401), is: 'different' },
+  'removes its home page, and says so': { before: {}, after: onRoot(404), accepts: 404, is: 'different' },
+  'accepts 404, but responds with 500': { before: {}, after: always(500), accepts: 404, is: 'broken' },
+  'removes the pages of its visitors': { before: {}, after: onRoot(200, 404), is: 'good' },
+  'responds to / with 404, and now to everything': {
+    before: onRoot(404),
+    after: always(404),
+    is: 'broken for visitors',
+  },
+  'has a health check': { before: {}, after: {}, settings: withHealthCheck, is: 'good' },
+  'has a health check, and responds with 500': {
+    before: {},
+    after: always(500),
+    settings: withHealthCheck,
+    is: 'broken',
+  },
+  'has a health check, and responds with 404': {
+    before: {},
+    after: always(404),
+    settings: withHealthCheck,
+    is: 'broken',
+  },
+  'has authentication': { before: {}, after: {}, settings: withPassword, is: 'good' },
   'has authentication, and responds with 503 while it starts': {
     before: {},
     after: atFirst(503, 45_000),
@@ -320,7 +349,30 @@ const releases: Record<string, Release> = {
     before: {},
     after: always(500),
     settings: withPassword,
-    is: 'broken for visitors',
+    is: 'broken',
+  },
+  'publishes port 80, and responds with 500': { before: {}, after: always(500), ...publishing(80), is: 'broken' },
+  'publishes port 80, and responds with 404': { before: {}, after: always(404), ...publishing(80), is: 'broken' },
+  'publishes the port of a database': { before: {}, after: always(500), ...publishing(3306), is: 'good' },
+  'no longer listens on its published port': {
+    before: server,
+    after: { ...server, ports: [3307] },
+    ...publishing(3306),
+    is: 'not listening',
+  },
+  'changes the target of its published port': {
+    before: { ports: [80] },
+    after: { ports: [8080] },
+    ...publishing(80),
+    newSettings: publishing(8080).settings,
+    is: 'good',
+  },
+  'changes the target of its published port, but not its own port': {
+    before: { ports: [80] },
+    after: { ports: [80] },
+    ...publishing(80),
+    newSettings: publishing(8080).settings,
+    is: 'not listening',
   },
   'changes the port of its route': {
     before: { ports: [80] },
@@ -350,14 +402,19 @@ const releases: Record<string, Release> = {
     newSettings: { Labels: { 'ruche.update.compare': 'false' } },
     is: 'good',
   },
-  'stops listening': { before: server, after: worker, isUnrouted: true, is: 'broken' },
+  'stops listening': { before: server, after: worker, isUnrouted: true, is: 'not listening' },
   'is a database that crashes before it listens': {
     before: server,
     // It outlasts the monitor period, so only the closed port shows that it has not started.
     after: { ...worker, exitsAfterMs: 20_000, exitCode: 1 },
     isUnrouted: true,
-    is: 'broken',
+    is: 'not listening',
   },
+};
+
+const WARNINGS: Partial<Record<Release['is'], string>> = {
+  'still broken': 'as it did before',
+  different: 'a different result',
 };
 
 /** The path `/bug` fails in every version. */
@@ -397,18 +454,19 @@ describe.each(Object.entries(releases))('the release of a service that %s', (_na
     world.work(10);
     world.visits = during;
     const next = specOf('app:2', order, release.newSettings ?? release.settings);
-    const { State, Notes = [], Failure } = world.deploy([next], request);
-    if (release.settings === withPassword) expect([...world.requested]).toEqual([]);
+    const { State, Notes = [], Failure } = world.deploy([next], { ...request, AcceptedStatus: release.accepts ?? 0 });
 
     const hasVisitors = during.includes('/cart');
-    const fails = release.is === 'broken' || (release.is === 'broken for visitors' && hasVisitors);
+    const fails = release.is === 'broken for visitors' ? hasVisitors : ['broken', 'not listening'].includes(release.is);
     if (!fails) {
       expect(State, Failure?.Message).toBe('succeeded');
-      if (release.is === 'still broken') expect(Notes).toEqual([expect.stringContaining('as it did before')]);
-      else if (hasVisitors) expect(Notes).toEqual([]);
+      const warning = WARNINGS[release.is];
+      if (warning !== undefined || hasVisitors)
+        expect(Notes).toEqual(warning ? [expect.stringContaining(warning)] : []);
       return;
     }
-    const hasServed = !release.isUnrouted && (order === 'stop-first' || release.is === 'broken for visitors');
+    const isHeldBack = release.is === 'broken' && order === 'start-first' && release.settings !== withHealthCheck;
+    const hasServed = !isHeldBack && release.is !== 'not listening';
     expect(State).toBe(hasServed ? 'failed' : 'rolled-back');
     expect(world.images.app).toBe(hasServed ? 'app:2' : 'app:1');
     if (hasServed) expect(Notes).toEqual([expect.stringContaining('"ruche rollback shop 1"')]);

@@ -26,7 +26,7 @@ test('requests are distinguished by their method and their path', () => {
 });
 
 test.each([
-  ['a status of 4xx', 404, {}],
+  ['a status of 404 for an unknown request', 404, {}],
   ['an unknown method', 501, {}],
   ['a request that the client has aborted', 503, { termination: 'CC' }],
   ['a response of the proxy itself', 503, { server: '<NOSRV>' }],
@@ -35,6 +35,12 @@ test.each([
   const { record, read } = recorder();
   record(status, options);
   expect(read()).toEqual([]);
+});
+
+test('a known request remembers its misses, but no other status of 4xx', () => {
+  const { record, read } = recorder();
+  for (const [at, status] of [200, 404, 403, 401, 422].entries()) record(status, { at });
+  expect(read()).toMatchObject([{ successAgesMs: [100], errorAgesMs: [], missAgesMs: [99, 98] }]);
 });
 
 test('a flood of errors is bounded, and displaces no success', () => {

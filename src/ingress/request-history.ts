@@ -14,6 +14,9 @@ const METHOD_AND_PATH = / method=("(?:[^"\\]|\\.)*") .* path=("(?:[^"\\]|\\.)*")
 /** The state of a session that the client has aborted. */
 const CLIENT_ABORT = / termination=[Cc]\S* response_ms=\S+$/;
 
+/** The statuses of a web server that cannot find or read its files. */
+const MISSES: readonly number[] = [403, 404];
+
 interface Outcome {
   readonly at: Instant;
   readonly server: string;
@@ -24,6 +27,7 @@ interface Outcome {
 interface Outcomes {
   readonly successes: Outcome[];
   readonly errors: Outcome[];
+  readonly misses: Outcome[];
 }
 
 /**
@@ -35,17 +39,24 @@ export class RequestHistories {
   /** By backend, and then by the key of the request. The least recently used request is the first one. */
   readonly #backends = new Map<string, Map<number, Outcomes>>();
 
-  /** Call this for each line of the access log. A status of 4xx is no evidence for or against a release, and is ignored. */
+  /**
+   * Call this for each line of the access log. A miss is recorded only for a known request, so that a scanner displaces
+   * nothing. Any other status of 4xx is no evidence for or against a release, and is ignored.
+   */
   record(
     { backend, server, status, text }: Pick<LoggedRequest, 'backend' | 'server' | 'status' | 'text'>,
     at: Instant,
   ) {
     const isSuccess = status >= 100 && status < 400;
     const isError = status >= 500 && !isClientFault(status) && !CLIENT_ABORT.test(text);
-    const match = isSuccess || isError ? METHOD_AND_PATH.exec(text) : null;
+    const isMiss = MISSES.includes(status);
+    const match = isSuccess || isError || isMiss ? METHOD_AND_PATH.exec(text) : null;
     if (match === null) return;
-    const outcomes = this.#touch(backend, crc32(`${match[1]}${match[2]}`));
-    const list = isSuccess ? outcomes.successes : outcomes.errors;
+    const key = crc32(`${match[1]}${match[2]}`);
+    if (isMiss && !this.#backends.get(backend)?.has(key)) return;
+    const { successes, errors, misses } = this.#touch(backend, key);
+    const failures = isMiss ? misses : errors;
+    const list = isSuccess ? successes : failures;
     list.push({ at, server, status });
     if (list.length > MAX_REMEMBERED_OUTCOMES) list.shift();
   }
@@ -62,11 +73,13 @@ export class RequestHistories {
     return [...(this.#backends.get(backend) ?? [])].flatMap(([key, outcomes]) => {
       const successes = outcomes.successes.filter(isCurrent);
       const errors = outcomes.errors.filter(isCurrent);
-      if (successes.length + errors.length === 0) return [];
+      const misses = outcomes.misses.filter(isCurrent);
+      if (successes.length + errors.length + misses.length === 0) return [];
       return {
         key: key.toString(16).padStart(8, '0'),
         successAgesMs: successes.map(ageOf),
         errorAgesMs: errors.map(ageOf),
+        missAgesMs: misses.map(ageOf),
         isUnavailable: isUnavailableStatus(errors.at(-1)?.status ?? 0),
       };
     });
@@ -81,7 +94,7 @@ export class RequestHistories {
   #touch(backend: string, key: number): Outcomes {
     const requests = this.#backends.get(backend) ?? new Map<number, Outcomes>();
     this.#backends.set(backend, requests);
-    const outcomes = requests.get(key) ?? { successes: [], errors: [] };
+    const outcomes = requests.get(key) ?? { successes: [], errors: [], misses: [] };
     requests.delete(key);
     requests.set(key, outcomes);
     const [oldest = key] = requests.keys();

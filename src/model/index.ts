@@ -212,6 +212,7 @@ export {
   floatingAddressType,
   isPrivateName,
   isRouteHost,
+  MAX_ROUTE_HOSTS,
   MAX_ROUTE_TIMEOUT_MS,
   PAGE_PLACEHOLDER,
   publicAddressesType,
@@ -255,7 +256,15 @@ export {
   type RequestCounts,
 } from './ingress/request-outcomes.ts';
 export { RESPONSE_TIME_BUCKETS, responseTimeBucket, responseTimeQuantile } from './ingress/response-times.ts';
-export { formatRouteRequest, type RouteRequest, routeRequestOf } from './ingress/route-request.ts';
+export {
+  followWithinRoute,
+  formatRouteRequest,
+  MAX_OTHER_PATHS,
+  type RouteRequest,
+  routeRequestOf,
+  taskPathOf,
+  urlOfRouteRequest,
+} from './ingress/route-request.ts';
 export {
   claimsConflict,
   claimsOfHost,
@@ -843,6 +852,8 @@ export {
 } from './stack/protection.ts';
 export {
   COMPARE_LABEL,
+  type EntryPointBaseline,
+  MAX_COMPARED_PORTS,
   MAX_REMEMBERED_OUTCOMES,
   MAX_REMEMBERED_REQUESTS,
   type NodeExamination,
@@ -852,7 +863,6 @@ export {
   type ReleaseCheck,
   type ReleaseVerdict,
   type RequestHistory,
-  type RouteBaseline,
   type RouteTraffic,
   type TaskExamination,
   type TaskQuery,
@@ -872,6 +882,15 @@ export {
   type StackRequest,
   stackRequestSchema,
 } from './stack/request.ts';
+export {
+  describeClosedPort,
+  describeRegression,
+  describeStatus,
+  isRegression,
+  REDIRECT_LOOP_STATUS,
+  type SiteResponse,
+  severityOf,
+} from './stack/responses.ts';
 export {
   dependencyConditions,
   type RevisionContent,

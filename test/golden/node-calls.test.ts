@@ -78,12 +78,12 @@ goldenMethod(
   },
   [
     {
-      tasks: [{ hasHealthCheck: false, isListening: true, responses: [200] }],
+      tasks: [{ hasHealthCheck: false, isListening: true, openPorts: [80], responses: [200] }],
       traffic: [
         {
           serviceId: 'web',
           route: '',
-          requests: [{ key: '0123abcd', successAgesMs: [9], errorAgesMs: [5], isUnavailable: false }],
+          requests: [{ key: '0123abcd', successAgesMs: [9], errorAgesMs: [5], missAgesMs: [], isUnavailable: false }],
         },
       ],
     },

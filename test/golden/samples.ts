@@ -129,7 +129,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       SpecRestoredAt: 1,
       KeepsCompletion: true,
       CompletedBeforeRestore: true,
-      ReleaseCheck: { Listener: 'required', Requests: [{ Port: 80, Host: 'a.test', Scheme: 'https', Path: '/' }] },
+      ReleaseCheck: { Ports: [80], Requests: [{ Port: 80, Host: 'a.test', Scheme: 'https', Path: '/', Status: 200 }] },
       PreviousSpecVersion: 1,
       Credentials: { RegistryAuth: 'auth' },
       PreviousCredentials: { RegistryAuth: 'previous auth' },

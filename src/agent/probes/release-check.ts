@@ -2,7 +2,9 @@
 import type { Instant } from '../../base/index.ts';
 import {
   COMPARE_LABEL,
-  formatRouteRequest,
+  describeClosedPort,
+  describeRegression,
+  isRegression,
   MAX_PROBE_MESSAGE,
   type ProbeStatus,
   type ReleaseCheck,
@@ -32,7 +34,7 @@ export interface ProbedTask {
 /** Returns the part of a release's check that applies to a container, if any. Its own health check replaces all of it. */
 export function applicableCheck(check: ReleaseCheck | undefined, container: ContainerInfo): ReleaseCheck | undefined {
   if (check === undefined || container.health !== 'none') return undefined;
-  const isExempt = check.Listener === 'if-exposed' && container.exposedPorts === undefined;
+  const isExempt = check.Listener !== undefined && container.exposedPorts === undefined;
   return isExempt ? undefined : check;
 }
 
@@ -44,16 +46,17 @@ export async function examineTask(
   timeoutMs: number,
 ): Promise<TaskExamination | string> {
   const { container } = task;
-  const ports = [...(container.exposedPorts ?? []), ...publishedPorts];
   const [listener, ...responses] = await Promise.all([
-    prober.probe(listenerProbe(task, ports)),
+    prober.probe(listenerProbe(task)),
     ...requests.map((request) => prober.probe(routeProbe(task, request, timeoutMs))),
   ]);
   const broken = [listener, ...responses].find(({ outcome }) => outcome === 'error');
   if (broken !== undefined) return broken.message.slice(0, MAX_PROBE_MESSAGE);
+  const isOpen = (port: number) => listener.ports?.includes(port) === true;
   return {
     hasHealthCheck: container.health !== 'none',
-    isListening: listener.outcome === 'success',
+    isListening: [...(container.exposedPorts ?? []), ...publishedPorts].some(isOpen),
+    openPorts: publishedPorts.filter(isOpen),
     responses: responses.map(({ status, message }) => status ?? message.slice(0, MAX_PROBE_MESSAGE)),
   };
 }
@@ -85,9 +88,9 @@ export class ReleaseCheckRunner {
 
   /** Runs one round of probes, and returns the first result that is not a success. It never rejects. */
   async probe(): Promise<ProbeResult> {
-    const { Listener, Requests = [] } = this.#check;
+    const { Listener, Ports, Requests = [] } = this.#check;
     const results = await Promise.all([
-      ...(Listener === undefined ? [] : [this.#probeListener()]),
+      ...(Listener === undefined && Ports === undefined ? [] : [this.#probeListener()]),
       ...Requests.map((request) => this.#probeRoute(request)),
     ]);
     return results.find(({ outcome }) => outcome !== 'success') ?? { outcome: 'success', message: 'passed' };
@@ -105,22 +108,25 @@ export class ReleaseCheckRunner {
 
   async #probeListener(): Promise<ProbeResult> {
     const result = await this.#prober.probe(listenerProbe(this.#task));
-    if (result.outcome !== 'failure') return result;
+    if (result.outcome === 'error') return result;
+    const closed = this.#check.Ports?.find((port) => !result.ports?.includes(port));
+    if (closed !== undefined) return { outcome: 'failure', message: describeClosedPort(closed) };
+    if (result.outcome === 'success') return result;
     const advice = `if that is intended, set the service label ${COMPARE_LABEL}=false`;
     return { ...result, message: `${result.message}, unlike the previous release; ${advice}` };
   }
 
-  async #probeRoute(request: RouteRequest): Promise<ProbeResult> {
+  async #probeRoute(request: RouteRequest & { readonly Status: number }): Promise<ProbeResult> {
     const result = await this.#prober.probe(routeProbe(this.#task, request, RESPONSE_TIMEOUT_MS));
     if (result.outcome === 'error') return result;
-    if (result.status !== undefined && result.status < 500) return { ...result, outcome: 'success' };
-    const problem = `GET ${formatRouteRequest(request)} worked in the previous release, and now fails: ${result.message}`;
-    return { outcome: 'failure', message: `${problem}; the label ruche.probe.readiness replaces this check` };
+    const response = result.status ?? result.message;
+    if (!isRegression(request.Status, response, this.#check.AcceptedStatus)) return { ...result, outcome: 'success' };
+    return { outcome: 'failure', message: describeRegression(request, response) };
   }
 }
 
-function listenerProbe({ taskId, container }: ProbedTask, ports?: readonly number[]): ProbeRequest {
-  return { taskId, sandbox: container.sandbox, target: { protocol: 'listener', ports }, timeoutMs: MAX_INTERVAL_MS };
+function listenerProbe({ taskId, container }: ProbedTask): ProbeRequest {
+  return { taskId, sandbox: container.sandbox, target: { protocol: 'listener' }, timeoutMs: MAX_INTERVAL_MS };
 }
 
 /** The request goes to the address that the proxy uses, which is the task's address on the ingress network. */
@@ -129,8 +135,7 @@ function routeProbe({ taskId, container, policy }: ProbedTask, request: RouteReq
   return {
     taskId,
     sandbox: sandbox && { ...sandbox, address: policy.portCheck?.address ?? sandbox.address },
-    target: { protocol: 'http', port: request.Port, path: request.Path },
-    origin: request,
+    target: { protocol: 'site', request },
     timeoutMs,
   };
 }

@@ -18,7 +18,7 @@ import { alignColumns, printable, printJson, printPlain, printResult, writeOutpu
 import { requireStack } from '../project.ts';
 import { registerPreviews } from './previews.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
-import { planAndApply, type SubmitFlags, timeoutField, withSubmitOptions } from './submit.ts';
+import { failureFields, planAndApply, type SubmitFlags, withSubmitOptions } from './submit.ts';
 import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
@@ -115,7 +115,7 @@ async function rollBack(stack: string | undefined, revision: string | undefined,
   const body = {
     ...(revision && { Revision: Number(revision) }),
     ...(flags.data && { Data: true }),
-    ...timeoutField(flags),
+    ...failureFields(flags),
   };
   await planAndApply(await resolveDaemon(flags), { name, action: 'rollback', body }, flags);
 }

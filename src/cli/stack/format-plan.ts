@@ -145,8 +145,11 @@ function formatHeading(change: ServiceChange): string {
 }
 
 function formatService(change: ServiceChange): string[] {
-  const check = change.Check === undefined ? [] : [paint('dim', printable(`Check: ${change.Check}`))];
-  return [formatHeading(change), ...[...formatFields(change.Fields), ...check].map((line) => `    ${line}`)];
+  return [formatHeading(change), ...formatFields(change.Fields).map((line) => `    ${line}`), ...formatCheck(change)];
+}
+
+function formatCheck({ Check }: ServiceChange): string[] {
+  return Check === undefined ? [] : [`    ${paint('dim', printable(`Check: ${Check}`))}`];
 }
 
 /** Shows what a new service runs, how it is reached, what it mounts, and which privileges it has. */
@@ -167,7 +170,7 @@ function summarizeService(change: ServiceChange): string[] {
     )?.[1];
     return setting === undefined ? [] : `${setting} ${After}`;
   });
-  return [formatHeading(change), `    ${printable(details.join('; '))}`];
+  return [formatHeading(change), `    ${printable(details.join('; '))}`, ...formatCheck(change)];
 }
 
 function formatFields(fields: readonly FieldChange[]): string[] {

@@ -125,3 +125,10 @@ test('a log gets changing numbers only every 30 seconds', () => {
   display.close();
   expect(writes.map((line) => line.slice(1, 5))).toEqual(['0:00', '0:30', '1:00', '1:30']);
 });
+
+test('the command to roll back appears as soon as visitors get errors', () => {
+  const { writes, display } = open();
+  display.update(status([entry('web', { Ready: 2, HasErrors: true, Message: 'HTTP status 502' })]));
+  display.close();
+  expect(writes.join('')).toContain('To roll back now:   ruche rollback shop 1');
+});

@@ -65,7 +65,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
       if (!isRollback) {
         const isOver = hasEnded || Revision.Failure !== undefined;
         const rows = Services.map((entry) => rowOf(quiet(entry), { isRollback, isOver }));
-        renderer.show(rows, isOver ? [] : canaryNotice(Services));
+        renderer.show(rows, isOver ? [] : [...canaryNotice(Services), ...errorNotice(stack, status)]);
       }
       if (hasRollback && !isRollback) {
         isRollback = true;
@@ -165,6 +165,18 @@ function canaryNotice(entries: readonly Entry[]): string[] {
     `  To continue:   ruche rollout promote ${name}`,
     `  To roll back:  ruche rollout cancel ${name}`,
   ]);
+}
+
+/** Visitors get these errors while the deployment waits, so the user learns at once how to end them. */
+function errorNotice(stack: string, { Services, Revision: { RollbackTo } }: DeploymentStatus): string[] {
+  const failing = Services.find(({ HasErrors }) => HasErrors);
+  if (failing === undefined) return [];
+  const service = printable(failing.Name);
+  return [
+    `${service} has the traffic, and responds with errors. It may only be starting, so the deployment waits.`,
+    `  To see its output:  ruche logs ${service}`,
+    ...(RollbackTo === undefined ? [] : [`  To roll back now:   ruche rollback ${stack} ${RollbackTo}`]),
+  ];
 }
 
 function formatColumns(rows: readonly Row[]): (row: Row) => string {

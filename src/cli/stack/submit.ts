@@ -33,6 +33,7 @@ export interface SubmitFlags extends ConnectionOptions {
   readonly showValues?: true;
   readonly verbose?: true;
   readonly timeout?: string;
+  readonly acceptStatus?: string;
   readonly json?: true;
 }
 
@@ -60,6 +61,7 @@ export function withSubmitOptions(command: Command): Command {
     .option('-y, --yes', 'Apply the plan without a prompt')
     .option('-d, --detach', 'Return as soon as the deployment has started')
     .option('--timeout <duration>', 'Fail after this long without progress (default: 10m)')
+    .option('--accept-status <code>', 'Let a site that worked before respond with this HTTP status, such as 404')
     .option('--json', 'Print the plan and the result as JSON, and everything else to stderr');
 }
 
@@ -67,7 +69,18 @@ export function isVerbose({ verbose, showValues }: SubmitFlags): boolean {
   return verbose === true || showValues === true;
 }
 
-export function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: number } {
+/** Returns the fields of a request that decide when its deployment fails. */
+export function failureFields(flags: SubmitFlags) {
+  return { ...timeoutField(flags), ...acceptedStatusField(flags) };
+}
+
+function acceptedStatusField({ acceptStatus }: SubmitFlags): { readonly AcceptedStatus?: number } {
+  if (acceptStatus === undefined) return {};
+  if (!/^[45]\d\d$/.test(acceptStatus)) throw cliError('accepted-status-invalid', { value: acceptStatus });
+  return { AcceptedStatus: Number(acceptStatus) };
+}
+
+function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: number } {
   if (timeout === undefined) return {};
   const seconds = parseSeconds('--timeout', timeout);
   if (seconds <= 0) throw cliError('duration-flag-invalid', { option: '--timeout', value: timeout });

@@ -5,7 +5,7 @@ import { formatAddress, formatPrefix, parseAddress, parsePrefix, prefixContains 
 import { unicastAddress } from '../node/data-path.ts';
 
 /** These limits keep the routes of one service, which every node receives, below about 200 kB. */
-const MAX_HOSTS = 20;
+export const MAX_ROUTE_HOSTS = 20;
 const MAX_ADDRESS_RANGES = 100;
 const MAX_PATH_LENGTH = 200;
 
@@ -37,13 +37,13 @@ function parseList(text: string, maxItems: number, parseItem: (item: string) => 
 
 export const hostListType: LabelType<readonly string[]> = {
   name: 'host names',
-  expected: `up to ${MAX_HOSTS} lowercase host names that are separated by commas, such as example.com,*.example.com, in Punycode and without a scheme, a port or a path`,
-  parse: (text) => parseList(text, MAX_HOSTS, (host) => (isRouteHost(host) ? host : undefined)),
+  expected: `up to ${MAX_ROUTE_HOSTS} lowercase host names that are separated by commas, such as example.com,*.example.com, in Punycode and without a scheme, a port or a path`,
+  parse: (text) => parseList(text, MAX_ROUTE_HOSTS, (host) => (isRouteHost(host) ? host : undefined)),
 };
 
 export const exactHostListType: LabelType<readonly string[]> = {
   name: 'host names',
-  expected: `up to ${MAX_HOSTS} lowercase host names without wildcards that are separated by commas, such as www.example.com`,
+  expected: `up to ${MAX_ROUTE_HOSTS} lowercase host names without wildcards that are separated by commas, such as www.example.com`,
   parse: (text) => (text.includes('*') ? undefined : hostListType.parse(text)),
 };
 

@@ -266,7 +266,7 @@ export const labelRegistry = {
     privilege: 'none',
     default: 'true',
     description:
-      'Makes ruche deploy fail a release that no longer listens, responds to its routes or serves its visitors as the previous one did.',
+      'Makes ruche deploy fail a release that no longer listens, responds at its routes and published ports, or serves its visitors as the previous one did.',
   },
   'ruche.update.deadline': {
     scope: 'service',

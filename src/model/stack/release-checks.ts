@@ -6,31 +6,39 @@
 import type { Instant } from '../../base/index.ts';
 import type { ServiceId, TaskId } from '../ids.ts';
 import type { RouteRequest } from '../ingress/route-request.ts';
+import type { SiteResponse } from './responses.ts';
 
 /** The service label that turns the comparison off. */
 export const COMPARE_LABEL = 'ruche.update.compare';
 
+/** The number of a service's published ports that are compared. */
+export const MAX_COMPARED_PORTS = 32;
+
 /** What a new task without a health check must do before it is ready, because the release before it did so. */
 export interface ReleaseCheck {
   /**
-   * The task must listen on a TCP port that other machines can reach. With `if-exposed`, a container that exposes no
-   * port is exempt, because its new image may no longer be a server.
+   * The task must listen on a TCP port that other machines can reach. A container that exposes no port is exempt,
+   * because its new image may no longer be a server.
    */
-  readonly Listener?: 'required' | 'if-exposed';
-  /** The task must respond to each of these with a status below 500. */
-  readonly Requests?: readonly RouteRequest[];
+  readonly Listener?: 'if-exposed';
+  /** The task must listen on each of these ports, which are the targets of published ones. */
+  readonly Ports?: readonly number[];
+  /** The task must respond to each of these no worse than with `Status`. See `isRegression`. */
+  readonly Requests?: ReadonlyArray<RouteRequest & { readonly Status: number }>;
+  /** An HTTP status that is no regression, because the user has declared it as intended for this deployment. */
+  readonly AcceptedStatus?: number;
   /** The service has changed again, so a task that has not passed yet never becomes ready. It is about to be replaced. */
   readonly IsSuperseded?: true;
 }
 
-/** What one route of a new release is compared with. */
-export interface RouteBaseline {
-  /** The name of the route in the new release. */
+/** What worked at the address of a route or a published port, whichever service had that address then. */
+export interface EntryPointBaseline {
+  /** The name of the entry point in the new release. */
   readonly Name: string;
-  /** The request that Ruche sends to a new task. It is absent if the task has its own check, or must not get one. */
-  readonly Request?: RouteRequest;
-  /** The status with which the previous release responded to that request, if it did. */
+  /** The status with which the previous release responded to the request for this entry point, if it did. */
   readonly Status?: number;
+  /** Set for a published port on whose target the previous release listened. */
+  readonly WasListening?: true;
   /**
    * The keys of the visitors' requests that the previous release served. Only their errors can fail the release. It is
    * absent if there were no visitors, or if the route was already broken.
@@ -38,9 +46,9 @@ export interface RouteBaseline {
   readonly WorkingRequests?: readonly string[];
 }
 
-/** What worked in a service just before a deployment changed it. */
-export interface ReleaseBaseline extends Pick<ReleaseCheck, 'Listener'> {
-  readonly Routes: readonly RouteBaseline[];
+/** What the new version of a service is compared with. */
+export interface ReleaseBaseline extends Pick<ReleaseCheck, 'Listener' | 'AcceptedStatus'> {
+  readonly EntryPoints: readonly EntryPointBaseline[];
 }
 
 /** Something that worked before a release, and does not work now. */
@@ -55,7 +63,7 @@ export interface Regression {
   readonly Since: Instant;
 }
 
-/** The comparison of a release's routes with their baselines, which starts when all its services are updated. */
+/** The comparison of a release's entry points with their baselines, which starts when all its services are updated. */
 export type ReleaseVerdict =
   /** `Regressions` has the findings of the last round. They may still go away. */
   | { readonly State: 'pending'; readonly StartedAt: Instant; readonly Regressions: readonly Regression[] }
@@ -74,8 +82,10 @@ export interface TaskExamination {
   readonly hasHealthCheck: boolean;
   /** Whether the task listens on a port that it exposes or publishes, other than on the loopback address. */
   readonly isListening: boolean;
-  /** One entry for each request of the query: the HTTP status, or else what happened instead. */
-  readonly responses: ReadonlyArray<number | string>;
+  /** The published ports of the query on which it listens. */
+  readonly openPorts: readonly number[];
+  /** One entry for each request of the query. */
+  readonly responses: readonly SiteResponse[];
 }
 
 /** The limits of what a proxy remembers: the distinct requests of a route, and the outcomes of each type of one request. */
@@ -90,6 +100,8 @@ export interface RequestHistory {
   readonly successAgesMs: readonly number[];
   /** The same for the responses with a status of 5xx. */
   readonly errorAgesMs: readonly number[];
+  /** The same for the responses with status 403 or 404, if the request has had another outcome before. */
+  readonly missAgesMs: readonly number[];
   /** Whether the latest error had a status that applications use while they start. */
   readonly isUnavailable: boolean;
 }

@@ -94,5 +94,7 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   TrustedUsers: list(string()),
   Source: pointer(revisionSourceSchema),
   TimeoutSeconds: uint32(),
+  /** An HTTP status with which a site that worked before may respond after this deployment. */
+  AcceptedStatus: uint32(),
 });
 export type StackRequest = Static<typeof stackRequestSchema>;

@@ -125,7 +125,7 @@ export interface Deployment {
   readonly Stopping?: number;
   /** Set once the removed services have stopped. The others must keep working until this store time. */
   readonly MonitorUntil?: Instant;
-  /** Set once all services are updated, if any of them has a baseline with routes. */
+  /** Set once all services are updated, if any of them has a baseline with entry points. */
   readonly Verdict?: ReleaseVerdict;
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;

@@ -15,15 +15,18 @@ import {
   MAX_CDI_NAMES,
   MAX_CHANGED_FILES,
   MAX_CHANGED_PATH,
+  MAX_COMPARED_PORTS,
   MAX_CONDITION_MESSAGE,
   MAX_FAILING,
   MAX_LEASE_GRANTS,
   MAX_OMISSIONS,
   MAX_OMITTED_ROUTES,
+  MAX_OTHER_PATHS,
   MAX_PROBE_MESSAGE,
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
   MAX_REPORTED_DEVICES,
+  MAX_ROUTE_HOSTS,
   MAX_ROUTES_PER_SERVICE,
   MAX_UNMAPPED_SERVICES,
   MAX_UNMET_REQUIREMENTS,
@@ -136,19 +139,32 @@ const probeResult = {
 const probeStatus = object(probeResult, { CannotRun: oneOf(true) });
 const checkedPort = union('a port', port, matching<CheckedPort & string>('a port with HTTP/2', /^[1-9]\d{0,4}\/h2c$/));
 const routePorts = list(checkedPort, MAX_ROUTES_PER_SERVICE);
+const hostName = matching<string>('a host name', /^[a-z0-9.-]{1,253}$/);
 const originFields = {
   Port: port,
-  Host: matching<string>('a host name', /^[a-z0-9.-]{1,253}$/),
+  Host: hostName,
   Scheme: oneOf('http', 'https'),
 };
 const probeOrigin = object(originFields);
 const routePath = matching<string>('the path of a route', /^\/[\w.~/-]*$/);
-const routeRequest = object({ ...originFields, Path: routePath }, { Prefix: routePath });
+const routeHosts = list(matching<string>('a host name of a route', /^[a-z0-9.*-]{1,253}$/), MAX_ROUTE_HOSTS);
+const comparedRequest = object(
+  { ...originFields, Path: routePath, Status: count },
+  {
+    Prefix: routePath,
+    OtherHosts: routeHosts,
+    Redirect: object({ From: routeHosts, To: hostName }),
+    OtherPaths: list(routePath, MAX_OTHER_PATHS),
+    PublishedPort: port,
+  },
+);
 export const releaseCheck = object(
   {},
   {
-    Listener: oneOf('required', 'if-exposed'),
-    Requests: list(routeRequest, MAX_ROUTES_PER_SERVICE),
+    Listener: oneOf('if-exposed'),
+    Ports: list(port, MAX_COMPARED_PORTS),
+    Requests: list(comparedRequest, MAX_ROUTES_PER_SERVICE + MAX_COMPARED_PORTS),
+    AcceptedStatus: count,
     IsSuperseded: oneOf(true),
   },
 );

@@ -1,4 +1,4 @@
-// No service has a health check. The tasks run on a worker, so the manager examines them through a tunnel.
+// The tasks run on a worker, so the manager examines them through a tunnel.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -31,13 +31,13 @@ function service(script: string, environment: object, labels: object = {}) {
   };
 }
 
-async function deploy({ ROOT = 200, PAGE = 200, BIND = '0.0.0.0', VERSION = 1 }) {
+async function deploy({ ROOT = 200, PAGE = 200, BIND = '0.0.0.0', VERSION = 1, flags = '', settings = {} }) {
   const route = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', 'ruche.http.tls': 'off' };
-  const web = service(SITE, { ROOT, PAGE, VERSION }, route);
+  const web = { ...service(SITE, { ROOT, PAGE, VERSION }, route), ...settings };
   const db = { ...service('exec httpd -f -p $$BIND:3306', { BIND, VERSION }), expose: [3306] };
   const file = join(directory, 'compose.yaml');
   await writeFile(file, JSON.stringify({ services: { web, db } }));
-  const { status, stdout, stderr } = await cluster.ruche(`deploy --name shop -f ${file} --pull never --yes`);
+  const { status, stdout, stderr } = await cluster.ruche(`deploy --name shop -f ${file} --pull never --yes${flags}`);
   return { status, output: stdout + stderr };
 }
 
@@ -70,7 +70,7 @@ afterAll(async () => {
 
 test('a good release succeeds, although a visitor keeps requesting a page that always fails', async () => {
   const { status, output } = await withVisitors(['/cgi-bin/bug'], { VERSION: 2 });
-  expect(output).toContain('Check: a new task must respond to GET shop.test/ with a status below 500');
+  expect(output).toContain('Check: a new task must listen on port 80, and shop.test/ must keep working');
   expect(output).toContain('Check: a new task must listen on a port');
   expect(status, output).toBe(0);
 });
@@ -96,4 +96,37 @@ test('a release that breaks the page of its visitors fails, and the command that
   const [, command] = /"ruche (rollback [^"]+)"/.exec(output) ?? [];
   expect(await cluster.ruche(`${command} --yes`)).toMatchObject({ status: 0 });
   expect(await visit('/cgi-bin/page')).toBe(200);
+});
+
+test('a health check does not excuse a missing home page, but --accept-status does', async () => {
+  const release = { ROOT: 404, settings: { healthcheck: { test: ['CMD', 'true'] } } };
+  const { status, output } = await deploy(release);
+  expect(output).toMatch(/To roll back now: +ruche rollback shop \d/);
+  expect(output).toMatch(/failed: .*HTTP status 404; if that is intended, add --accept-status 404/);
+  expect(status).toBe(1);
+  expect(await deploy({ ...release, flags: ' --accept-status 404' })).toMatchObject({ status: 0 });
+});
+
+test('a rollback that breaks the site exits with 1, and stays', async () => {
+  expect(await deploy({ VERSION: 3 })).toMatchObject({ status: 0 });
+  const { status, stdout } = await cluster.ruche('rollback shop --yes');
+  expect(stdout).toContain('A manual rollback is not undone');
+  expect([status, await visit('/')]).toEqual([1, 404]);
+});
+
+test('a published port that responds with errors fails the release', async () => {
+  const file = join(directory, 'ports.yaml');
+  const release = async (ROOT: number) => {
+    await writeFile(
+      file,
+      JSON.stringify({ services: { web: { ...service(SITE, { ROOT, PAGE: 200 }), ports: ['9500:80'] } } }),
+    );
+    return await cluster.ruche(`deploy --name ports -f ${file} --pull never --yes`);
+  };
+  expect(await release(200)).toMatchObject({ status: 0 });
+  const { status, stdout } = await release(500);
+  expect(stdout).toMatch(
+    /failed: .*GET \/ on port 9500 worked in the previous release, and now fails: HTTP status 500/,
+  );
+  expect(status).toBe(1);
 });

@@ -15,6 +15,9 @@ const responses = {
   '/busy': 'HTTP/1.0 503 Busy\r\n\r\n',
   '/hints': 'HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 500 Oops\r\n\r\n',
   '/redirect': 'HTTP/1.1 302 Found\r\nLocation: http://198.51.100.2/ok\r\n\r\n',
+  '/login': 'HTTP/1.1 302 Found\r\nlocation: http://login.test/busy\r\n\r\n',
+  '/loop': 'HTTP/1.1 301 Moved\r\nLocation: https://loop.test/loop\r\n\r\n',
+  '/cookie': 'HTTP/1.1 302 Found\r\nSet-Cookie: seen=1; Path=/\r\nLocation: /cookie\r\n\r\n',
   '/banner': 'SSH-2.0-OpenSSH\r\n',
   '/close': '',
 };
@@ -25,6 +28,8 @@ net.createServer((socket) => {
     const path = String(request).split(' ')[1];
     const flood = () => socket.write('HTTP/1.1 100 Continue\r\n\r\n'.repeat(100), (error) => error || setImmediate(flood));
     if (path === '/flood') flood();
+    else if (String(request).includes('Cookie: seen=1\r\n')) socket.end(responses['/ok']);
+    else if (path === '/') socket.end('HTTP/1.1 302 Found\r\nLocation: /' + /X-Forwarded-Host: (\w+)/.exec(request)[1] + '\r\n\r\n');
     else if (path in responses) socket.end(responses[path]);
   });
 }).listen(80, '0.0.0.0', () => console.log('listening'));
@@ -83,6 +88,16 @@ test.each([
   ['/close', 'failure: port 80 closed the connection without an HTTP response'],
 ])('the result of %s is "%s"', async (path, result) => {
   expect(await probe(http(path))).toBe(result);
+});
+
+// The server redirects `/` to the path that is named after the host.
+test.each([
+  ['login.test', 'failure: HTTP status 503'],
+  ['loop.test', 'failure: it redirects in a loop'],
+  ['cookie.test', 'success: HTTP status 204'],
+  ['redirect.test', 'success: HTTP status 302'],
+])('a visit to %s follows the redirects within the site, and reports "%s"', async (Host, result) => {
+  expect(await probe({ protocol: 'site', request: { Port: 80, Host, Scheme: 'https', Path: '/' } })).toBe(result);
 });
 
 test('a TCP probe fails if the server listens only on the loopback address', async () => {

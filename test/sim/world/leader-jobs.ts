@@ -72,9 +72,10 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
 
 /** Every task listens and responds with `status`, and no site has visitors. */
 export function simulatedExamination({ tasks }: NodeQuery, status = 200): NodeExamination {
-  const examine = ({ requests }: TaskQuery) => ({
+  const examine = ({ requests, publishedPorts }: TaskQuery) => ({
     hasHealthCheck: false,
     isListening: true,
+    openPorts: publishedPorts,
     responses: requests.map(() => status),
   });
   return { tasks: tasks.map(examine), traffic: [] };

@@ -6,6 +6,7 @@ import {
   equalCanonical,
   hasHttpRoutes,
   hasPrimaryProbe,
+  isRegression,
   maxUnavailable,
   type NodeId,
   observedAt,
@@ -138,12 +139,15 @@ export class FakeAgents {
 
   /** Returns the status of a task's release check, unless it has none or passes it. */
   #checkRelease(task: Task): ProbeStatus | undefined {
-    const { Listener, Requests = [], IsSuperseded } = releaseCheckOf(this.#world.view, task) ?? {};
-    const mustListen = Listener === 'required' || (Listener === 'if-exposed' && this.exposedPorts(task).length > 0);
+    const check = releaseCheckOf(this.#world.view, task) ?? {};
+    const { Listener, Ports = [], Requests = [], AcceptedStatus, IsSuperseded } = check;
     if (IsSuperseded) return task.Status.Probes?.Release;
-    if (mustListen && this.#behaviorOf(task).ports?.length === 0) return { State: 'pending', Message: 'no port' };
-    const failed = Requests.map(({ Path }) => this.respond(task, Path)).find((status) => status >= 500);
-    return failed === undefined ? undefined : { State: 'pending', Message: `HTTP status ${failed}` };
+    const mustListen = Listener !== undefined && this.exposedPorts(task).length > 0;
+    const hasClosedPort = Ports.some((port) => !this.listensOn(task, port));
+    if (hasClosedPort || (mustListen && this.#behaviorOf(task).ports?.length === 0))
+      return { State: 'pending', Message: 'no port' };
+    const failed = Requests.find(({ Path, Status }) => isRegression(Status, this.respond(task, Path), AcceptedStatus));
+    return failed && { State: 'pending', Message: `HTTP status ${this.respond(task, failed.Path)}` };
   }
 
   #behaviorOf({ ServiceID, Internal }: Task): ImageBehavior {

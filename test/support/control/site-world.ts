@@ -7,6 +7,7 @@ import {
 import { releaseVerdictJob } from '../../../src/control/stacks/deployment/comparison/verdict.ts';
 import { RequestHistories } from '../../../src/ingress/request-history.ts';
 import {
+  formatRouteRequest,
   isReady,
   type NodeExamination,
   type NodeId,
@@ -92,11 +93,12 @@ export class SiteWorld extends OperationWorld {
   #respond({ tasks, trafficOf }: NodeQuery): NodeExamination {
     const examined = tasks.map(({ taskId, requests, publishedPorts }) => {
       const task = this.view.get('task', taskId) as Task;
-      for (const { Host, Path } of requests) this.requested.add(Host + Path);
+      for (const request of requests) this.requested.add(formatRouteRequest(request));
       const ports = [...this.agents.exposedPorts(task), ...publishedPorts];
       return {
         hasHealthCheck: false,
         isListening: ports.some((port) => this.agents.listensOn(task, port)),
+        openPorts: publishedPorts.filter((port) => this.agents.listensOn(task, port)),
         responses: requests.map(({ Path }) => this.agents.respond(task, Path)),
       };
     });

@@ -111,7 +111,11 @@ export class StackWorld extends World {
       return { ...each, Pin: typeof pin === 'string' ? ({ Source: 'registry', Digest: pin } as const) : pin };
     });
     const timeoutMs = rest.TimeoutSeconds && rest.TimeoutSeconds * 1_000;
-    return this.submit({ kind: 'deploy', accepted: { ...accepted, services }, sent }, timeoutMs);
+    return this.submit(
+      { kind: 'deploy', accepted: { ...accepted, services }, sent },
+      timeoutMs,
+      rest.AcceptedStatus || undefined,
+    );
   }
 
   deploy(...request: Parameters<StackWorld['start']>): RevisionRecord {
@@ -155,11 +159,15 @@ export class StackWorld extends World {
   examine?(plan: ExaminationPlan): Examinations;
 
   /** Plans a request for any stack, and commits the plan. */
-  submit(request: PlanRequest, timeoutMs?: number): StartedPlan {
+  submit(request: PlanRequest, timeoutMs?: number, acceptedStatus?: number): StartedPlan {
     const context = { now: this.clock.now(), random: this.random };
     const gathered = { ...context, caller: unrestrictedCaller('alice'), timeoutMs, volumes: this.volumeInputs };
     const changes = () => planDeployment(this.view, request, gathered).submission.changes;
-    const inputs = { ...gathered, running: this.examine?.(planBaselineExamination(this.view, changes())) };
+    const inputs = {
+      ...gathered,
+      acceptedStatus,
+      running: this.examine?.(planBaselineExamination(this.view, changes())),
+    };
     // As in the API, the user sees the findings of the first plan.
     const { proposed: first, findings } = planDeployment(this.view, request, inputs);
     this.apply(first.preparations);

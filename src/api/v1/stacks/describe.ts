@@ -124,7 +124,7 @@ export function describeDeployment(view: View, stack: StoredStack, record: Revis
     Index: stack.Internal.Revision,
     Revision: describeRecord(record),
     Services: (deployment?.Services ?? []).map((entry) =>
-      describeProgress(view, withPendingVerdict(entry, deployment)),
+      withPendingVerdict(describeProgress(view, entry), deployment),
     ),
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
@@ -185,14 +185,16 @@ function describeRecord({ Notes = [], Snapshots: _internal, ...record }: Revisio
   return { ...record, Notes: [...Notes] };
 }
 
-/** A service whose tasks are ready is not done from the user's point of view while its routes respond with errors. */
-function withPendingVerdict(entry: ServiceProgress, deployment: Deployment | undefined): ServiceProgress {
+type ServiceStatus = DeploymentStatus['Services'][number];
+
+/** A service whose tasks are ready is not done from the user's point of view while it responds with errors. */
+function withPendingVerdict(entry: ServiceStatus, deployment: Deployment | undefined): ServiceStatus {
   const regressions = deployment?.Verdict?.State === 'pending' ? deployment.Verdict.Regressions : [];
   const isWaiting = entry.State === 'done' && regressions.some(({ Service }) => Service === entry.Name);
-  return isWaiting ? { ...entry, State: 'rolling' } : entry;
+  return isWaiting ? { ...entry, State: 'rolling', HasErrors: true } : entry;
 }
 
-function describeProgress(view: View, entry: ServiceProgress): DeploymentStatus['Services'][number] {
+function describeProgress(view: View, entry: ServiceProgress): ServiceStatus {
   const { Name, Action, State, WaitsFor = [], Message, TaskID, Ready, Desired } = entry;
   const [live] = view.byName('service', Name);
   const status = view.get('task', TaskID ?? '')?.Status;

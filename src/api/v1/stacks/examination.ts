@@ -1,6 +1,7 @@
 /** The RPC with which a manager queries a node for the responses of its tasks, and for the recent requests of its proxy. */
 import * as Type from 'typebox';
 import {
+  MAX_COMPARED_PORTS,
   MAX_PROBE_MESSAGE,
   MAX_REMEMBERED_OUTCOMES,
   MAX_REMEMBERED_REQUESTS,
@@ -19,8 +20,9 @@ const ages = Type.Array(Type.Integer({ minimum: 0 }), { maxItems: MAX_REMEMBERED
 const taskSchema = Type.Object({
   hasHealthCheck: Type.Boolean(),
   isListening: Type.Boolean(),
+  openPorts: Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }), { maxItems: MAX_COMPARED_PORTS }),
   responses: Type.Array(Type.Union([Type.Integer({ minimum: 100, maximum: 599 }), reason]), {
-    maxItems: MAX_ROUTES_PER_SERVICE,
+    maxItems: MAX_ROUTES_PER_SERVICE + MAX_COMPARED_PORTS,
   }),
 });
 
@@ -28,6 +30,7 @@ const historySchema = Type.Object({
   key: Type.String({ pattern: '^[0-9a-f]{8}$' }),
   successAgesMs: ages,
   errorAgesMs: ages,
+  missAgesMs: ages,
   isUnavailable: Type.Boolean(),
 });
 

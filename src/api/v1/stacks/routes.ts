@@ -131,7 +131,7 @@ async function deploy(
   const findings = [...warningsAbout(name, { image: warnings }), ...data.findings, ...ignored];
   return submit(exchange, {
     request: { kind: 'deploy', accepted: pinned, sent: body },
-    inputs: { volumes: data.volumes, localNode, hosts, findings },
+    inputs: { volumes: data.volumes, localNode, hosts, findings, acceptedStatus: body.AcceptedStatus || undefined },
     timeoutSeconds,
     comparesRelease: true,
     beforeWrites: data.adopt,
@@ -147,11 +147,13 @@ async function deploy(
 async function rollBack(
   submit: Submit,
   exchange: Exchange<ParameterOf<'POST /stacks/{name}/rollback'>>,
-  { Revision, TimeoutSeconds, Data }: RequestOf<'POST /stacks/{name}/rollback'>,
+  { Revision, TimeoutSeconds, Data, AcceptedStatus }: RequestOf<'POST /stacks/{name}/rollback'>,
 ) {
   return submit(exchange, {
     request: { kind: 'rollback', stack: exchange.param('name'), revision: Revision, withData: Data },
+    inputs: { acceptedStatus: AcceptedStatus },
     timeoutSeconds: TimeoutSeconds,
+    comparesRelease: true,
     filePolicy: { resolution: 'keep', unversioned: [], isRollback: true },
   });
 }

@@ -29,10 +29,10 @@ import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 
 export interface SubmitRequest {
   readonly request: PlanRequest;
-  /** What the handler has gathered from the registries and the nodes. */
-  readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings'>;
+  /** What the handler has gathered from the request, the registries and the nodes. */
+  readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings' | 'acceptedStatus'>;
   readonly timeoutSeconds?: number | undefined;
-  /** Examines the running versions of the changed services, so that the release can be compared with them. */
+  /** Examines the running release, so that the new one can be compared with it. */
   readonly comparesRelease?: boolean;
   /** Leaves the prediction out of a dry run. */
   readonly skipsFit?: boolean;

@@ -10,8 +10,9 @@ import {
   readListeners,
   SystemCallError,
 } from '../../../os/index.ts';
-import { type Exchange, exchangeOf, type Reply } from './exchange.ts';
+import { type Exchange, exchangeOf, type PortRequest, type Reply } from './exchange.ts';
 import { describeListeners } from './listeners.ts';
+import { type SendRequest, visitSite } from './redirects.ts';
 
 /**
  * Accepts only packets from the loopback device. No other machine can then complete a connection, even if the task changes its routes
@@ -31,9 +32,6 @@ const READ_BYTES = 2_048;
 const MAX_READS = 64;
 const BODY_WAIT_MS = 1_000;
 
-/** A probe that connects to a port. */
-type PortRequest = ProbeRequest & { readonly target: { readonly port: number } };
-
 type Sandbox = NonNullable<ProbeRequest['sandbox']>;
 
 /** Runs probes through sockets inside the network namespaces of tasks. See docs/decisions/65-probes.md. */
@@ -42,15 +40,18 @@ export class NamespaceProber implements Prober {
   #sockets = new Set<NativeSocket>();
 
   async probe(request: ProbeRequest): Promise<ProbeResult> {
-    const { sandbox, origin, target } = request;
+    const { sandbox, target } = request;
     if (sandbox === undefined || !sandbox.path.startsWith('/') || !isIPv4(sandbox.address))
       return error('the engine reports no network namespace for the task');
-    if (origin !== undefined && !isRouteHost(origin.Host)) return error('the host name of the route is invalid');
-    if (target.protocol === 'listener') return await findListener(sandbox, target.ports);
+    if (target.protocol === 'listener') return await findListeners(sandbox);
+    if (target.protocol === 'site')
+      return await visitSite(request, target.request, (each) => this.#connect(each, sandbox));
     return await this.#connect({ ...request, target }, sandbox);
   }
 
-  async #connect(request: PortRequest, sandbox: Sandbox): Promise<ProbeResult> {
+  async #connect(request: PortRequest, sandbox: Sandbox): ReturnType<SendRequest> {
+    const { origin } = request;
+    if (origin !== undefined && !isRouteHost(origin.Host)) return error('the host name of the route is invalid');
     const sockets = this.#sockets;
     let socket: NativeSocket | undefined;
     try {
@@ -81,12 +82,12 @@ function isNodeNetwork({ path }: Sandbox): boolean {
   return statSync(path).ino === statSync('/proc/self/ns/net').ino;
 }
 
-async function findListener(sandbox: Sandbox, ports: readonly number[] | undefined): Promise<ProbeResult> {
+async function findListeners(sandbox: Sandbox): Promise<ProbeResult> {
   try {
     if (isNodeNetwork(sandbox)) return error(USES_NODE_NETWORK);
-    const found = reachablePorts(await readListeners(sandbox.path)).find((port) => ports?.includes(port) ?? true);
-    if (found === undefined) return failure('the task listens on no port that others can reach');
-    return { outcome: 'success', message: `the task listens on port ${found}` };
+    const ports = reachablePorts(await readListeners(sandbox.path));
+    if (ports.length === 0) return failure('the task listens on no port that others can reach');
+    return { outcome: 'success', message: `the task listens on port ${ports[0]}`, ports };
   } catch (cause) {
     return error(`cannot list the sockets in the task's network namespace: ${messageOf(cause)}`);
   }
@@ -110,7 +111,7 @@ async function runProbe(socket: NativeSocket, sandbox: Sandbox, request: PortReq
     if (socket.isClosed) return 'timeout';
     throw cause;
   } finally {
-    if (typeof reply === 'number') void discardBody(socket);
+    if (typeof reply === 'number' || typeof reply === 'object') void discardBody(socket);
     else socket.close();
   }
 }
@@ -140,7 +141,9 @@ async function discardBody(socket: NativeSocket): Promise<void> {
   socket.close();
 }
 
-function describeReply({ target: { port, protocol }, timeoutMs }: PortRequest, reply: Reply): ProbeResult {
+function describeReply(request: PortRequest, reply: Reply): Awaited<ReturnType<SendRequest>> {
+  if (typeof reply === 'object') return { ...describeReply(request, reply.status), redirect: reply };
+  const { port, protocol } = request.target;
   if (typeof reply === 'number')
     return { outcome: reply < 400 ? 'success' : 'failure', message: `HTTP status ${reply}`, status: reply };
   if (reply === 'connected') return { outcome: 'success', message: `port ${port} accepts connections` };
@@ -154,7 +157,7 @@ function describeReply({ target: { port, protocol }, timeoutMs }: PortRequest, r
     case 'closed':
       return failure(`port ${port} closed the connection without an HTTP response`);
     case 'timeout':
-      return failure(`no response from port ${port} within ${formatMs(timeoutMs)}`);
+      return failure(`no response from port ${port} within ${formatMs(request.timeoutMs)}`);
     default:
       return unreachable(reply);
   }

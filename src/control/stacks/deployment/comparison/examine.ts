@@ -7,10 +7,9 @@ import {
   type NodeQuery,
   nameOf,
   type RequestHistory,
-  type RouteRequest,
   type Service,
   type ServiceId,
-  type ServiceSpec,
+  type SiteResponse,
   type TaskExamination,
   type TaskId,
   type TaskQuery,
@@ -18,6 +17,7 @@ import {
 import type { View } from '../../../../store/index.ts';
 import { isKnownReady, isLive, newestOf, roleOf } from '../../../replicas/tasks/index.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
+import type { EntryPoint } from './entry-points.ts';
 
 /** At most this many proxies are asked for their requests. They are a large enough sample of the visitors. */
 const MAX_PROXIES = 32;
@@ -28,8 +28,7 @@ export type ExamineNode = (nodeId: NodeId, query: NodeQuery, signal: AbortSignal
 /** A service to examine. */
 export interface Subject {
   readonly service: Service;
-  /** Its routes, each with the request to send, if any. */
-  readonly routes: ReadonlyArray<{ readonly Name: string; readonly Request?: RouteRequest | undefined }>;
+  readonly entryPoints: readonly EntryPoint[];
 }
 
 /** What to ask the nodes. It is plain data, so that a leader job can notice when it changes. */
@@ -37,7 +36,7 @@ export interface ExaminationPlan {
   readonly services: ReadonlyArray<{
     readonly name: string;
     readonly id: ServiceId;
-    readonly routes: Subject['routes'];
+    readonly entryPoints: readonly EntryPoint[];
     /** One ready task, which stands for all. It is absent if the service has none. */
     readonly task: { readonly nodeId: NodeId; readonly query: TaskQuery } | undefined;
   }>;
@@ -46,18 +45,20 @@ export interface ExaminationPlan {
   readonly timeoutMs: number;
 }
 
-export interface RouteExamination {
-  /** The status of the response to the route's request, or what happened instead. It is absent if none was sent. */
-  readonly response: number | string | undefined;
-  /** The visitors' requests at all proxies. */
+export interface EntryPointExamination {
+  readonly entryPoint: EntryPoint;
+  /** The response to the entry point's request. It is absent if none was sent. */
+  readonly response: SiteResponse | undefined;
+  /** Whether the task listens on the target of a published port. It is absent for a route, and without a task. */
+  readonly isListening: boolean | undefined;
+  /** The visitors' requests for a route at all proxies. */
   readonly requests: readonly RequestHistory[];
 }
 
 export interface ServiceExamination {
   /** It is absent if the service has no ready task, or if that task could not be examined. */
-  readonly task: (Omit<TaskExamination, 'responses'> & { readonly id: TaskId }) | undefined;
-  /** By the name of the route. */
-  readonly routes: ReadonlyMap<string, RouteExamination>;
+  readonly task: (Pick<TaskExamination, 'hasHealthCheck' | 'isListening'> & { readonly id: TaskId }) | undefined;
+  readonly entryPoints: readonly EntryPointExamination[];
   /** What could not be examined, and why. */
   readonly gaps: readonly string[];
 }
@@ -66,24 +67,21 @@ export interface ServiceExamination {
 export type Examinations = ReadonlyMap<string, ServiceExamination>;
 
 export function planExamination(view: View, subjects: readonly Subject[], timeoutMs: number): ExaminationPlan {
-  const services = subjects.map(({ service, routes }) => {
+  const services = subjects.map(({ service, entryPoints }) => {
     const serving = [...view.tasksOfService(service.ID)].filter(
       (task) => isLive(task) && isKnownReady(view, task) && roleOf(view, task) !== 'standby',
     );
     const { ID: taskId, NodeID: nodeId } = newestOf(serving) ?? {};
-    const requests = routes.flatMap(({ Request }) => Request ?? []);
-    const publishedPorts = publishedTcpPorts(service.Spec);
+    const requests = entryPoints.flatMap(({ request }) => request ?? []);
+    const publishedPorts = entryPoints.filter(({ route }) => route === undefined).map(({ port }) => port);
     const task = taskId && nodeId ? { nodeId, query: { taskId, requests, publishedPorts } } : undefined;
-    return { name: nameOfSpec(service.Spec), id: service.ID, routes, task };
+    return { name: nameOfSpec(service.Spec), id: service.ID, entryPoints, task };
   });
-  const hasRoutes = subjects.some(({ routes }) => routes.length > 0);
-  return { services, proxies: hasRoutes ? runningProxies(view) : [], timeoutMs };
+  return { services, proxies: subjects.some(hasRoutes) ? runningProxies(view) : [], timeoutMs };
 }
 
-/** Returns the container's side of the TCP ports that a service publishes. */
-export function publishedTcpPorts({ EndpointSpec }: ServiceSpec): number[] {
-  const ports = (EndpointSpec?.Ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp');
-  return ports.flatMap(({ TargetPort }) => TargetPort ?? []);
+function hasRoutes({ entryPoints }: Pick<Subject, 'entryPoints'>): boolean {
+  return entryPoints.some(({ route }) => route !== undefined);
 }
 
 function runningProxies(view: View): ExaminationPlan['proxies'] {
@@ -102,7 +100,7 @@ export function queriesOf({ services, proxies, timeoutMs }: ExaminationPlan): Re
     ({ nodeId }) => nodeId,
   );
   const proxyIds = new Set(proxies.map(({ id }) => id));
-  const routed = services.filter(({ routes }) => routes.length > 0).map(({ id }) => id);
+  const routed = services.filter(hasRoutes).map(({ id }) => id);
   const queryOf = (nodeId: NodeId): NodeQuery => ({
     tasks: (tasksByNode.get(nodeId) ?? []).map(({ query }) => query),
     timeoutMs,
@@ -147,22 +145,25 @@ export function combineResponses(
     typeof response === 'string' ? `cannot read the requests of the proxy on ${name}: ${response}` : [],
   );
 
-  const examine = ({ id, routes, task }: ExaminationPlan['services'][number]): ServiceExamination => {
+  const examine = ({ id, entryPoints, task }: ExaminationPlan['services'][number]): ServiceExamination => {
     const result = task && tasks.get(task.query.taskId);
     const examined = typeof result === 'object' ? result : undefined;
-    const requested = routes.filter(({ Request }) => Request !== undefined);
-    const examineRoute = (route: Subject['routes'][number]): RouteExamination => {
-      const ofRoute = traffic.filter((each) => each.serviceId === id && each.route === route.Name);
+    const requested = entryPoints.filter(({ request }) => request !== undefined);
+    const examineEntryPoint = (entryPoint: EntryPoint): EntryPointExamination => {
+      const { route, port } = entryPoint;
+      const ofRoute = traffic.filter((each) => each.serviceId === id && each.route === route?.Name);
       return {
-        response: examined?.responses[requested.indexOf(route)],
+        entryPoint,
+        response: examined?.responses[requested.indexOf(entryPoint)],
+        isListening: route === undefined ? examined?.openPorts.includes(port) : undefined,
         requests: mergeHistories(ofRoute.flatMap(({ requests }) => requests)),
       };
     };
     const taskGaps = typeof result === 'string' ? [`cannot examine its task: ${result}`] : [];
     return {
       task: task && examined && { ...examined, id: task.query.taskId },
-      routes: new Map(routes.map((route) => [route.Name, examineRoute(route)])),
-      gaps: [...taskGaps, ...(routes.length > 0 ? proxyGaps : [])],
+      entryPoints: entryPoints.map(examineEntryPoint),
+      gaps: [...taskGaps, ...(hasRoutes({ entryPoints }) ? proxyGaps : [])],
     };
   };
   return new Map(plan.services.map((service) => [service.name, examine(service)]));
@@ -176,6 +177,7 @@ function mergeHistories(histories: readonly RequestHistory[]): RequestHistory[] 
       key,
       successAgesMs: same.flatMap(({ successAgesMs }) => successAgesMs),
       errorAgesMs: same.flatMap(({ errorAgesMs }) => errorAgesMs),
+      missAgesMs: same.flatMap(({ missAgesMs }) => missAgesMs),
       isUnavailable: same.some(({ isUnavailable }) => isUnavailable),
     }),
   );

@@ -1,5 +1,5 @@
 /**
- * Compares the routes of a release with their baselines, once all its services are updated. See
+ * Compares the entry points of a release with their baselines, once all its services are updated. See
  * docs/design/release-checks.md.
  *
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
@@ -8,34 +8,40 @@ import { type Instant, messageOf } from '../../../../base/index.ts';
 import {
   COMPARE_LABEL,
   configuredDeadlineMs,
+  describeClosedPort,
+  describeRegression,
+  describeStatus,
+  type EntryPointBaseline,
   equalCanonical,
   exceedsErrorShare,
   FAILING_ROUTE_SHARE,
   formatRouteRequest,
-  httpRoutes,
+  isRegression,
   isUnavailableStatus,
   type Regression,
+  type ReleaseBaseline,
   type ReleaseVerdict,
-  type RequestCounts,
   type RequestHistory,
-  type RouteBaseline,
   readySince,
   type Service,
   type StoredStack,
+  severityOf,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { BRIEF_TIMEOUT_MS, hasResponded, hasWorked } from './baseline.ts';
+import { entryPointsOf, routesOfSpecs } from './entry-points.ts';
 import {
+  type EntryPointExamination,
   type ExaminationPlan,
   type Examinations,
   type ExamineNode,
   examineServices,
   planExamination,
-  type RouteExamination,
   type ServiceExamination,
+  type Subject,
 } from './examine.ts';
 
 /**
@@ -46,7 +52,7 @@ import {
 const ERROR_PERIOD_MS = 30_000;
 /** How long a new task may take to respond, in milliseconds. */
 const RESPONSE_TIMEOUT_MS = 15_000;
-/** The pause between two rounds while a route has errors, in milliseconds. */
+/** The pause between two rounds while an entry point has errors, in milliseconds. */
 const ROUND_INTERVAL_MS = 1_000;
 /** How long a node that does not respond is asked again, in milliseconds. This outlasts the restart of its daemon. */
 const GAP_RETRY_MS = 10_000;
@@ -55,26 +61,25 @@ const MAX_CONCURRENT_STACKS = 16;
 
 type PendingVerdict = Extract<ReleaseVerdict, { State: 'pending' }>;
 
-interface ComparedService {
-  readonly service: Service;
-  readonly routes: readonly RouteBaseline[];
+interface ComparedService extends Subject {
+  readonly baseline: ReleaseBaseline;
 }
 
-/** What a round has found wrong with one route. */
+/** What a round has found wrong with one entry point. */
 interface Problem {
   readonly message: string;
   /** Whether the same thing worked before the release. Otherwise, the problem is only a warning. */
-  readonly isRegression: boolean;
+  readonly failsRelease: boolean;
   readonly mayBeStarting: boolean;
 }
 
-/** Reports whether a deployment has routes that must be compared before it can succeed. */
+/** Reports whether a deployment has entry points that must be compared before it can succeed. */
 export function needsVerdict({ Deployment }: StoredStack): boolean {
-  return Deployment.Services.some(({ Baseline }) => (Baseline?.Routes.length ?? 0) > 0);
+  return Deployment.Services.some(({ Baseline }) => (Baseline?.EntryPoints.length ?? 0) > 0);
 }
 
 /**
- * Examines the routes of each release that waits for its verdict, in rounds, until they work or have failed for too
+ * Examines the entry points of each release that waits for its verdict, in rounds, until they work or have failed for too
  * long. A key is the ID of a stack.
  */
 export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<ExaminationPlan, Examinations> {
@@ -89,7 +94,7 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
       const stack = view.get('stack', id);
       if (stack === undefined || pendingVerdict(stack) === undefined) return undefined;
       const subjects = subjectsOf(view, stack);
-      const canFail = subjects.some(({ routes }) => routes.some(hasResponded));
+      const canFail = subjects.some(({ baseline }) => baseline.EntryPoints.some(hasResponded));
       return planExamination(view, subjects, canFail ? RESPONSE_TIMEOUT_MS : BRIEF_TIMEOUT_MS);
     },
     dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + ROUND_INTERVAL_MS),
@@ -101,7 +106,7 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
       const Verdict: ReleaseVerdict =
         outcome.kind === 'succeeded'
           ? nextVerdict(view, stack, pending, outcome.result, now)
-          : { State: 'passed', Warnings: [`the routes were not checked: ${messageOf(outcome.error)}`] };
+          : { State: 'passed', Warnings: [`the routes and ports were not checked: ${messageOf(outcome.error)}`] };
       if (equalCanonical(Verdict, pending)) return undefined;
       return putIfUnchanged('stack', { ...stack, Deployment: { ...stack.Deployment, Verdict } });
     },
@@ -114,10 +119,13 @@ function pendingVerdict({ Deployment: { Phase, Rollback, Verdict } }: StoredStac
 
 function subjectsOf(view: View, stack: StoredStack): ComparedService[] {
   const live = servicesOfStack(view, stack.Spec.Name);
-  return stack.Deployment.Services.flatMap(({ Name, Baseline }) => {
+  const neighbors = routesOfSpecs(Array.from(live.values(), ({ Spec }) => Spec));
+  return stack.Deployment.Services.flatMap(({ Name, Baseline: baseline }) => {
     const service = live.get(Name);
-    const routes = Baseline?.Routes ?? [];
-    return service === undefined || routes.length === 0 ? [] : { service, routes };
+    if (service === undefined || baseline === undefined) return [];
+    const names = new Set(baseline.EntryPoints.map((each) => each.Name));
+    const entryPoints = entryPointsOf(service.Spec, neighbors).filter(({ name }) => names.has(name));
+    return entryPoints.length === 0 ? [] : { service, entryPoints, baseline };
   });
 }
 
@@ -137,7 +145,7 @@ function nextVerdict(
     const name = nameOfSpec(subject.service.Spec);
     const examination = examinations.get(name);
     if (examination === undefined) continue;
-    const problems = findProblems(subject, examination, periodMs);
+    const problems = findProblems(subject.baseline, examination, periodMs);
     const regression = currentRegression(name, problems, examination, pending, now);
     if (regression !== undefined) {
       const deadline = deadlineOf(regression, subject.service, stack, pending);
@@ -149,24 +157,25 @@ function nextVerdict(
     const [gap] = examination.gaps;
     if (gap === undefined) continue;
     warnings.push(`${name} was not checked completely: ${gap}`);
-    retriesGaps ||= subject.routes.some(hasWorked) && now < pending.StartedAt + GAP_RETRY_MS;
+    retriesGaps ||= subject.baseline.EntryPoints.some(hasWorked) && now < pending.StartedAt + GAP_RETRY_MS;
   }
   if (regressions.length > 0 || retriesGaps) return { ...pending, Regressions: regressions };
   return { State: 'passed', Warnings: warnings };
 }
 
 function findProblems(
-  { service, routes }: ComparedService,
+  { EntryPoints, AcceptedStatus }: ReleaseBaseline,
   examination: ServiceExamination,
   periodMs: number,
 ): Problem[] {
-  return routes.flatMap((baseline) => {
-    const route = examination.routes.get(baseline.Name);
-    if (route === undefined) return [];
-    // The health check of a new image replaces the request.
-    const ofResponse = examination.task?.hasHealthCheck ? undefined : responseProblem(baseline, route);
-    const ofVisitors = visitorProblem(service, baseline, route, periodMs);
-    return [ofResponse, ofVisitors].filter((problem) => problem !== undefined);
+  return examination.entryPoints.flatMap((current) => {
+    const before = EntryPoints.find(({ Name }) => Name === current.entryPoint.name);
+    if (before === undefined) return [];
+    const problems = [
+      portProblem(before, current) ?? responseProblem(before, current, AcceptedStatus),
+      visitorProblem(before, current, periodMs, AcceptedStatus),
+    ];
+    return problems.filter((problem) => problem !== undefined);
   });
 }
 
@@ -179,7 +188,7 @@ function currentRegression(
   now: Instant,
 ): Regression | undefined {
   const earlier = pending.Regressions.find((regression) => regression.Service === name);
-  const problem = problems.find(({ isRegression }) => isRegression);
+  const problem = problems.find(({ failsRelease }) => failsRelease);
   // A task that has exited, or a node that has stopped responding, is no evidence that the errors have ended.
   if (problem === undefined) return task === undefined || gaps.length > 0 ? earlier : undefined;
   const isSameKind = earlier !== undefined && (earlier.MayBeStarting === true) === problem.mayBeStarting;
@@ -220,21 +229,34 @@ function deadlineOf(regression: Regression, { Spec }: Service, stack: StoredStac
   return Math.min(finalDeadline, regression.Since + ERROR_PERIOD_MS);
 }
 
-/** Returns the problem with the response to the request for a route's own path, if there is one. */
-function responseProblem(baseline: RouteBaseline, { response }: RouteExamination): Problem | undefined {
-  const { Request, Status } = baseline;
+function portProblem(
+  { WasListening }: EntryPointBaseline,
+  { entryPoint, isListening }: EntryPointExamination,
+): Problem | undefined {
+  if (!WasListening || isListening !== false) return undefined;
+  return { message: describeClosedPort(entryPoint.port), failsRelease: true, mayBeStarting: true };
+}
+
+/** Returns the problem with the response to the entry point's own request, if there is one. */
+function responseProblem(
+  { Status }: EntryPointBaseline,
+  { entryPoint: { request, route }, response }: EntryPointExamination,
+  accepted: number | undefined,
+): Problem | undefined {
+  if (request === undefined || response === undefined) return undefined;
   const hasStatus = typeof response === 'number';
-  if (Request === undefined || response === undefined || (hasStatus && response < 500)) return undefined;
-  const request = `GET ${formatRouteRequest(Request)}`;
-  const result = hasStatus ? `HTTP status ${response}` : response;
   const mayBeStarting = !hasStatus || isUnavailableStatus(response);
-  if (!hasResponded(baseline)) {
-    const before = Status === undefined ? '' : ', as it did before the release';
-    return { message: `${request} fails${before}: ${result}`, isRegression: false, mayBeStarting };
-  }
-  const advice = 'the label ruche.probe.readiness replaces this check';
-  const message = `${request} worked in the previous release, and now fails: ${result}; ${advice}`;
-  return { message, isRegression: true, mayBeStarting };
+  if (isRegression(Status, response, accepted))
+    return { message: describeRegression(request, response), failsRelease: true, mayBeStarting };
+  const warning = (text: string) => ({
+    message: `GET ${formatRouteRequest(request)} ${text}: ${describeStatus(response)}`,
+    failsRelease: false,
+    mayBeStarting,
+  });
+  if (severityOf(response) > severityOf(Status)) return warning('has a different result than before the release');
+  // Many APIs respond to `/` with 404, and a published port need not speak HTTP.
+  if (severityOf(response) < 2 || (!hasStatus && route === undefined)) return undefined;
+  return warning(Status === undefined ? 'fails' : 'fails, as it did before the release');
 }
 
 /**
@@ -243,27 +265,39 @@ function responseProblem(baseline: RouteBaseline, { response }: RouteExamination
  * Anyone can send requests, so only errors that the release must have caused count against it. The request must have
  * worked before the release, which excludes one that has always failed. It must also have had no success since, because
  * the proxy does not log the query or the body, with which a client may be able to make a working page fail.
+ *
+ * Good releases remove pages and rename their assets. Statuses 403 and 404 therefore count only if nothing shows that
+ * the site still works, as with an API whose own path has always responded with 404.
  */
 function visitorProblem(
-  { Spec }: Service,
-  { Name, WorkingRequests }: RouteBaseline,
-  { requests }: RouteExamination,
+  { WorkingRequests }: EntryPointBaseline,
+  { entryPoint, response, requests }: EntryPointExamination,
   periodMs: number,
+  accepted: number | undefined,
 ): Problem | undefined {
   const countRecent = (agesMs: readonly number[]) => agesMs.filter((ageMs) => ageMs <= periodMs).length;
-  const isFailing = ({ key, successAgesMs, errorAgesMs }: RequestHistory) =>
-    (WorkingRequests?.includes(key) ?? true) && countRecent(successAgesMs) === 0 && countRecent(errorAgesMs) > 0;
-  const failing = requests.filter(isFailing);
-  const counts: RequestCounts = {
-    successes: countRecent(requests.flatMap(({ successAgesMs }) => successAgesMs)),
-    errors: countRecent(failing.flatMap(({ errorAgesMs }) => errorAgesMs)),
-  };
-  if (!exceedsErrorShare(counts, FAILING_ROUTE_SHARE)) return undefined;
+  const successes = countRecent(requests.flatMap(({ successAgesMs }) => successAgesMs));
+  const suspects = requests.filter(
+    ({ key, successAgesMs }) => (WorkingRequests?.includes(key) ?? true) && countRecent(successAgesMs) === 0,
+  );
+  const areMost = (agesOf: (history: RequestHistory) => readonly number[]) =>
+    exceedsErrorShare({ successes, errors: countRecent(suspects.flatMap(agesOf)) }, FAILING_ROUTE_SHARE);
+  const isAccepted = (status: number) => accepted !== undefined && severityOf(accepted) === severityOf(status);
+  const subject = `most of the visitors' requests for ${entryPoint.addresses[0]}`;
 
-  const route = httpRoutes(Spec.Labels).find((each) => each.Name === Name);
-  const problem = `most of the visitors' requests for ${route?.Hosts[0]}${route?.Path} fail with a status of 5xx`;
-  const mayBeStarting = failing.every(({ isUnavailable }) => isUnavailable);
-  if (WorkingRequests === undefined) return { message: problem, isRegression: false, mayBeStarting };
-  const advice = `the service label ${COMPARE_LABEL}=false turns this check off`;
-  return { message: `${problem}, but worked in the previous release; ${advice}`, isRegression: true, mayBeStarting };
+  if (areMost(({ errorAgesMs }) => errorAgesMs)) {
+    const problem = `${subject} fail with a status of 5xx`;
+    const failing = suspects.filter(({ errorAgesMs }) => countRecent(errorAgesMs) > 0);
+    const mayBeStarting = failing.every(({ isUnavailable }) => isUnavailable);
+    if (WorkingRequests === undefined || isAccepted(500))
+      return { message: problem, failsRelease: false, mayBeStarting };
+    const advice = `the service label ruche.update.deadline allows more time, and ${COMPARE_LABEL}=false turns this check off`;
+    return { message: `${problem}, but worked in the previous release; ${advice}`, failsRelease: true, mayBeStarting };
+  }
+  const worksInPart = successes > 0 || severityOf(response) === 0;
+  if (WorkingRequests === undefined || worksInPart || !areMost(({ missAgesMs }) => missAgesMs)) return undefined;
+  const problem = `${subject} fail with status 403 or 404, but worked in the previous release`;
+  if (isAccepted(404)) return { message: problem, failsRelease: false, mayBeStarting: false };
+  const message = `${problem}; if that is intended, add --accept-status 404`;
+  return { message, failsRelease: true, mayBeStarting: false };
 }

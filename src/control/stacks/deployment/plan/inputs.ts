@@ -91,6 +91,8 @@ export interface PlanInputs extends WriteContext {
    * the release is not compared with them.
    */
   readonly running?: Examinations | undefined;
+  /** An HTTP status that does not fail the release, because the user has declared it as intended. */
+  readonly acceptedStatus?: number | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
   readonly findings?: readonly Finding[];
 }

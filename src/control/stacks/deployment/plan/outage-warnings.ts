@@ -66,7 +66,7 @@ export function outageWarnings(
     ),
     ...changed.flatMap((change) =>
       warningsAbout(change.name, {
-        'no-check': baselines.get(change.name)?.Listener ? [] : missingCheckWarnings(view, change, changes),
+        'no-check': mustListen(baselines.get(change.name)) ? [] : missingCheckWarnings(view, change, changes),
         outage: [
           ...rollbackWarnings(view, change),
           ...droppedRouteWarnings(change, owners),
@@ -78,6 +78,11 @@ export function outageWarnings(
       }),
     ),
   ];
+}
+
+function mustListen(baseline: ReleaseBaseline | undefined): boolean {
+  if (baseline === undefined) return false;
+  return baseline.Listener !== undefined || baseline.EntryPoints.some(({ WasListening }) => WasListening);
 }
 
 function servingChanges(view: View, changes: readonly ServiceChange[]): ServingChange[] {

@@ -45,6 +45,7 @@ export function planDeployment(
     timeoutMs,
     user: caller.user,
     running: inputs.running,
+    acceptedStatus: inputs.acceptedStatus,
     forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
     authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
   });

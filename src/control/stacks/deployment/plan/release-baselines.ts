@@ -1,15 +1,19 @@
-/** Plans how each service of a release is compared with its running version. See docs/design/release-checks.md. */
-import {
-  COMPARE_LABEL,
-  httpRoutes,
-  labelValue,
-  type ReleaseBaseline,
-  type StoredStack,
-} from '../../../../model/index.ts';
+/** Plans how each service of a release is compared with the release before it. See docs/design/release-checks.md. */
+import { hasFeatureLevel, LEVEL_0_6, type ReleaseBaseline, type StoredStack } from '../../../../model/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
-import { baselineOf, comparedChanges, describeChecks, hasWorked } from '../comparison/baseline.ts';
+import {
+  entryPointBaselines,
+  hasReadinessRule,
+  isCompared,
+  mustKeepListening,
+  type Observation,
+  observationsOf,
+} from '../comparison/baseline.ts';
+import { type ComparedChange, describeChecks } from '../comparison/describe-checks.ts';
+import { entryPointsOf, routesOfSpecs } from '../comparison/entry-points.ts';
 import type { Examinations } from '../comparison/examine.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
+import { contentOf, latestRecord, nameOfSpec } from '../revisions/lookup.ts';
 import { hasFailed } from './fallback.ts';
 import type { ProposedRevision } from './proposed-revision.ts';
 
@@ -21,76 +25,86 @@ interface PlannedComparison {
   readonly warnings: readonly Warning[];
 }
 
-/** @param running How the compared services behave now. Without it, and in a rollback, nothing is compared. */
+interface ComparisonOptions {
+  /** How the stack behaves now. Without it, nothing is compared. */
+  readonly running?: Examinations | undefined;
+  readonly acceptedStatus?: number | undefined;
+}
+
+/** What a failed deployment was compared with. */
+interface LastGoodRelease {
+  readonly observations: readonly Observation[];
+  /** The services that had to keep listening on some port. */
+  readonly listeners: ReadonlySet<string>;
+}
+
 export function planComparison(
-  { view, origin, kept }: ProposedRevision,
+  proposed: ProposedRevision,
   stored: StoredStack | undefined,
   changes: readonly ServiceChange[],
-  running: Examinations | undefined,
+  { running, acceptedStatus }: ComparisonOptions,
 ): PlannedComparison {
-  const baselines = new Map<string, ReleaseBaseline>();
-  const checks = new Map<string, string>();
-  const warnings: Warning[] = [];
-  if (origin !== 'deploy' || running === undefined) return { baselines, checks, warnings };
-  const compared = new Set(comparedChanges(view, changes));
-  for (const change of changes) {
-    const { name } = change;
+  const { view, origin } = proposed;
+  if (origin === 'removal' || running === undefined) return { baselines: new Map(), checks: new Map(), warnings: [] };
+  const lastGood = lastGoodRelease(proposed, stored);
+  const hasWork = lastGood !== undefined || changes.some(({ action }) => action !== 'none');
+  const isEnabled = hasWork && hasFeatureLevel(view, LEVEL_0_6);
+  const releases = [observationsOf(running), lastGood?.observations ?? []];
+  const neighbors = routesOfSpecs(changes.flatMap(({ desired }) => desired?.Spec ?? []));
+
+  const compared = changes.map((change): ComparedChange => {
+    const { name, desired, startsTasks } = change;
     const examination = running.get(name);
-    const current = compared.has(change) ? baselineOf(change, examination) : undefined;
-    const baseline = chooseBaseline(change, current, failedBaseline(stored, name, kept));
-    if (baseline !== undefined) baselines.set(name, baseline);
-    for (const gap of examination?.gaps.slice(0, 1) ?? [])
-      warnings.push(
+    const entryPoints = desired === undefined ? [] : entryPointsOf(desired.Spec, neighbors);
+    const hasOwnRule = hasReadinessRule(change, examination);
+    const uncompared = { change, entryPoints, hasOwnRule, baseline: undefined };
+    if (!isEnabled || desired === undefined || !isCompared(desired.Spec)) return uncompared;
+
+    const EntryPoints = entryPointBaselines(name, entryPoints, releases);
+    const wasListening = (startsTasks && examination?.task?.isListening) || lastGood?.listeners.has(name);
+    const hasOpenPort = EntryPoints.some(({ WasListening }) => WasListening);
+    const holdsTasks = origin === 'deploy' && !hasOwnRule;
+    const needsListener = holdsTasks && wasListening && !hasOpenPort && mustKeepListening(change);
+    if (!needsListener && EntryPoints.length === 0) return uncompared;
+    const baseline: ReleaseBaseline = {
+      ...(needsListener && { Listener: 'if-exposed' }),
+      ...(acceptedStatus !== undefined && { AcceptedStatus: acceptedStatus }),
+      EntryPoints,
+    };
+    return { ...uncompared, baseline };
+  });
+  const warnings = [...running].flatMap(([name, { gaps }]) =>
+    gaps
+      .slice(0, 1)
+      .map((gap) =>
         warning('no-check', name, `${name}: the release is not fully compared with the running one: ${gap}`),
-      );
-  }
-  const unchanged = changes.filter(({ action }) => action === 'none');
-  const unchangedSites = unchanged.flatMap((change) => workingSites(change, baselines.get(change.name)));
-  for (const change of changes) {
-    const { name } = change;
-    const description = describeChecks(change, running.get(name), baselines.get(name), unchangedSites);
-    if (description !== undefined) checks.set(name, description);
-  }
-  return { baselines, checks, warnings };
-}
-
-/** Returns the addresses of a service's routes that can fail the release, such as `shop.example.com/`. */
-function workingSites({ desired }: ServiceChange, baseline: ReleaseBaseline | undefined): string[] {
-  const working = new Set(baseline?.Routes.filter(hasWorked).map(({ Name }) => Name));
-  const routes = httpRoutes(desired?.Spec.Labels).filter(({ Name }) => working.has(Name));
-  return routes.map(({ Hosts, Path }) => `${Hosts[0]}${Path}`);
-}
-
-/** Returns the baseline that a service had in the stack's last deployment, if that has failed and is still in place. */
-function failedBaseline(
-  stored: StoredStack | undefined,
-  name: string,
-  kept: ProposedRevision['kept'],
-): ReleaseBaseline | undefined {
-  if (stored === undefined || !hasFailed(stored)) return undefined;
-  const { Services } = stored.Deployment;
-  // A partial deployment is not blamed for a failed release of which it leaves a part alone.
-  if (kept?.has(name) && Services.some(({ Name, Action }) => Action !== 'none' && kept.has(Name))) return undefined;
-  return Services.find(({ Name }) => Name === name)?.Baseline;
+      ),
+  );
+  const baselines = new Map(compared.flatMap(({ change, baseline }) => (baseline ? [[change.name, baseline]] : [])));
+  return { baselines, checks: describeChecks(compared), warnings };
 }
 
 /**
- * The tasks of a failed release that stay in place keep their baseline. They are not "already broken", so deploying the
- * same release again does not make it succeed.
+ * Returns the baselines of the stack's last deployment, if that has failed and is still in place. Its damage does not
+ * count as "already broken", so neither a repetition nor a fix that does not work can succeed.
  */
-function chooseBaseline(
-  change: ServiceChange,
-  current: ReleaseBaseline | undefined,
-  earlier: ReleaseBaseline | undefined,
-): ReleaseBaseline | undefined {
-  const { desired, startsTasks } = change;
-  if (desired === undefined || !labelValue(desired.Spec, COMPARE_LABEL)) return undefined;
-  if (startsTasks || earlier === undefined) return current;
-  if (change.action === 'none') return earlier;
-  // The labels of the routes may have changed, so the requests are those of the new spec.
-  const Routes = (current?.Routes ?? []).map(({ Name, Request }) => {
-    const { Request: _outdated, ...results } = earlier.Routes.find((route) => route.Name === Name) ?? { Name };
-    return { ...results, ...(Request && { Request }) };
+function lastGoodRelease(
+  { view, kept }: ProposedRevision,
+  stored: StoredStack | undefined,
+): LastGoodRelease | undefined {
+  if (stored === undefined || !hasFailed(stored)) return undefined;
+  const { Services } = stored.Deployment;
+  // A partial deployment is not blamed for a failed release of which it leaves a part alone.
+  const leavesRemains = Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
+  const inherited = Services.filter(({ Name }) => !(leavesRemains && kept?.has(Name)));
+  const baselines = new Map(inherited.map(({ Name, Baseline }) => [Name, Baseline]));
+  const observations = contentOf(view, stored, latestRecord(stored).Number).Services.flatMap(({ Spec }) => {
+    const service = nameOfSpec(Spec);
+    return entryPointsOf(Spec, []).flatMap((entryPoint) => {
+      const results = baselines.get(service)?.EntryPoints.find(({ Name }) => Name === entryPoint.name);
+      return results === undefined ? [] : { service, entryPoint, results };
+    });
   });
-  return { ...earlier, Routes };
+  const listeners = inherited.filter(({ Baseline }) => Baseline?.Listener !== undefined).map(({ Name }) => Name);
+  return { observations, listeners: new Set(listeners) };
 }

@@ -49,6 +49,8 @@ export interface SubmitOptions extends WriteContext {
   readonly timeoutMs?: number | undefined;
   /** How the running versions of the changed services behave. */
   readonly running?: Examinations | undefined;
+  /** An HTTP status that does not fail the release. */
+  readonly acceptedStatus?: number | undefined;
   /** Whether a removal also deletes the records of the stack's volumes. */
   readonly forgetsVolumes?: boolean | undefined;
   /**
@@ -123,7 +125,7 @@ export function decideSubmission(
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);
   // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
   const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
-  const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, options.running);
+  const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, options);
   const findings: Finding[] = [
     ...regroupings,
     ...gaps,

@@ -8,6 +8,9 @@ import { job, service } from '../../../../../test/support/control/stack-world.ts
 import { LEVEL_0_5, type ServiceSpec } from '../../../../model/index.ts';
 import { releaseCheckOf } from '../../../replicas/tasks/index.ts';
 
+const publishing = (PublishedPort: number, TargetPort: number) => ({
+  EndpointSpec: { Ports: [{ PublishedPort, TargetPort }] },
+});
 const STOP_FIRST = { UpdateConfig: { Order: 'stop-first' } } as const;
 const web = (image: string, options: Parameters<typeof service>[2] = {}) => routed('web', image, ['a.test/'], options);
 
@@ -36,12 +39,96 @@ test('a plan has one line about how each changed service is judged', () => {
   world.work(2);
   expect(Object.fromEntries(world.start(stack(2)).checks ?? [])).toEqual({
     shop_web:
-      "a new task must respond to GET a.test/ with a status below 500, and visitors' requests must not start to fail",
+      "a new task must listen on port 80, and a.test/ must keep working, and visitors' requests must not start to fail",
     shop_db: 'a new task must listen on a port',
     shop_worker: 'a new task must start and keep running',
     shop_probed: 'a new task must pass its readiness probe',
     shop_checked: 'a new task must pass its health check',
   });
+});
+
+test('a plan names the entry points that get no request', () => {
+  const stack = (version: number) => [
+    service('web', `web:${version}`, publishing(8000, 80)),
+    service('tls', 'web:1', publishing(8443, 443)),
+    routed('grpc', 'web:1', ['b.test/'], { Labels: { 'ruche.http.r0.protocol': 'h2c' } }),
+  ];
+  const world = running(...stack(1));
+  expect(world.start(stack(2)).checks?.get('shop_web')).toMatch(
+    /^a new task must listen on port 80, and port 8000 must keep working; no GET checks (?=.*port 8443)(?=.*b.test\/)/,
+  );
+  expect(world.finish().State).toBe('succeeded');
+  expect([...world.requested]).toEqual(['/ on port 8000']);
+});
+
+describe.each([
+  ['a route', (key: string, image: string) => routed(key, image, ['a.test/'], STOP_FIRST)],
+  ['a published port', (key: string, image: string) => service(key, image, { ...STOP_FIRST, ...publishing(8000, 80) })],
+])('the baseline of %s', (_name, site) => {
+  test('passes to a renamed service', () => {
+    const world = running(site('web', 'web:1'));
+    expect(world.deploy([site('app', 'web:2')]).State).toBe('succeeded');
+    expect(world.start([site('www', 'bad:1')]).checks?.get('shop_www')).toContain('must keep working');
+    expect(world.finish()).toMatchObject({ State: 'failed', Failure: { Service: 'shop_www' } });
+    expect(world.rollBack().State).toBe('succeeded');
+  });
+
+  test('outlasts fixes that do not work', () => {
+    const world = running(site('web', 'web:1'));
+    world.agents.setBehavior('bad:2', { respond: () => 500 });
+    world.agents.setBehavior('bad:3', { respond: () => 404 });
+    for (const release of [site('web', 'bad:1'), site('web', 'bad:2'), site('app', 'bad:3')])
+      expect(world.deploy([release])).toMatchObject({ State: 'failed', RollbackTo: 1 });
+    expect(world.deploy([site('app', 'web:2')])).toMatchObject({ State: 'succeeded' });
+  });
+
+  test('is that of an accepted status afterward', () => {
+    const world = running(site('web', 'web:1'));
+    for (const image of ['api:1', 'api:2']) world.agents.setBehavior(image, { respond: () => 404 });
+    expect(world.deploy([site('web', 'api:1')]).Failure?.Message).toContain('--accept-status 404');
+    expect(world.deploy([site('web', 'api:1')]).State).toBe('failed');
+    expect(world.deploy([site('web', 'api:1')], { AcceptedStatus: 404 }).State).toBe('succeeded');
+    expect(world.deploy([site('web', 'api:2')]).State).toBe('succeeded');
+    expect(world.deploy([site('web', 'bad:1')]).State).toBe('failed');
+  });
+
+  test('fails a rollback that breaks the site, and does not undo it', () => {
+    const world = running(site('web', 'web:1'));
+    world.deploy([site('web', 'web:2')]);
+    world.agents.setBehavior('web:1', { respond: () => 500 });
+    expect(world.rollBack()).toMatchObject({
+      State: 'failed',
+      Notes: [expect.stringContaining('"ruche rollback shop 2"')],
+    });
+    expect(world.images.web).toBe('web:1');
+    expect(world.rollBack().State).toBe('failed');
+    expect(world.rollBack(2).State).toBe('succeeded');
+  });
+
+  test('fails a rollback that does not repair a failed release', () => {
+    const world = running(site('web', 'web:1'));
+    world.deploy([site('web', 'bad:1')]);
+    world.agents.setBehavior('web:1', { respond: () => 500 });
+    expect(world.rollBack()).toMatchObject({ State: 'failed', Notes: [expect.stringMatching(/Deploy a fix\.$/)] });
+  });
+});
+
+test('a task that is held back gets the traffic once a repetition accepts its status', () => {
+  const world = running(web('web:1'));
+  world.agents.setBehavior('api:1', { respond: () => 404 });
+  world.start([web('api:1')]);
+  world.work(40);
+  expect(world.get('a.test/')).toBe('web web:1');
+  expect(world.deploy([web('api:1')], { AcceptedStatus: 404 }).State).toBe('succeeded');
+  expect(world.get('a.test/')).toBe('web api:1');
+});
+
+test('a health check does not excuse a published port that is closed', () => {
+  const options = { ...publishing(5432, 5432), container: { Healthcheck: { Test: ['CMD', 'true'] } } };
+  const world = running(service('db', 'db:1', options));
+  world.agents.setBehavior('db:2', { ports: [5433] });
+  const { Failure } = world.deploy([service('db', 'db:2', options)], { TimeoutSeconds: 60 });
+  expect(Failure?.Message).toContain('does not listen on port 5432');
 });
 
 test('a first release that responds with errors only gets a warning', () => {
@@ -159,6 +246,20 @@ describe('an unchanged site in front of a changed service', () => {
     expect(site('/').deploy([web('web:1')])).toMatchObject({ State: 'failed', Failure: { Service: 'shop_web' } });
   });
 
+  test('fails a rollback that removes what it needs', () => {
+    const world = running(web('web:1'));
+    world.deploy(release('db:1'));
+    world.agents.setBehavior('web:1', { respond: () => ('app' in world.images ? 200 : 500) });
+    expect(world.rollBack().State).toBe('failed');
+  });
+
+  test.each(['rollback', 'fix'])('passes a %s that removes what has broken it', (repair) => {
+    const world = running(web('web:1'));
+    world.agents.setBehavior('web:1', { respond: () => ('app' in world.images ? 500 : 200) });
+    expect(world.deploy(release('db:1')).State).toBe('failed');
+    expect((repair === 'fix' ? world.deploy([web('web:1')]) : world.rollBack()).State).toBe('succeeded');
+  });
+
   test('only causes a warning if it was broken before', () => {
     const world = running(web('bad:1'), service('app', 'db:1'));
     expect(world.deploy([web('bad:1'), service('app', 'db:2')])).toMatchObject({
@@ -190,7 +291,7 @@ describe('a release that has replaced the old task, and responds with errors', (
     world.work(30);
     expect(world.record).toMatchObject({
       State: 'failed',
-      Failure: { Message: expect.stringContaining('ruche.probe.readiness'), TaskID: expect.any(String) },
+      Failure: { Message: expect.stringContaining('ruche.update.deadline'), TaskID: expect.any(String) },
     });
     expect(world.rollBack().State).toBe('succeeded');
     expect(world.get('a.test/')).toBe('web web:1');

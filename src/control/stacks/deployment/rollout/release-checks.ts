@@ -4,7 +4,13 @@
  */
 
 import { formatList, type Instant } from '../../../../base/index.ts';
-import type { ReleaseCheck, Service, ServiceProgress, StoredStack } from '../../../../model/index.ts';
+import {
+  equalCanonical,
+  type ReleaseCheck,
+  type Service,
+  type ServiceProgress,
+  type StoredStack,
+} from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
@@ -19,18 +25,26 @@ export function withReleaseCheck(service: Service, check: ReleaseCheck | undefin
 }
 
 /**
- * Returns the write that removes the check of a service's new tasks, if it has served its purpose. That is so once the
- * service is updated, so that the check delays no later restart or failover. Requests also stop holding back a new task
- * when no old one is left to take the traffic.
+ * Returns the write that removes the check of a service's new tasks, or the part of it that has served its purpose. The
+ * check ends once the service is updated, so that it delays no later restart or failover.
  *
  * A release that fails keeps its checks until the service changes again. Its broken tasks would otherwise become ready.
  */
-export function expiredCheckRemoval(view: View, service: Service, { State }: ServiceProgress): Transaction | undefined {
+export function checkRelaxation(view: View, service: Service, entry: ServiceProgress): Transaction | undefined {
   const check = service.Internal.ReleaseCheck;
   if (check === undefined) return undefined;
-  const isExpired =
-    State === 'done' || (State === 'rolling' && check.Requests !== undefined && !hasOldTask(view, service));
-  return isExpired ? putIfUnchanged('service', withReleaseCheck(service, undefined)) : undefined;
+  const remaining = entry.State === 'done' ? undefined : remainingCheck(view, service, check, entry);
+  return equalCanonical(remaining, check) ? undefined : putIfUnchanged('service', withReleaseCheck(service, remaining));
+}
+
+function remainingCheck(view: View, service: Service, check: ReleaseCheck, { Baseline }: ServiceProgress) {
+  const { Requests, Ports } = check;
+  if (Requests === undefined) return check;
+  // Requests stop holding back a new task when no old one is left to take the traffic.
+  if (!hasOldTask(view, service)) return Ports && { Ports };
+  // A deployment that only repeats a waiting one in order to accept its status does not write the service.
+  const AcceptedStatus = Baseline?.AcceptedStatus;
+  return AcceptedStatus === undefined ? check : { ...check, AcceptedStatus };
 }
 
 function hasOldTask(view: View, service: Service): boolean {
@@ -63,12 +77,26 @@ export function applyVerdict(
   if (Verdict.State === 'pending') return { next: explained, hasPassed: false };
 
   const { Service: name, Message, TaskID } = Verdict.Regression;
-  const reason = explainNoRollback(Services, name);
-  const note = latestRecord(stack).RollbackTo === undefined ? reason : `${reason} ${describeManualRollback(stack)}`;
+  const note = explainNextSteps(stack, name);
   return {
     next: stopDeployment(explained, { Service: name, Message, ...(TaskID && { TaskID }) }, note),
     hasPassed: false,
   };
+}
+
+function explainNextSteps(stack: StoredStack, failing: string): string {
+  const { Origin, RollbackTo, CopyOf } = latestRecord(stack);
+  if (Origin !== 'rollback') {
+    const reason = explainNoRollback(stack.Deployment.Services, failing);
+    return RollbackTo === undefined ? reason : `${reason} ${describeManualRollback(stack)}`;
+  }
+  const { Current, Spec } = stack;
+  // After a failed release, the last good revision is the one that this rollback has just restored.
+  const advice =
+    Current === undefined || Current === CopyOf
+      ? 'Deploy a fix.'
+      : `Deploy a fix, or return to revision ${Current} with "ruche rollback ${Spec.Name} ${Current}".`;
+  return `A manual rollback is not undone, so the services stay as they are. The older release may be unable to read data that the newer one has changed. ${advice}`;
 }
 
 /** Says why a release stays in place. If the failing service is unchanged, this also names the likely culprits. */

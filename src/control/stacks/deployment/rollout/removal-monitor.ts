@@ -12,6 +12,7 @@ import {
   updatePolicy,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
+import { needsVerdict } from '../comparison/verdict.ts';
 import { latestRecord, servicesOfStack } from '../revisions/lookup.ts';
 import { withDeployment } from './progress.ts';
 
@@ -21,17 +22,35 @@ const HEALTH_RETRIES = 3;
 /** The longest wait for checks to fail, in milliseconds. It covers Docker's defaults. */
 const MAX_DETECTION_MS = 90_000;
 
-/** Returns the stack back in the `rollout` phase, or `undefined` if the remaining services need no further check. */
+/**
+ * Returns the stack back in the `rollout` phase, or `undefined` if the remaining services need no further check. A manual
+ * rollback has no monitor period, and returns only for its verdict.
+ */
 export function monitorRemaining(view: View, stack: StoredStack, now: Instant): StoredStack | undefined {
   const { Services, Rollback, MonitorUntil } = stack.Deployment;
-  if (MonitorUntil !== undefined || Rollback !== undefined || latestRecord(stack).Origin !== 'deploy') return undefined;
+  const isRelease = latestRecord(stack).Origin === 'deploy';
+  if (MonitorUntil !== undefined || Rollback !== undefined || !(isRelease || needsVerdict(stack))) return undefined;
   if (!Services.some(({ Action }) => Action === 'remove')) return undefined;
   const remaining = [...servicesOfStack(view, stack.Spec.Name).values()].filter(({ Spec }) => !isJob(Spec));
   if (remaining.length === 0) return undefined;
   const periodMs = Math.max(...remaining.map(({ Spec }) => updatePolicy(Spec).monitorMs + detectionMs(Spec)));
-  // The routes are compared again, because they may have needed a removed service.
+  // The entry points are compared again, because they may have needed a removed service.
   const { Verdict: _outdated, ...Deployment } = stack.Deployment;
-  return withDeployment({ ...stack, Deployment }, { Phase: 'rollout', ProgressAt: now, MonitorUntil: now + periodMs });
+  return withDeployment(
+    { ...stack, Deployment },
+    { Phase: 'rollout', ProgressAt: now, MonitorUntil: now + (isRelease ? periodMs : 0) },
+  );
+}
+
+/**
+ * Reports whether the verdict must wait until the deployment has removed its services. That is so for a rollback and for
+ * the fix of a failed release, because one of those services may be what breaks the site.
+ */
+export function removesBeforeVerdict(stack: StoredStack): boolean {
+  const { Services, MonitorUntil } = stack.Deployment;
+  const previous = stack.History.at(-2)?.State;
+  const isRepair = latestRecord(stack).Origin === 'rollback' || previous === 'failed' || previous === 'rollback-failed';
+  return isRepair && MonitorUntil === undefined && Services.some(({ Action }) => Action === 'remove');
 }
 
 /** Returns how long the checks in a spec take to report a failure. */

@@ -31,7 +31,8 @@ import {
   withProgressTime,
   withState,
 } from './progress.ts';
-import { applyVerdict, expiredCheckRemoval } from './release-checks.ts';
+import { applyVerdict, checkRelaxation } from './release-checks.ts';
+import { removesBeforeVerdict } from './removal-monitor.ts';
 import {
   desiredOf,
   isOptional,
@@ -89,7 +90,7 @@ export class RolloutStep {
     const failed = this.#findFailure();
     if (failed !== undefined && state.kind === 'release') return this.#fail(failed);
 
-    for (const entry of this.#inState('rolling', 'done')) this.#removeExpiredCheck(entry);
+    for (const entry of this.#inState('rolling', 'done')) this.#relaxCheck(entry);
     for (const { Name, Action } of this.#inState('waiting')) if (Action !== 'remove') this.#advance(Name);
     for (const name of state.handingOver) {
       const { size } = state.handingOver;
@@ -116,13 +117,13 @@ export class RolloutStep {
     this.scanned += readiness?.scanned ?? 0;
   }
 
-  #removeExpiredCheck(entry: ServiceProgress): void {
+  #relaxCheck(entry: ServiceProgress): void {
     const { view, live, tolerated } = this.#state;
     const service = live.get(entry.Name);
     // A service whose faults are tolerated counts as done, although its tasks may still fail the check.
     if (service === undefined || entry.Action === 'remove' || tolerated.has(entry.Name) || this.#batch.isFull) return;
-    const removal = expiredCheckRemoval(view, service, entry);
-    if (removal !== undefined) this.#batch.add(removal);
+    const write = checkRelaxation(view, service, entry);
+    if (write !== undefined) this.#batch.add(write);
   }
 
   /** Starts a waiting service, or records the first gate that is closed. */
@@ -175,7 +176,8 @@ export class RolloutStep {
   #write(entry: ServiceProgress, desired: RevisionService, isRollback: boolean): void {
     const { view, live, routeOrder } = this.#state;
     const restarts = entry.Action === 'restart';
-    const check = isRollback ? undefined : readinessCheckOf(entry.Baseline, desired.Spec);
+    const specs = Array.from(this.#state.desired.values(), ({ Spec }) => Spec);
+    const check = isRollback ? undefined : readinessCheckOf(entry.Baseline, desired.Spec, specs);
     const request = {
       live: live.get(entry.Name),
       desired,
@@ -223,7 +225,7 @@ export class RolloutStep {
     if (failed !== undefined) return this.#fail(failed);
     if ([...state.live.keys()].some((name) => isTransferDue(state, name)) || isMonitoringRemoval(state)) return stack;
 
-    const isCompared = state.kind === 'release' && needsVerdict(stack);
+    const isCompared = state.kind !== 'automatic-rollback' && needsVerdict(stack) && !removesBeforeVerdict(stack);
     const { next: judged, hasPassed } = isCompared ? applyVerdict(stack, state.now) : { next: stack, hasPassed: true };
     if (!hasPassed) return judged;
 
