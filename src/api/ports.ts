@@ -206,8 +206,16 @@ export interface ImagesPort {
   exportImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Verifies and stores the result of `exportImage`. */
   importImage(id: string, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
-  /** Returns those of some directories in which an image that was built or loaded in the cluster has files. */
-  pathsWithFiles(id: string, paths: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
+  /**
+   * Returns those of some directories in which an image that was built or loaded in the cluster has other files than an
+   * earlier such image. Without an earlier one, every file counts.
+   */
+  changedPaths(
+    id: string,
+    earlierId: string | undefined,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<readonly string[]>;
   /** Returns the paths of the `VOLUME` instructions of an image, which is given by its ID or with a digest. They are untrusted text. */
   volumePaths(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<readonly string[]>;
 }

@@ -3,10 +3,11 @@ import type { Engine } from '../engine/index.ts';
 import {
   type Digest,
   fetchImageConfig,
-  findFilledPaths,
+  findChangedPaths,
   type ImageConfig,
   isDigest,
   parseImageConfig,
+  type ReadableLayer,
   type RegistrySettings,
   readContents,
 } from '../images/index.ts';
@@ -48,25 +49,31 @@ export class ImageVolumes {
     return paths;
   }
 
-  /** Returns those of some normalized directories in which an image of the cluster has files. It reads all layers. */
-  async pathsWithFiles(id: string, paths: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
-    const key = JSON.stringify([id, paths]);
+  /**
+   * Returns those of some normalized directories in which an image of the cluster has other files than an earlier one.
+   * Without an earlier image, every file counts.
+   */
+  async changedPaths(
+    id: string,
+    earlierId: string | undefined,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    const key = JSON.stringify([id, earlierId, paths]);
     const cached = this.#cache.get(key);
     if (cached !== undefined) return cached;
+    const earlier = earlierId === undefined ? [] : await this.#layersOf(earlierId, signal);
+    const found = await findChangedPaths(await this.#layersOf(id, signal), earlier, paths);
+    this.#cache.set(key, found);
+    return found;
+  }
+
+  async #layersOf(id: string, signal: AbortSignal): Promise<ReadableLayer[]> {
     assert(isDigest(id), 'an image of the cluster is named by its ID');
     await this.#options.replicas.ensure(id, 'cluster', signal);
     const source = this.#options.replicas.source(id);
     const { layers } = await readContents(source, id, signal);
-    const found = await findFilledPaths(
-      layers.map(
-        ({ digest }) =>
-          () =>
-            source.read(digest, signal),
-      ),
-      paths,
-    );
-    this.#cache.set(key, found);
-    return found;
+    return layers.map(({ digest }) => ({ digest, open: () => source.read(digest, signal) }));
   }
 
   async #read(

@@ -60,7 +60,7 @@ export type { PullOptions, PullProgress } from './pull-options.ts';
 export { familiarName, parseReference, withDefaultTag } from './reference.ts';
 export { selectRegistryAuth } from './registry/credentials.ts';
 export { proxyFromEnvironment, type RegistrySettings } from './registry/settings.ts';
-export { findFilledPaths } from './replicas/filled-paths.ts';
+export { findChangedPaths, type ReadableLayer } from './replicas/changed-paths.ts';
 export {
   type BlobInfo,
   describeImage,

@@ -39,7 +39,7 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       RegistryAuth: string(),
       /** The default is `always`. */
       PullPolicy: stringEnum('string', ...pullPolicies),
-      /** The project builds the image. A volume at a path where that image has files is then scratch space. */
+      /** The project builds the image. The plan then warns if a volume hides files that the build has changed. */
       IsBuilt: bool(),
       /** The names of the variables in each command and label, which plans then hide. Without it, that is unknown. */
       VariableFields: pointer(map(list(string()))),

@@ -163,8 +163,8 @@ export class MemberImages implements ImagesPort {
     return this.#volumes.pathsOf(...args);
   }
 
-  pathsWithFiles(...args: Parameters<ImagesPort['pathsWithFiles']>): Promise<readonly string[]> {
-    return this.#volumes.pathsWithFiles(...args);
+  changedPaths(...args: Parameters<ImagesPort['changedPaths']>): Promise<readonly string[]> {
+    return this.#volumes.changedPaths(...args);
   }
 
   replicate(id: string, signal: AbortSignal): Promise<void> {

@@ -18,7 +18,7 @@ let blog: RequestOptions;
 beforeAll(async () => {
   api = await startAccessApi(undefined, {
     imageCopies: () => ({
-      pathsWithFiles: async () => [],
+      changedPaths: async () => [],
       volumePaths: async () => [],
       addLayer: async () => undefined,
       addImages: async () => ({ images: [image] }),

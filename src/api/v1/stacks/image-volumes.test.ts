@@ -28,7 +28,7 @@ beforeEach(async () => {
         if (credentials?.RegistryAuth !== validAuth) throw new Error('denied');
         return [];
       },
-      pathsWithFiles: () => expect.unreachable(),
+      changedPaths: () => expect.unreachable(),
       addLayer: () => expect.unreachable(),
       addImages: () => expect.unreachable(),
       exportImage: () => expect.unreachable(),

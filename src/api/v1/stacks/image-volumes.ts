@@ -1,20 +1,31 @@
 import { posix } from 'node:path';
-import { Semaphore, withTimeout } from '../../../base/index.ts';
+import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
 import {
   type AcceptedRequest,
   anonymousPaths,
   clusterCredentials,
   describeResolutionFailure,
   type ImagePaths,
-  implicitMounts,
   reusableCredentials,
+  seededMounts,
   servicesOfStack,
+  targetOf,
 } from '../../../control/index.ts';
-import { imageReferenceOf, isMutableReference, pinnedReference } from '../../../model/index.ts';
+import {
+  imageReferenceOf,
+  isMutableReference,
+  pinnedReference,
+  pinOf,
+  type Service,
+  type ServiceSpec,
+  stackId,
+} from '../../../model/index.ts';
 import { requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 
 const LOOKUP_TIMEOUT_MS = 30_000;
+/** A comparison reads the layers in which two images differ. */
+const COMPARISON_TIMEOUT_MS = 60_000;
 const MAX_CONCURRENT_LOOKUPS = 8;
 /** An image can declare any number of volumes, and each one can become a line of the plan. */
 const MAX_PATHS_PER_IMAGE = 32;
@@ -41,6 +52,24 @@ export async function readImageVolumes(
   const warnings: string[] = [];
   const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
   const deadline = { what: 'the lookup', timeoutMs: LOOKUP_TIMEOUT_MS, signal };
+  /** Returns the volume paths at which a built image differs from the running one. A failure must not cost a service its volumes. */
+  const compareFiles = async (spec: ServiceSpec, image: string, volumes: readonly string[]) => {
+    const targets = [...new Set([...seededMounts(spec).map(targetOf), ...anonymousPaths(spec, volumes)])];
+    if (images === undefined || targets.length === 0) return [];
+    const earlier = clusterImageOf(liveServices.get(spec.Name ?? ''));
+    const limit = { what: 'the comparison', timeoutMs: COMPARISON_TIMEOUT_MS, signal };
+    try {
+      return await withTimeout(clock, limit, (inner) =>
+        permits.run(() => images.changedPaths(image, earlier, targets, inner), inner),
+      );
+    } catch (error) {
+      signal.throwIfAborted();
+      warnings.push(
+        `${spec.Name}: it is unknown whether its volumes hide files of the new image (${messageOf(error)})`,
+      );
+      return [];
+    }
+  };
   const read = async ({ Spec, Pin, Credentials }: AcceptedRequest['services'][number]) => {
     const reference = imageReferenceOf(Spec);
     const { Name = '' } = Spec;
@@ -65,13 +94,10 @@ export async function readImageVolumes(
       if (declared.length > MAX_PATHS_PER_IMAGE) return warn(`it has more than ${MAX_PATHS_PER_IMAGE} volumes`);
       if (declared.some((path) => !PLAIN_PATH.test(path))) return warn('a path of its volumes is not valid');
       const volumes = declared.map((path) => posix.resolve('/', path));
-      const named = implicitMounts(live?.Spec).map(({ Target }) => Target);
-      const undecided = anonymousPaths(Spec, volumes).filter((path) => !named.includes(path));
-      const mayHaveCode = built.has(Name) && Pin?.Source === 'cluster' && undecided.length > 0;
-      const withBuiltFiles = mayHaveCode
-        ? await permits.run(() => images.pathsWithFiles(image, undecided, signal), signal)
-        : [];
-      paths.set(Name, { volumes, withBuiltFiles });
+      // A stack that has never been deployed has no volumes from earlier builds.
+      const mayBeHidden = built.has(Name) && Pin?.Source === 'cluster' && view.get('stack', stackId(stack));
+      const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : [];
+      paths.set(Name, { volumes, withChangedFiles });
     } catch (error) {
       signal.throwIfAborted();
       warn(describeResolutionFailure(error));
@@ -79,4 +105,10 @@ export async function readImageVolumes(
   };
   await Promise.all(services.map(read));
   return { paths, warnings: warnings.sort() };
+}
+
+/** Returns the ID of the image that a service runs, unless that image comes from a registry. */
+function clusterImageOf(service: Service | undefined): string | undefined {
+  const pin = pinOf(service?.Internal.Image);
+  return pin?.Source === 'cluster' ? pinnedReference(imageReferenceOf(service?.Spec), pin, undefined) : undefined;
 }

@@ -17,6 +17,7 @@ export { type AcceptedRequest, acceptStackRequest } from './plan/accept-request.
 export { manualChanges, onlyMoves, taskEffects } from './plan/change-effects.ts';
 export { checksBeforeColocation } from './plan/colocation.ts';
 export type { FoundVolume, VolumeInventory } from './plan/existing-volumes.ts';
+export { seededMounts } from './plan/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/implicit-volumes.ts';
 export { inputAuthors, usedStoredVariables } from './plan/input-authors.ts';
 export {

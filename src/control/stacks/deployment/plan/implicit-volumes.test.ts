@@ -8,7 +8,7 @@ import { dataAtRisk } from './change-effects.ts';
 import { type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
 
 const NAME = 'shop_db.var-lib-db';
-const declared: ImagePaths = { volumes: ['/var/lib/db'], withBuiltFiles: [] };
+const declared: ImagePaths = { volumes: ['/var/lib/db'], withChangedFiles: [] };
 
 /** Plans services whose images all have the given paths, or cannot be read. */
 function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths | 'unreadable' = declared) {
@@ -58,16 +58,16 @@ test.each([
   ['several replicas', service('db', 'db:1', { Mode: { Replicated: { Replicas: 2 } } }), '/data'],
   ['temporary files', service('db', 'db:1'), '/var/cache/app'],
 ])('names scratch space in the plan: %s', (reason, requested, path) => {
-  const result = plan(new StackWorld(), [requested], { volumes: [path], withBuiltFiles: [] });
+  const result = plan(new StackWorld(), [requested], { volumes: [path], withChangedFiles: [] });
   expect(result).toMatchObject({ names: [], warnings: [expect.stringContaining(reason)] });
 });
 
-test('asks once about a path at which a built image has files', () => {
+test('keeps a path at which a built image has files, also if it has been anonymous so far', () => {
+  const seeded = { ...declared, withChangedFiles: declared.volumes };
   const world = new StackWorld();
-  const built = () => plan(world, [service('db', 'db:1')], { ...declared, withBuiltFiles: declared.volumes });
-  expect(built()).toMatchObject({ names: [], questions: [expect.stringContaining('data:/var/lib/db')] });
-  built().deploy();
-  expect(built()).toMatchObject({ names: [], questions: [] });
+  expect(plan(world, [service('db', 'db:1')], seeded)).toMatchObject({ names: [NAME], findings: [] });
+  world.deploy([service('db', 'db:1')]);
+  expect(plan(world, [service('db', 'db:2')], seeded)).toMatchObject({ names: [NAME], findings: [] });
 });
 
 test('keeps data at any number of replicas, and while the image cannot be read', () => {

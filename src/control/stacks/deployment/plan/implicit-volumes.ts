@@ -47,8 +47,8 @@ const MAX_PATH_CHARACTERS_IN_NAME = 100;
 /** What a manager has read from the image of a service. The paths are normalized. */
 export interface ImagePaths {
   readonly volumes: readonly string[];
-  /** The paths of volumes, including anonymous ones, at which an image that the project builds has files of its own. */
-  readonly withBuiltFiles: readonly string[];
+  /** The paths of volumes, named or not, at which an image that the project builds has other files than the running one. */
+  readonly withChangedFiles: readonly string[];
 }
 
 /** A task that may have data in an anonymous volume, which now gets a name. */
@@ -195,23 +195,13 @@ class Namer {
     const live = this.#live.get(name);
     const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
     const reason = scratchReason(spec, path);
-    const hasBuiltFiles = this.#images.get(name)?.withBuiltFiles.includes(path);
     if (reason !== undefined) {
       // Check whether the running service has data in an anonymous volume here. Without a name, that data would be
       // deleted with its container.
-      const hasData = live !== undefined && !hasBuiltFiles && this.#hasAnonymousData(live.Spec, path);
+      const hasData = live !== undefined && this.#hasAnonymousData(live.Spec, path);
       this.#report(
         hasData ? 'question' : 'warning',
         `${name}: ${path} is scratch space that each new task gets afresh, because ${reason}; ${advice}`,
-      );
-      return undefined;
-    }
-    if (hasBuiltFiles) {
-      // Ruche cannot tell whether the image's files at this path are code, which a release must replace, or a seeded
-      // database, which it must keep.
-      this.#report(
-        live === undefined ? 'question' : 'warning',
-        `${name}: the built image has files in ${path}, so each new task gets those files again; ${advice}`,
       );
       return undefined;
     }

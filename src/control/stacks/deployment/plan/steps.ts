@@ -7,6 +7,7 @@ import { withColocation } from './colocation.ts';
 import { withComposeStartup } from './compose-startup.ts';
 import { withConnectionWarnings } from './connections.ts';
 import { withExistingVolumes } from './existing-volumes.ts';
+import { withHiddenFileWarnings } from './hidden-files.ts';
 import { nameImplicitVolumes } from './implicit-volumes.ts';
 import { withAuthors } from './input-authors.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
@@ -38,6 +39,10 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   },
   { name: 'resolve-names', run: resolveNames },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
+  {
+    name: 'check-hidden-files',
+    run: (proposed, _request, { volumes }) => withHiddenFileWarnings(proposed, volumes?.images),
+  },
   { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
   { name: 'colocate-services', run: colocateServices },
   { name: 'check-connections', run: withConnectionWarnings },
