@@ -10,6 +10,8 @@ export interface LocalProject {
   readonly services: ReadonlyMap<string, string>;
   /** Returns the name on the cluster of a volume's key, or of a directory such as `./uploads`. */
   volumeName(short: string): string | undefined;
+  /** Reports whether a deployment would create the volume with this full name, which would then belong to the stack. */
+  ownsVolume(name: string): boolean;
 }
 
 /**
@@ -19,7 +21,7 @@ export interface LocalProject {
  */
 export function findProject(): LocalProject | undefined {
   try {
-    const { name, isNamedByDirectory, serviceKeys, volumeName } = identifyProject({
+    const { name, isNamedByDirectory, serviceKeys, volumeName, declaresVolume } = identifyProject({
       files: localFiles,
       variables: new Map(Object.entries(process.env).map(([key, value = '']) => [key, value])),
       workingDirectory: projectPath(process.cwd()),
@@ -31,6 +33,12 @@ export function findProject(): LocalProject | undefined {
       volumeName(short) {
         const directory = /^\.\/(.+?)\/*$/.exec(short)?.[1];
         return directory === undefined ? volumeName(short) : directoryVolumeName(name, directory);
+      },
+      ownsVolume(fullName) {
+        // The prefix alone would not do, because the name of another stack can start with it.
+        const isOfDirectory = fullName.startsWith(`${name}_`) && /-[0-9a-f]{8}$/.test(fullName);
+        const isImplicit = serviceKeys.some((key) => fullName.startsWith(`${serviceNameOf(name, key)}.`));
+        return isOfDirectory || isImplicit || declaresVolume(fullName);
       },
     };
   } catch (cause) {

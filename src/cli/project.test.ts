@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { directoryVolumeName } from '../compose/index.ts';
 import { createProgram } from './program.ts';
-import { requireStack } from './project.ts';
+import { localProject, requireStack } from './project.ts';
 
 const SHOP = `name: shop\nservices: {web: {image: "web:\${UNSET_TAG:?}"}, db: {image: db, profiles: [data]}}
 volumes: {data: , media: {external: true}, logs: {name: "\${COMPOSE_PROJECT_NAME}-logs"}}`;
@@ -97,4 +97,12 @@ test.each([
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await argumentsOf('-p staging logs -p web')).toBe('staging_web');
   expect(await requireStack(undefined)).toBe('staging');
+});
+
+test('a project owns the volumes that its deployment would create, and no others', async () => {
+  enter({ 'compose.yaml': SHOP });
+  const project = await localProject();
+  const own = ['shop_data', 'shop-logs', 'shop_db.var-lib-db', directoryVolumeName('shop', 'uploads')];
+  const others = ['media', 'shop_media', 'shop_v2_data', 'blog_data'];
+  expect([...own, ...others].filter((name) => project?.ownsVolume(name))).toEqual(own);
 });

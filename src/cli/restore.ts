@@ -70,7 +70,9 @@ async function restoreByName(
   if (flags.fromTrash || flags.at === undefined) return await restoreFromTrash(daemon, stack, fullName ?? stack, flags);
   if (await restoreIfStack(daemon, stack, flags.at, flags)) return;
   if (fullName !== undefined) return await restore(fullName, flags);
-  throw usageError(`the stack ${stack} has no data; if it was removed, run: ruche restore --from-trash`);
+  throw usageError(
+    `the stack ${stack} has no data that you can access; if it was removed, run: ruche restore --from-trash`,
+  );
 }
 
 async function restoreFromTrash(

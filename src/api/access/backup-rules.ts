@@ -99,6 +99,8 @@ export function authorizeImport(
   if (permissions === undefined || permissions.isAdmin) return;
   authorizeVolumeName(permissions, name);
   const owners = Array.from(view.find('volumeRecord', 'volume', name), ({ Stack }) => Stack);
+  if (owners.includes(undefined) && !permissions.operates(undefined))
+    throw denied(`importing to ${name} requires the admin role, because that volume belongs to no stack`);
   if (stack !== undefined || owners.length === 0) owners.push(stack);
   if (!owners.every((owner) => permissions.operates(owner)))
     throw denied(

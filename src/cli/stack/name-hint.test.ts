@@ -12,7 +12,13 @@ const servicesOf = (stack: string) =>
 function hint(command: Command, { stacks = ['wiki'], isNamedByDirectory = true } = {}) {
   const services = new Map(['web', 'db'].map((key) => [key, `copy_${key}`]));
   return hintForClone(command, {
-    localProject: async () => ({ stack: 'copy', isNamedByDirectory, services, volumeName: () => undefined }),
+    localProject: async () => ({
+      stack: 'copy',
+      isNamedByDirectory,
+      services,
+      volumeName: () => undefined,
+      ownsVolume: () => false,
+    }),
     listServices: async () => stacks.flatMap(servicesOf),
   });
 }

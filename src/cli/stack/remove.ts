@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { type Node, nameOf, parentStackOf, STACK_LABEL } from '../../model/index.ts';
+import { isHostPath, type Node, nameOf, parentStackOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
@@ -34,6 +34,7 @@ export async function removeStack(
   if (volumes && !yes)
     await confirm(`This moves the volumes of ${name} on all nodes to the trash, with its variables. Continue?`);
   else if (givenName === undefined && !yes) await confirm(`Remove the stack ${name}? Its volumes and variables stay.`);
+  const before = volumes && (await callApi(daemon, v1('GET /stacks/{name}', { name })));
   const exists = await runRemoval(daemon, name, false);
   if (process.exitCode === 1) return;
   // An earlier removal may have left only volumes, which the cluster does not know about.
@@ -42,6 +43,7 @@ export async function removeStack(
   if (volumes) await runRemoval(daemon, name, true);
   writeOutput(`The stack ${name} is removed.\n`);
   if (volumes) await printTrashAdvice(daemon, name);
+  if (before?.ok) await printForeignVolumes(daemon, name, before.body.Volumes);
   for (const { Name } of await fetchApi<Array<{ Name: string }>>(daemon, `/networks?filters=${stackFilter(name)}`))
     writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: ruche network rm ${Name}`)}\n`);
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
@@ -61,6 +63,20 @@ async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<v
     writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
   if (names.length === 0) return;
   writeOutput(`${printable(`To free the space now, run: ruche volume rm --purge ${names.join(' ')}`)}\n`);
+}
+
+/** Names the volumes that a stack has used without owning them. The removal does not move those to the trash. */
+async function printForeignVolumes(
+  daemon: DaemonAddress,
+  stack: string,
+  used: ReadonlyArray<Record<'Name' | 'NodeID', string>>,
+): Promise<void> {
+  const records = await fetchApi(daemon, v1('GET /volume-records'));
+  for (const { Name, NodeID, Hostname, Stack } of records) {
+    const wasUsed = used.some((volume) => volume.Name === Name && volume.NodeID === NodeID);
+    if (!wasUsed || Stack === stack || isHostPath(Name)) continue;
+    writeOutput(`${printable(`The volume ${Name} stays on ${Hostname}, because it does not belong to the stack.`)}\n`);
+  }
 }
 
 function stackFilter(stack: string): string {

@@ -38,7 +38,10 @@ export function registerVolume(program: Command): void {
   withConnection(volume.command('import <volume> <source>'))
     .description('Create a volume, or replace its data, from a directory or a tar archive ("-" for the standard input)')
     .option('--node <node>', 'Node to import to (default: where the volume is)')
-    .option('--stack <stack>', 'Stack that owns a new volume. It need not be deployed yet')
+    .option(
+      '--stack <stack>',
+      'Stack that owns a new volume. It need not be deployed yet (default: the project that declares the volume)',
+    )
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Do not prompt before replacing data')
     .action(importVolume);

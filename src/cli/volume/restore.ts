@@ -11,6 +11,7 @@ import { selectedStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
+import { ownerOfVolume } from './owner.ts';
 import { chooseSnapshots, currentUntil, listSnapshots, type SnapshotChoice } from './snapshots.ts';
 import { chooseStackState, findStackData, MAX_STATE_AGE_MS, type StackState } from './stack-restore.ts';
 
@@ -132,16 +133,17 @@ export function requireRecent(snapshots: readonly BackupSnapshot[], at: string):
   );
 }
 
-function submit(
+async function submit(
   daemon: DaemonAddress,
   snapshots: readonly BackupSnapshot[],
   flags: RestoreFlags,
   options: Omit<RestoreRequest, 'Snapshots'>,
 ) {
+  const Stack = flags.toStack ?? (flags.as && (await ownerOfVolume(daemon, flags.as, undefined)));
   const body = {
     Snapshots: snapshots.map(({ ID }) => ID),
     ...(flags.as !== undefined && { Name: flags.as }),
-    ...(flags.toStack !== undefined && { Stack: flags.toStack }),
+    ...(Stack !== undefined && { Stack }),
     ...(flags.volume !== undefined && { Volumes: flags.volume }),
     ...options,
   };

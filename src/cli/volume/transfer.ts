@@ -17,6 +17,7 @@ import { checkDestination, saveExport } from './export-destination.ts';
 import { type ImportSource, openDirectory, openImportSource } from './import-source.ts';
 import { awaitOperation, START_OPTIONS } from './operation.ts';
 import { withByteProgress } from './output.ts';
+import { ownerOfVolume } from './owner.ts';
 import { chooseSnapshots, type SnapshotChoice } from './snapshots.ts';
 
 const planOptions = { timeoutMs: 0 };
@@ -30,7 +31,7 @@ interface TransferFlags extends ConnectionOptions, SnapshotChoice {
 
 export async function importVolume(name: string, path: string, flags: TransferFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const volume = { name, node: flags.node, stack: flags.stack };
+  const volume = { name, node: flags.node, stack: await ownerOfVolume(daemon, name, flags.stack) };
   const plan = await fetchApi(daemon, v1('GET /volume-operations/import/plan', { query: volume }), START_OPTIONS);
   printNote(`Reading ${path === '-' ? 'the standard input' : path}`);
   const source = await openImportSource(path);

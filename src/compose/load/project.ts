@@ -151,6 +151,8 @@ interface ProjectIdentity {
   readonly serviceKeys: readonly string[];
   /** Returns the full name of the volume with this key, if there is one. It throws if that name requires a missing variable. */
   readonly volumeName: (key: string) => string | undefined;
+  /** Reports whether the files declare a volume with this full name that is not external. It throws as `volumeName` does. */
+  readonly declaresVolume: (fullName: string) => boolean;
 }
 
 /**
@@ -165,7 +167,7 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
   const hasIncludes = documents.some((document) => childOf(document, 'include') !== undefined);
   const trees = hasIncludes ? [combineFiles(reader, paths, scope)] : documents;
   const serviceKeys = trees.flatMap((tree) => [...entriesOf(childOf(tree, 'services')).keys()]);
-  const volumeName = (key: string) => {
+  const volumeOf = (key: string) => {
     const definitions = trees.flatMap((tree) => childOf(childOf(tree, 'volumes'), key) ?? []);
     if (definitions.length === 0) return undefined;
     const field = (fieldName: string) => {
@@ -175,9 +177,13 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
     };
     const external = field('external');
     const isExternal = external?.kind === 'mapping' || /^(true|y|yes|on)$/i.test(textOf(external) ?? '');
-    return textOf(field('name') ?? childOf(external, 'name')) ?? (isExternal ? key : `${name}_${key}`);
+    const fullName = textOf(field('name') ?? childOf(external, 'name')) ?? (isExternal ? key : `${name}_${key}`);
+    return { fullName, isExternal };
   };
-  return { name, isNamedByDirectory, serviceKeys, volumeName };
+  const volumeKeys = trees.flatMap((tree) => [...entriesOf(childOf(tree, 'volumes')).keys()]);
+  const declaresVolume = (fullName: string) =>
+    volumeKeys.map(volumeOf).some((volume) => volume?.fullName === fullName && !volume.isExternal);
+  return { name, isNamedByDirectory, serviceKeys, volumeName: (key) => volumeOf(key)?.fullName, declaresVolume };
 }
 
 /**

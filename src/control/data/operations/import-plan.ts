@@ -7,7 +7,7 @@ import type { View } from '../../../store/index.ts';
 import { warning } from '../../runtime/write-context.ts';
 import { findClaim, hasVolumeHost, replicasWithVolumes } from '../../volumes/records/index.ts';
 import { impossible } from './errors.ts';
-import { chooseRecord, planReplacement, type RestorePlan } from './restore-plan.ts';
+import { chooseRecord, planReplacement, type RestorePlan, requireOwner } from './restore-plan.ts';
 
 export interface ImportTarget {
   readonly name: string;
@@ -34,23 +34,16 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
     );
   const record = chooseRecord(view, name, target.node);
   const stack = record === undefined ? target.stack : record.Stack;
-  if (target.stack !== undefined && target.stack !== stack)
-    throw impossible(
-      `volume ${name} already exists, and it does not belong to the stack ${target.stack}; omit --stack`,
-    );
-  if (record === undefined && stack !== undefined && !name.startsWith(`${stack}_`))
-    throw impossible(
-      `the volume ${name} of the stack ${stack} is named ${stack}_${name}; use that name, or omit --stack if the Compose file sets another one`,
-    );
+  requireOwner(name, stack, target.stack);
 
   const node = chooseNode(view, target, record);
   const replicas = replicasWithVolumes(view);
   const origin = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
-  const volumes = [{ name, ...(record && { RecordID: record.ID }) }];
+  const volumes = [{ name, isOwned: stack !== undefined, ...(record && { RecordID: record.ID }) }];
   const origins = origin === undefined ? [] : [origin];
   const plan = planReplacement(view, replicas, { source: { Kind: 'upload' }, node, origins, stack, volumes });
   if (record !== undefined || stack !== undefined) return plan;
-  const message = `${name} will belong to no stack, so operators need a privilege to use it; to give it to a stack, add --stack`;
+  const message = `${name} will belong to no stack, as an external volume does, so operators cannot see it and "ruche rollback --data" leaves it out; to give it to a stack, add --stack`;
   return { ...plan, warnings: [...plan.warnings, warning('volume', name, message)] };
 }
 

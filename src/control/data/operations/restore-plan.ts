@@ -39,6 +39,7 @@ import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
 import {
+  adviseOnOwner,
   dataMountsOn,
   findClaim,
   findVolumeLocations,
@@ -127,14 +128,14 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
   const volumes = snapshots.map((snapshot, at) => ({
     name: names[at] ?? '',
+    isOwned: request.stack !== undefined,
     ...(snapshot.Volume === names[at] && continuationOf(view, snapshot, request.copies)),
     isOutsidePool: snapshot.Local?.IsOutsidePool === true,
     ...(snapshot.Hostnames !== undefined && hasFeatureLevel(view, LEVEL_0_6) && { Hostnames: snapshot.Hostnames }),
   }));
   const source = sourceOf(view, first, snapshots);
   const stack = record?.Stack ?? request.stack ?? first.Stack;
-  if (request.stack !== undefined && request.stack !== stack)
-    throw impossible(`volume ${name} already exists, and it does not belong to the stack ${request.stack}`);
+  requireOwner(name, stack, request.stack);
   const plan = planReplacement(view, replicas, { source, node, origins, stack, volumes });
 
   const nodesOfUsers = new Set(users.flatMap(({ nodeId }) => view.get('node', nodeId ?? '') ?? []));
@@ -143,6 +144,13 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
+}
+
+/** Throws if a request names another stack than the one that owns a volume. */
+export function requireOwner(name: string, owner: string | undefined, requested: string | undefined): void {
+  if (requested === undefined || requested === owner) return;
+  const problem = owner === undefined ? `no stack; ${adviseOnOwner(requested)}` : `a stack other than ${requested}`;
+  throw impossible(`volume ${name} already exists, and it belongs to ${problem}`);
 }
 
 /** Finds the volume with the given name into which a snapshot is restored, its users, and the replica that owns the data. */
@@ -268,6 +276,8 @@ interface Replacement {
   readonly stack: string | undefined;
   readonly volumes: ReadonlyArray<{
     readonly name: string;
+    /** Whether it belongs to the stack, whatever its name is. */
+    readonly isOwned?: boolean;
     readonly RecordID?: string;
     readonly SavedState?: SavedState;
     readonly LastGeneration?: number;
@@ -340,9 +350,12 @@ function planSwap(
   // because its services would take the volume out of the pool again.
   const isOnNode = source.Kind === 'local-snapshot' && source.NodeID === node.ID;
   const staysInPool = isOnNode && !users.some(writes) && parentStackOf(stack) === undefined;
-  const Volumes = volumes.map(({ name, isOutsidePool, ...record }) => ({
+  const Volumes = volumes.map(({ name, isOwned, isOutsidePool, ...record }) => ({
     ...record,
-    Volume: { ...referenceOf(name, stack, mounts), ...(staysInPool && !isOutsidePool && { IsPooled: true as const }) },
+    Volume: {
+      ...referenceOf(name, stack, mounts, isOwned),
+      ...(staysInPool && !isOutsidePool && { IsPooled: true as const }),
+    },
   }));
   const spec = {
     Source: source,
@@ -497,7 +510,7 @@ function checkMove(replica: Replica, node: Node, local: readonly Replica[]): voi
  * Returns the reference with which the node creates a restored volume. It has the labels that a task's mount would have
  * given a new volume.
  */
-function referenceOf(Name: string, stack: string | undefined, mounts: readonly Mount[]) {
+function referenceOf(Name: string, stack: string | undefined, mounts: readonly Mount[], isOwned = false) {
   const own = mounts.filter(({ Source }) => Source === Name);
   const hasDriver = ({ VolumeOptions: { DriverConfig: driver = {} } = {} }: Mount) =>
     (driver.Name || 'local') !== 'local' || Object.keys(driver.Options ?? {}).length > 0;
@@ -506,7 +519,7 @@ function referenceOf(Name: string, stack: string | undefined, mounts: readonly M
       `volume ${Name} has a driver or driver options; put the data in a volume with another name (in a restore, with --as)`,
     );
   const ofStack = own.find(({ VolumeOptions }) => VolumeOptions?.Labels?.[STACK_LABEL] === stack);
-  const byName = stack !== undefined && Name.startsWith(`${stack}_`) ? { [STACK_LABEL]: stack } : {};
+  const byName = stack !== undefined && (isOwned || Name.startsWith(`${stack}_`)) ? { [STACK_LABEL]: stack } : {};
   return { Name, Labels: ofStack === undefined ? byName : (ofStack.VolumeOptions?.Labels ?? {}) };
 }
 

@@ -67,6 +67,7 @@ export { describeRecordProblem, volumeRecordProblems } from './problems.ts';
 export { canRebuild, emptyOtherCopies, hasOtherMember, replicatingService } from './rebuild.ts';
 export { volumeRecordLoop } from './record-loop.ts';
 export {
+  adviseOnOwner,
   describeVolumeRecord,
   findClaim,
   findVolumeRecord,

@@ -65,6 +65,11 @@ export function describeVolumeRecord(view: View, record: VolumeRecord): string {
   return `${describeVolumes([record.Name])} on ${hostnameOfData(view, record)}`;
 }
 
+/** Says how a volume without a stack gets one. An engine cannot change the labels of a volume, so it must be created again. */
+export function adviseOnOwner(stack: string): string {
+  return `to give it to the stack, export it, run "ruche volume rm" while no service mounts it, and import it with "--stack ${stack}"`;
+}
+
 /**
  * Reports whether a record's data is to be restored after the loss of a node or of the cluster. The volumes of a
  * replica are restored one by one, so the replica must keep its claims on those that are still missing.

@@ -45,7 +45,7 @@ test.each([
   ['of Compose', {}, undefined, true],
   ['of Compose for a service with a hostname', { Hostname: 'queue' }, undefined, false],
   ['of the stack itself', {}, 'shop', false],
-])('gives advice on the hostname only if needed when it adopts a volume %s', (_title, keys, Stack, advises) => {
+])('warns about the hostname and the owner only if needed when it adopts a volume %s', (_title, keys, Stack, advises) => {
   const world = new StackWorld();
   const VolumeOptions = { Labels: { 'com.docker.stack.namespace': 'shop' } };
   const container = {
@@ -57,4 +57,8 @@ test.each([
   world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
   const { warnings } = world.start(Services);
   expect(warnings.some(({ message }) => message.includes('set the service\'s "hostname"'))).toBe(advises);
+  const isAboutOwner = ({ message }: { readonly message: string }) => message.includes('belongs to no stack');
+  expect(warnings.some(isAboutOwner)).toBe(Stack === undefined);
+  world.finish();
+  expect(world.start(Services).warnings.some(isAboutOwner)).toBe(false);
 });

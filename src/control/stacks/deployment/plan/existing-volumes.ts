@@ -24,6 +24,7 @@ import type { WriteContext } from '../../../runtime/write-context.ts';
 import { type Finding, finding, warningsAbout } from '../../../runtime/write-context.ts';
 import {
   activeOperations,
+  adviseOnOwner,
   copiesOf,
   describeRecordProblem,
   describeSplit,
@@ -154,7 +155,27 @@ export function withExistingVolumes(
       preparations.push(transaction);
     }
   }
+  findings.push(...warningsAbout(proposed.stack, { volume: describeUnownedVolumes(view, proposed) }));
   return { ...proposed, view, preparations, findings };
+}
+
+/**
+ * Warns when a stack begins to use an existing volume that it declares but does not own, such as one from `docker volume create`
+ * or from Compose. Later plans do not repeat it, because such a volume works.
+ */
+function describeUnownedVolumes(view: View, { stack, content }: ProposedRevision): string[] {
+  const declaredBy = (services: Iterable<{ readonly Spec: ServiceSpec }>) => {
+    const mounts = [...services].flatMap(({ Spec }) => mountsOfReplica({ Spec }, 1, undefined));
+    return new Map(mounts.filter((mount) => mount.stack === stack).map((mount) => [mount.name, mount]));
+  };
+  const deployed = declaredBy(servicesOfStack(view, stack).values());
+  return [...declaredBy(content.Services).values()]
+    .filter(({ name }) => !deployed.has(name) && !isHostPath(name))
+    .filter((mount) => knownCopies(view, mount).some(({ Stack }) => Stack === undefined))
+    .map(
+      ({ name }) =>
+        `the existing volume ${name} belongs to no stack, so operators cannot see it, and "ruche rollback --data" and "ruche stack rm --volumes" leave it out; ${adviseOnOwner(stack)}`,
+    );
 }
 
 function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {

@@ -80,8 +80,11 @@ export function describeOmittedVolumes(view: View, stack: string, planned: reado
   const omitted = recordsWrittenBy(view, stack).filter((record) => canSnapshot(record) && !covered.has(record.ID));
   if (omitted.length === 0) return [];
   const volumes = describeVolumes([...new Set(omitted.map(({ Name }) => Name))].sort());
+  const unowned = omitted.find(({ Stack }) => Stack === undefined);
   const reason =
-    'it leaves out each service that has an external volume, shares one with another stack, or replicates itself';
+    unowned !== undefined
+      ? `it leaves out each service with a volume that is external or belongs to no stack, such as ${unowned.Name}`
+      : 'it leaves out each service that shares a volume with another stack, or replicates itself';
   return [`"ruche rollback --data" does not restore ${volumes}, because ${reason}. See "ruche restore --at" instead.`];
 }
 
@@ -198,7 +201,7 @@ export function dataRollbackTarget(
     );
   if (release?.Snapshots === undefined)
     throw refuse(
-      `no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots and volumes that are neither external nor shared with another stack`,
+      `no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots and volumes that belong to this stack and are not shared with another`,
     );
   const snapshots = release.Snapshots.map((snapshot) => {
     if (snapshot.State === 'taken') return snapshot;
