@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { type RequestedService, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
-import type { Mount, ServiceSpec } from '../../../../model/index.ts';
+import { type Mount, type ServiceSpec, STACK_LABEL } from '../../../../model/index.ts';
 import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effects.ts';
 
 const Labels = { 'ruche.volume.affinity': 'require' };
@@ -64,4 +64,33 @@ test.each([
 test('refuses a canary with data in a host path', () => {
   const withCanary = db('db', hostPath, { Labels: { ...Labels, 'ruche.update.canary': '1' } });
   expect(() => plan([], withCanary)).toThrow('cannot share the data in /data');
+});
+
+const renamed: Mount = { ...volume, Source: 'shop_new', VolumeOptions: { Labels: { [STACK_LABEL]: 'shop' } } };
+
+test('prints the commands that take the data to another volume', () => {
+  expect(plan([db('db', volume)], db('db', renamed)).questions).toEqual([
+    expect.stringMatching(
+      /on (host\d).*not copied.*: ruche scale shop_db=0 && ruche volume export shop_data (\S+) && ruche volume import shop_new \2 --stack shop --node \1$/,
+    ),
+  ]);
+});
+
+test.each([
+  ['a host path', hostPath],
+  ['a directory of a volume', { ...renamed, VolumeOptions: { Subpath: 'db' } }],
+  ['a network volume', { ...renamed, VolumeOptions: { DriverConfig: { Options: { type: 'nfs', device: ':/db' } } } }],
+])('prints no commands for %s, which an import cannot fill', (_kind, mount) => {
+  expect(plan([db('db', volume)], db('db', mount)).questions).toEqual([expect.stringMatching(/not copied$/)]);
+});
+
+test('says that a volume from an earlier attempt has older data', () => {
+  const { questions } = plan([db('db', renamed), db('db', volume)], db('db', renamed));
+  expect(questions).toEqual([expect.stringMatching(/to the older data in the volume shop_new.*ruche volume import/)]);
+});
+
+test('asks if a volume moves to another path, but not if that path is only spelled differently', () => {
+  const questionsFor = (Target: string) => plan([db('db', volume)], db('db', { ...volume, Target })).questions;
+  expect(questionsFor('/var/lib/db')).toEqual([expect.stringContaining('moves from /data to /var/lib/db')]);
+  expect(questionsFor('/data/')).toEqual([]);
 });

@@ -4,7 +4,7 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
-import { formatList } from '../../../../base/index.ts';
+import { formatList, formatShellArgument } from '../../../../base/index.ts';
 import {
   dataMounts,
   dataNameOf,
@@ -26,10 +26,12 @@ import {
   repositoryOfImage,
   type Service,
   type ServiceSpec,
+  STACK_LABEL,
   type StackVolumeLocation,
   type StoredStack,
   serviceModeKind,
   type Task,
+  VOLUME_NAME,
   type VolumeRecord,
   withAutoscaledReplicas,
 } from '../../../../model/index.ts';
@@ -37,7 +39,15 @@ import type { View } from '../../../../store/index.ts';
 import { staysCompleted } from '../../../replicas/state/index.ts';
 import { isLive, mayRunGlobal, slotKeyOf } from '../../../replicas/tasks/index.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
-import { implicitMounts, locateReplica, servicesOfRecord, targetOf } from '../../../volumes/records/index.ts';
+import {
+  implicitMounts,
+  isLeftBehind,
+  locateReplica,
+  mayHaveData,
+  mountsOf,
+  servicesOfRecord,
+  targetOf,
+} from '../../../volumes/records/index.ts';
 import { matches, type ServiceChange } from '../revisions/compare.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from '../revisions/lookup.ts';
 import { checkedSlots, stackVolumeLocations } from '../revisions/stack-volumes.ts';
@@ -92,7 +102,11 @@ function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): 
   return nodes.filter((node) => !matchesConstraints(constraints, node)).length;
 }
 
-/** Describes the data that the services use now and will no longer see. A deployment deletes none of it. */
+/**
+ * Describes the data that the services use now and will no longer see. A deployment deletes none of it.
+ *
+ * @param view The store with the records that the deployment creates for existing volumes.
+ */
 export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
   const locations = stackVolumeLocations(view, stack);
   const stillMounted = new Set(changes.flatMap(({ desired }) => writableMounts(desired?.Spec).map(sourceOf)));
@@ -102,11 +116,15 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
     return writableMounts(live.Spec).flatMap((mount) => {
       const copies = locations.filter(({ Name }) => Name === dataNameOf(mount));
       const data = sourceOf(mount) + onNodes(copies);
-      const successor = next.find(({ Target }) => Target === mount.Target);
+      const successor = next.find((other) => targetOf(other) === targetOf(mount));
       if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
-        return `${name}: ${mount.Target} changes from ${data} to ${sourceOf(successor)}, and the data is not copied`;
-      if (successor !== undefined && successor.VolumeOptions?.Subpath !== mount.VolumeOptions?.Subpath)
+        return `${name}: ${mount.Target} changes from ${data} to ${describeSuccessor(view, stack, mount, successor, copies)}`;
+      if (successor !== undefined && !hasSameData(successor, mount))
         return `${name}: ${mount.Target} changes to another directory of ${data}, and the data is not copied`;
+      const isNewTarget = (other: Mount) => !mountsOf(live.Spec).some((old) => targetOf(old) === targetOf(other));
+      const moved = next.find((other) => hasSameData(other, mount) && isNewTarget(other));
+      if (successor === undefined && moved !== undefined && copies.length > 0)
+        return `${name}: ${data} moves from ${mount.Target} to ${moved.Target}, so the service must be set up for that path; ${mount.Target} no longer has the data`;
       const isAbandoned =
         (mount.Type === 'volume' || copies.length > 0) &&
         (!stillMounted.has(sourceOf(mount)) || (desired === undefined && isNamedAfterService(mount)));
@@ -114,6 +132,61 @@ export function dataLeftBehind(view: View, stack: string, changes: readonly Serv
     });
   });
   return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, locations))];
+}
+
+function hasSameData(a: Mount, b: Mount): boolean {
+  return sourceOf(a) === sourceOf(b) && a.VolumeOptions?.Subpath === b.VolumeOptions?.Subpath;
+}
+
+/** Says what a path has after its mount has changed, and how the user can take the data along. */
+function describeSuccessor(
+  view: View,
+  stack: string,
+  old: Mount,
+  successor: Mount,
+  copies: readonly StackVolumeLocation[],
+): string {
+  const records = [...view.find('volumeRecord', 'volume', dataNameOf(successor))].filter(
+    (record) => mayHaveData(view, record) && !isLeftBehind(record),
+  );
+  const existing = `${sourceOf(successor)}${onNodes(records)}`;
+  // An import or a restore clears `Released`. Otherwise, the data may be what an empty database has left in an earlier attempt.
+  const isPreparedOrInUse = records.some(({ Claims, Released }) => Claims.length > 0 || Released === undefined);
+  if (isPreparedOrInUse) return `the data that is already in ${existing}`;
+  const outcome =
+    records.length > 0 ? `the older data in ${existing}` : `${sourceOf(successor)}, and the data is not copied`;
+  const commands = copyCommands(stack, old, successor, copies, records.length === 0);
+  return commands === undefined ? outcome : `${outcome}; to take the current data along, first run: ${commands}`;
+}
+
+/**
+ * Returns the commands that copy one volume into another, if both are whole volumes on one node. They stop the writers first,
+ * and the deployment starts them again.
+ */
+function copyCommands(
+  stack: string,
+  old: Mount,
+  successor: Mount,
+  copies: readonly StackVolumeLocation[],
+  isNew: boolean,
+): string | undefined {
+  const isWholeVolume = ({ Type, Source = '', VolumeOptions: { Subpath, DriverConfig } = {} }: Mount) =>
+    Type === 'volume' &&
+    VOLUME_NAME.test(Source) &&
+    !Subpath &&
+    !DriverConfig?.Options &&
+    (DriverConfig?.Name ?? 'local') === 'local';
+  const [copy] = copies;
+  if (copy === undefined || copies.some(({ NodeID }) => NodeID !== copy.NodeID)) return undefined;
+  if (!isWholeVolume(old) || !isWholeVolume(successor)) return undefined;
+  const writers = [...new Set(copies.flatMap(({ Service, Slot }) => (Slot > 0 && Service ? `${Service}=0` : [])))];
+  const archive = `~/${old.Source}.tar`;
+  const owner = isNew && successor.VolumeOptions?.Labels?.[STACK_LABEL] === stack ? ` --stack ${stack}` : '';
+  return [
+    ...(writers.length > 0 ? [`ruche scale ${writers.sort().join(' ')}`] : []),
+    `ruche volume export ${old.Source} ${archive}`,
+    `ruche volume import ${successor.Source} ${archive}${owner} --node ${formatShellArgument(copy.Hostname)}`,
+  ].join(' && ');
 }
 
 /**

@@ -145,7 +145,7 @@ class Namer {
       if (isCovered && scratchReason(live, path) === undefined)
         this.#report(
           'question',
-          `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied`,
+          `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied; to take it along, first deploy once without that mount`,
         );
     }
   }

@@ -56,7 +56,7 @@ export function planDeployment(
     view,
     proposed,
     submission,
-    findings: [...accepted, ...describeData(view, proposed, submission), ...findings],
+    findings: [...accepted, ...describeData(proposed, submission), ...findings],
   };
 }
 
@@ -106,12 +106,12 @@ function copyRevision(
 }
 
 /** Says where the data of the services is, and asks before they stop using any of it. */
-function describeData(view: View, proposed: ProposedRevision, { changes }: Submission): Finding[] {
+function describeData(proposed: ProposedRevision, { changes }: Submission): Finding[] {
   const { stack, origin } = proposed;
   return [
     ...findingsAbout('note', stack, { data: describePlannedData(proposed.view, changes) }),
     ...findingsAbout('question', stack, {
-      'data-left-behind': dataLeftBehind(view, stack, changes),
+      'data-left-behind': dataLeftBehind(proposed.view, stack, changes),
       'data-at-risk': [...dataAtRisk(proposed.view, stack, changes), ...describeLostProtections(changes)],
       'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
     }),
