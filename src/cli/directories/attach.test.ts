@@ -73,6 +73,19 @@ test.each([
   );
 });
 
+test.each([
+  ['the project', ['.:/app', './.env:/app/.env:ro'], ['.env']],
+  ['an ignored directory', ['.:/app', './conf/key:/key'], ['conf/key']],
+  ['an ignored mount', ['./conf:/conf', './conf/key:/conf/key'], ['key']],
+  ['the project, unless it is a database', ['.:/app', './conf/app.db:/app.db'], []],
+])('an ignored file with a mount of its own is sent with %s', async (_place, volumes, sent) => {
+  write('.gitignore', '.env\nconf');
+  await track();
+  for (const path of ['.env', 'conf/key', 'conf/other', 'conf/app.db']) write(path, 'ignored');
+  const { paths } = await read(...volumes);
+  expect(paths?.filter((path) => /env|key|other|db/.test(path))).toEqual(sent);
+});
+
 test('ignored files stay behind in untracked directories and in nested repositories', async () => {
   write('.gitignore', '*.db');
   write('conf/site', 'a');

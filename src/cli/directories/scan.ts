@@ -14,7 +14,13 @@ import {
 import { basename, join, posix } from 'node:path';
 import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
 import { maxPayloadBytes, type StackDirectory } from '../../compose/index.ts';
-import { type FileOwner, MAX_PROJECT_BYTES, MAX_PROJECT_ENTRIES, type ProjectEntry } from '../../model/index.ts';
+import {
+  type FileOwner,
+  isWithinPath,
+  MAX_PROJECT_BYTES,
+  MAX_PROJECT_ENTRIES,
+  type ProjectEntry,
+} from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
 import type { DirectoryComparison } from '../checkout/directory.ts';
 import { modeOf } from '../project-files.ts';
@@ -148,7 +154,8 @@ class Scanner {
     const status = kind === 'data' ? await this.#context.git.statusInside(root) : 'tracked';
     this.#isVersioned = status === 'tracked';
     this.#isInCheckout = kind === 'data' && (await this.#context.git.isCheckout());
-    if (this.#excluded.includes(status) && hasFiles(root)) return void this.#skipped.push(path);
+    if (this.#excluded.includes(status) && !this.#leadsToMountedFile('') && hasFiles(root))
+      return void this.#skipped.push(path);
     await this.#visit(root, '', false);
     // An empty directory equals a missing one, unless it has been prepared for the user of a container.
     const isPrepared = (modeOf(stats) & 0o002) !== 0 || this.#entries.get('')?.owner !== undefined;
@@ -189,10 +196,17 @@ class Scanner {
   async #admit(file: string, path: string): Promise<boolean> {
     if (this.#directory.kind === 'content') return true;
     const status = await this.#context.git.statusOf(file);
-    if (status === 'untracked') this.#isVersioned = false;
-    if (!this.#excluded.includes(status)) return true;
-    if (hasFiles(file)) this.#skipped.push(`${this.#directory.path}/${path}`);
-    return false;
+    const isExcluded = this.#excluded.includes(status) && !this.#leadsToMountedFile(path);
+    if (status === 'untracked' || (status === 'ignored' && !isExcluded)) this.#isVersioned = false;
+    if (isExcluded && hasFiles(file)) this.#skipped.push(`${this.#directory.path}/${path}`);
+    return !isExcluded;
+  }
+
+  /** A file that has a mount of its own, such as `.env`, is meant for the service, whatever Git says about it. */
+  #leadsToMountedFile(path: string): boolean {
+    // The scan without untracked files is the fallback after a file could not be read, which may have been this one.
+    if (this.#excluded.includes('untracked')) return false;
+    return this.#directory.mountedFiles.some((file) => path === '' || isWithinPath(file, path));
   }
 
   async #addContent(file: string, sizeBytes: number): Promise<Pick<ProjectEntry, 'content' | 'sizeBytes'>> {

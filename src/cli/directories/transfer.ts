@@ -92,7 +92,7 @@ export async function chooseLocalData(
 function adviceForExistingVolume({ path, volume }: PackedDirectory, wantsCopy: boolean): string {
   return wantsCopy
     ? `To replace its data, run "ruche volume import ${volume} ${printable(path)}".`
-    : 'To send a file of settings, track it with "git add --force".';
+    : 'To send a file of settings, give it a mount of its own.';
 }
 
 /** Returns the choice for each path. The one for all other directories has no path. */

@@ -41,12 +41,17 @@ export class RelativeMounts {
   readonly #payloads: Payloads;
   /** The directories that are volumes. */
   readonly #roots: ReadonlySet<string>;
+  /** The sources that are single files, other than databases. */
+  readonly #settingsFiles: readonly string[];
 
   /** @param existingVolumes A directory stays in the volume that it has, whichever mounts above it come or go. */
   constructor(translation: Translation, payloads: Payloads, existingVolumes: ReadonlySet<string>) {
     this.#translation = translation;
     this.#payloads = payloads;
-    const written = writableDirectories(translation);
+    const mounts = projectMounts(translation);
+    const written = new Set(mounts.filter(isWritableDirectory).map(({ source }) => source));
+    const files = mounts.filter(({ source, info }) => info?.kind === 'file' && !DATA_FILE_NAME.test(source));
+    this.#settingsFiles = [...new Set(files.map(({ source }) => source))];
     const roots = Array.from(written, (path) => {
       const candidates = pathAndParents(path);
       translation.root.spend('bytes', candidates.length * path.length);
@@ -66,7 +71,7 @@ export class RelativeMounts {
    */
   translate(bind: ComposeMount, otherTargets: ReadonlySet<string>, hasUser: boolean, place: Place): TranslatedMount[] {
     const { source = '', target } = bind;
-    place.spend('values', this.#roots.size + otherTargets.size);
+    place.spend('values', this.#roots.size + this.#settingsFiles.length + otherTargets.size);
     const displayed = this.#displayPath(source);
     const info = this.#translation.files.stat(source);
     const root = pathAndParents(source).find((path) => this.#roots.has(path));
@@ -157,7 +162,9 @@ export class RelativeMounts {
 
   #directory(kind: StackDirectory['kind'], source: string, volume: string, { location }: Place): StackDirectory {
     const nestedVolumes = this.#rootsBelow(source).map((path) => relativePath(source, path));
-    return { kind, source, path: this.#displayPath(source), volume, nestedVolumes, location };
+    const inside = kind === 'data' ? this.#settingsFiles.filter((path) => isWithinPath(path, source)) : [];
+    const mountedFiles = inside.map((path) => relativePath(source, path));
+    return { kind, source, path: this.#displayPath(source), volume, nestedVolumes, mountedFiles, location };
   }
 
   #rootsBelow(directory: string): string[] {
@@ -195,16 +202,24 @@ function decideWritable({ source = '', target, read_only }: ComposeMount, info: 
   return true;
 }
 
-function writableDirectories({ model, root, files }: Translation): Set<string> {
-  const paths = new Set<string>();
-  for (const [key, { volumes = [] }] of Object.entries(model.services))
-    for (const [index, mount] of volumes.entries()) {
+interface ProjectMount {
+  readonly mount: ComposeMount;
+  /** The absolute path on the client. */
+  readonly source: string;
+  readonly info: FileInfo | undefined;
+}
+
+function projectMounts({ model, root, files }: Translation): ProjectMount[] {
+  return Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
+    volumes.flatMap((mount, index) => {
       const source = projectSourceOf(mount, root.key('services', key, 'volumes', index));
-      if (mount.read_only || source === undefined) continue;
-      const info = files.stat(source);
-      if (info === undefined ? becomesDirectory(mount) : info.kind === 'directory') paths.add(source);
-    }
-  return paths;
+      return source === undefined ? [] : { mount, source, info: files.stat(source) };
+    }),
+  );
+}
+
+function isWritableDirectory({ mount, info }: ProjectMount): boolean {
+  return !mount.read_only && (info === undefined ? becomesDirectory(mount) : info.kind === 'directory');
 }
 
 function becomesDirectory({ source = '', target, bind }: ComposeMount): boolean {

@@ -64,6 +64,8 @@ export interface StackDirectory {
   readonly volume: string;
   /** The relative paths in it that are volumes of their own. */
   readonly nestedVolumes: readonly string[];
+  /** The relative paths in a `data` directory that a service mounts by themselves. A file there is sent even if Git ignores it. */
+  readonly mountedFiles: readonly string[];
   readonly location: Location;
 }
 
