@@ -126,15 +126,15 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
     (snapshot, at) => findDestination(view, replicas, snapshot, names[at] ?? '', request.node).origin ?? [],
   );
   const node = request.node ?? defaultNode(view, origin, record ?? original ?? first);
+  const stack = record?.Stack ?? request.stack ?? first.Stack;
   const volumes = snapshots.map((snapshot, at) => ({
     name: names[at] ?? '',
-    isOwned: request.stack !== undefined,
+    isOwned: request.stack !== undefined || wasOwned(view, snapshot, names[at] ?? '', stack),
     ...(snapshot.Volume === names[at] && continuationOf(view, snapshot, request.copies)),
     isOutsidePool: snapshot.Local?.IsOutsidePool === true,
     ...(snapshot.Hostnames !== undefined && hasFeatureLevel(view, LEVEL_0_6) && { Hostnames: snapshot.Hostnames }),
   }));
   const source = sourceOf(view, first, snapshots);
-  const stack = record?.Stack ?? request.stack ?? first.Stack;
   requireOwner(name, stack, request.stack);
   const plan = planReplacement(view, replicas, { source, node, origins, stack, volumes });
 
@@ -144,6 +144,12 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
+}
+
+/** Reports whether a restored volume has belonged to a stack. A backup names the stack of its service instead, even for an external volume. */
+function wasOwned(view: View, snapshot: BackupSnapshot, name: string, stack: string | undefined): boolean {
+  if (snapshot.Local !== undefined && snapshot.Volume === name) return snapshot.Stack === stack;
+  return [...view.find('volumeRecord', 'volume', name)].some(({ Stack }) => Stack === stack);
 }
 
 /** Throws if a request names another stack than the one that owns a volume. */
