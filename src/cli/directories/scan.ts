@@ -49,6 +49,8 @@ export interface Scan {
   readonly privateFiles: readonly PrivateFile[];
   /** Whether Git tracks all of these files. */
   readonly isVersioned: boolean;
+  /** Whether some of them are neither tracked nor ignored. */
+  readonly hasUntrackedFiles: boolean;
   /** Whether this is a writable directory that exists in a Git checkout. */
   readonly isInCheckout: boolean;
   /** Describes the content of a writable directory that is not uploaded. */
@@ -92,6 +94,7 @@ class Scanner {
   readonly #privateFiles: PrivateFile[] = [];
   readonly #skipped: string[] = [];
   #isVersioned = false;
+  #hasUntrackedFiles = false;
   #isInCheckout = false;
   #totalBytes = 0;
 
@@ -123,6 +126,7 @@ class Scanner {
       sources: this.#sources,
       privateFiles: this.#privateFiles.sort(inTreeOrder),
       isVersioned: this.#isVersioned,
+      hasUntrackedFiles: this.#hasUntrackedFiles,
       isInCheckout: this.#isInCheckout,
       localData: examples === '' ? undefined : `files that Git ignores${detail}`,
     };
@@ -153,6 +157,7 @@ class Scanner {
     }
     const status = kind === 'data' ? await this.#context.git.statusInside(root) : 'tracked';
     this.#isVersioned = status === 'tracked';
+    this.#hasUntrackedFiles = status === 'untracked';
     this.#isInCheckout = kind === 'data' && (await this.#context.git.isCheckout());
     if (this.#excluded.includes(status) && !this.#leadsToMountedFile('') && hasFiles(root))
       return void this.#skipped.push(path);
@@ -196,6 +201,7 @@ class Scanner {
   async #admit(file: string, path: string): Promise<boolean> {
     if (this.#directory.kind === 'content') return true;
     const status = await this.#context.git.statusOf(file);
+    this.#hasUntrackedFiles ||= status === 'untracked';
     const isExcluded = this.#excluded.includes(status) && !this.#leadsToMountedFile(path);
     if (status === 'untracked' || (status === 'ignored' && !isExcluded)) this.#isVersioned = false;
     if (isExcluded && hasFiles(file)) this.#skipped.push(`${this.#directory.path}/${path}`);

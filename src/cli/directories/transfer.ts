@@ -62,7 +62,7 @@ export async function chooseLocalData(
     const { path, volume, localData } = directory;
     let choice = chosen.get(path) ?? chosen.get(undefined);
     if (localData === undefined) {
-      if (!sendsUntrackedFiles(directory) || existingVolumes.has(volume)) continue;
+      if (!directory.hasUntrackedFiles || !sendsUntrackedFiles(directory) || existingVolumes.has(volume)) continue;
       // Only a copy keeps all owners and modification times.
       if (choice === 'copy') copied.push(directory);
       warnings.push(

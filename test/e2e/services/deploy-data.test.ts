@@ -90,6 +90,52 @@ describe('the data of Compose projects', () => {
     expect(await inside('blog', 'ls /data')).toBe('other photo settings');
   });
 
+  test("a built image's VOLUME keeps what is written there, and the plan names the new files that it hides", async () => {
+    write('built/Dockerfile', 'FROM app:1\nCOPY . /app\nVOLUME /app/uploads\n');
+    write('built/uploads/avatar', 'one\n');
+    const app = { build: '.', command: ['sh', '-c', IDLE] };
+    const deploy = `deploy --builder cluster -f ${write('built/compose.yaml', JSON.stringify({ services: { app } }))}`;
+    await ruche(deploy);
+    await inside('built', 'echo photo > /app/uploads/photo');
+    write('built/code', '');
+    expect(await ruche(deploy)).not.toContain('hides them');
+    write('built/uploads/avatar', 'two\n');
+    expect(await ruche(deploy)).toContain('the volume built_app.app-uploads hides them');
+    expect(await inside('built', 'cat /app/uploads/*')).toBe('one photo');
+  });
+
+  test('the commands in a plan take the data to another volume of the stack', async () => {
+    await ruche(project('named', ['/rows']));
+    await inside('named', 'echo row > /rows/row');
+    const deploy = project('named', ['data:/rows']);
+    const [, commands = ''] = /first run: (.+)/.exec(await ruche(deploy, '--dry-run')) ?? [];
+    for (const command of commands.split(' && ')) await ruche(command.replace('ruche ', '').replace('~', root));
+    expect(await ruche(deploy, '--yes')).toContain('the data that is already in the volume named_data');
+    expect(await inside('named', 'cat /rows/row')).toBe('row');
+    expect(JSON.parse(await ruche('volume inspect named_data'))).toMatchObject([{ Stack: 'named' }]);
+  });
+
+  test('a volume with a name of its own still belongs to its stack after it was in the trash', async () => {
+    const app = { image: 'app:1', command: ['sh', '-c', IDLE], volumes: ['data:/data'] };
+    const compose = JSON.stringify({ services: { app }, volumes: { data: { name: 'archive' } } });
+    await ruche(`deploy --pull never -f ${write('custom/compose.yaml', compose)}`);
+    await inside('custom', 'touch /data/row');
+    await ruche('stack rm custom --volumes --yes');
+    await ruche('restore custom --from-trash --yes');
+    expect(await ruche('stack rm custom --volumes --yes')).toContain('Removed the volume archive');
+  });
+
+  test('an ignored file in a mounted project follows its own mount', async () => {
+    const deploy = project('php', ['.:/www', './.env:/www/.env:ro']);
+    write('php/.gitignore', '.env');
+    await trackFiles(join(root, 'php'));
+    write('php/.env', 'MAIL=old\n');
+    expect(await ruche(deploy)).not.toContain('make Git ignore them');
+    write('php/.env', 'MAIL=new\n');
+    await ruche(deploy, '--yes');
+    expect(await inside('php', 'cat /www/.env')).toBe('MAIL=new');
+  });
+
   test("the plan of an import warns that it replaces the project's files", async () => {
     expect(await ruche(`volume import site_data-d872e2a5 ${root}/host --dry-run`)).toContain(
       "replaces the project's files in ./data",

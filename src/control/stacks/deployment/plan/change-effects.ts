@@ -156,7 +156,8 @@ function describeSuccessor(
   const outcome =
     records.length > 0 ? `the older data in ${existing}` : `${sourceOf(successor)}, and the data is not copied`;
   const commands = copyCommands(stack, old, successor, copies, records.length === 0);
-  return commands === undefined ? outcome : `${outcome}; to take the current data along, first run: ${commands}`;
+  const purpose = records.length > 0 ? 'only to replace that with the current data' : 'to take it along';
+  return commands === undefined ? outcome : `${outcome}; ${purpose}, first run: ${commands}`;
 }
 
 /**
