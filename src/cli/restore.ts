@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { lastStatesOf, type StackRestorePlan, type TrashedStackInfo, v1 } from '../contract/index.ts';
+import { type StackRestorePlan, type TrashedStackInfo, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { collect, parseTime } from './options.ts';
 import { formatUtcTime, printNote, printPlain } from './output.ts';
@@ -12,7 +12,7 @@ import { planAndApply } from './stack/submit.ts';
 import { usageError } from './volume/errors.ts';
 import { awaitOperation, START_OPTIONS } from './volume/operation.ts';
 import { restore, restoreIfStack, restoreVolumes } from './volume/restore.ts';
-import { fetchTrash, fetchTrashedStacks } from './volume/trash.ts';
+import { chooseTrashedVolume, fetchTrashedStacks } from './volume/trash.ts';
 
 interface RestoreFlags extends ConnectionOptions {
   /** An RFC 3339 time. */
@@ -89,13 +89,11 @@ async function restoreFromTrash(
     );
   if (removal !== undefined) return await restoreStack(daemon, removal, flags);
 
-  const { Snapshots, Missing } = await fetchTrash(daemon);
-  for (const { Hostname, Reason } of Missing) printNote(`Warning: the trash of ${Hostname} is unknown: ${Reason}`);
-  const copies = lastStatesOf(Snapshots).filter(({ Volume }) => Volume === volume);
-  const copy = chooseByTime(copies, ({ Time }) => Time, flags.at);
+  const copy = await chooseTrashedVolume(daemon, volume, flags.at);
   if (copy !== undefined) return await restoreVolumes(daemon, [copy], flags);
-  const period = flags.at === undefined ? '' : ` from after ${formatUtcTime(flags.at)}`;
-  throw usageError(`the trash has no stack or volume ${name}${period}; to list it, run: ruche volume ls --trash`);
+  throw usageError(
+    `the trash has no stack or volume ${name}${removals.length > 0 ? ' from after that time' : ''}; to list it, run: ruche volume ls --trash`,
+  );
 }
 
 /** Returns the entry that was still in use at a time, or else the newest one. */

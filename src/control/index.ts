@@ -107,6 +107,7 @@ export {
   handoverProgress,
   isPrimaryLost,
   isRefusal,
+  knowsLastGeneration,
   loadStart,
   type MovePlan,
   type OperationPlan,

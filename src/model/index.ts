@@ -1021,6 +1021,15 @@ export {
 export { type Branch, type SavedState, withBranch } from './volume/branches.ts';
 export { type CopyReview, TRASH_MS, TRASH_VOLUME_PREFIX } from './volume/copy.ts';
 export {
+  chooseFromTrash,
+  compareCopies,
+  listCandidates,
+  newestCopy,
+  replacingBranch,
+  restoreCommand,
+  writtenBefore,
+} from './volume/copy-choice.ts';
+export {
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
   type ReportedSnapshot,
@@ -1067,6 +1076,7 @@ export {
   isDumpPhase,
   isPromotion,
   isReadingSnapshots,
+  keptCopyId,
   keptVolumeName,
   locksOf,
   MAX_OPERATION_VOLUMES,
@@ -1103,4 +1113,4 @@ export {
   volumeRecordName,
 } from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';
-export { describeVolumes, isHostPath, OPERATION_NOUNS } from './wording/index.ts';
+export { describeCopyOrigin, describeVolumes, isHostPath, isSetAside, OPERATION_NOUNS } from './wording/index.ts';

@@ -7,6 +7,7 @@ import {
   describeMoveResult,
   describeOperationStep,
   describeRestorePlan,
+  describeRestorePoint,
   describeSavedSnapshots,
   describeSnapshot,
   parseReplica,
@@ -79,7 +80,7 @@ function OperationState({
   operation: VolumeOperationInfo;
   describeResult: DescribeResult;
 }) {
-  const { Kind, Phase, ProgressBytes, TotalBytes, OldCopies, UndoCommand } = operation;
+  const { Kind, Phase, ProgressBytes, TotalBytes, OldCopies, Message, UndoCommand } = operation;
   if (Phase === 'failed')
     return (
       <Notice tone="bad">
@@ -96,6 +97,7 @@ function OperationState({
   return (
     <>
       <Notice tone="good">{describeResult(operation)}</Notice>
+      {Message && <Notice tone="warn">{Message}.</Notice>}
       {UndoCommand && (
         <div className="field">
           <small>To undo this</small>
@@ -168,7 +170,7 @@ export function Restore({
     ({ State, Availability }) => State === 'ready' && Availability === 'active',
   );
   const [nodeId, setNodeId] = useState('');
-  const [includesSiblings, setIncludesSiblings] = useState(false);
+  const [includesSiblings, setIncludesSiblings] = useState(snapshot.Local?.TrashedAt !== undefined);
   const [Volumes, setVolumes] = useState<string[]>([]);
   const selectNode = (id: string) => {
     setNodeId(id);
@@ -230,7 +232,6 @@ export function RestoreSnapshots({
   emptiedVolumes?: string[];
   children: ReactNode;
 }) {
-  const [snapshot] = snapshots;
   const Snapshots = snapshots.map(({ ID }) => ID);
   const submit = (options: Partial<RestoreRequest>) =>
     send(
@@ -244,10 +245,7 @@ export function RestoreSnapshots({
     ...(nodeId ? [`--node ${nodeId}`] : []),
   ];
   const describe = (plan: RestorePlanInfo) => {
-    // The data that a failover left behind is older than its snapshot, which was taken when the node returned.
-    const start =
-      snapshot.Local?.Reason === 'superseded' ? `the data left ${snapshot.Hostname}` : dateTime(snapshot.Time);
-    const loss = `This undoes all writes to ${formatList(plan.Volumes.map(({ Name }) => Name))} after ${start}.`;
+    const loss = `This undoes all writes to ${formatList(plan.Volumes.map(({ Name }) => Name))} after ${describeRestorePoint(snapshots, dateTime)}.`;
     return {
       steps: describeRestorePlan(plan, snapshots, dateTime),
       warnings: plan.Warnings,

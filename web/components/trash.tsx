@@ -1,4 +1,5 @@
 import { lastStatesOf } from '../../src/contract/wording/volumes.ts';
+import { describeCopyOrigin, isSetAside } from '../../src/model/wording/index.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { dateTime, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -11,11 +12,17 @@ import { Restore } from './data-actions.tsx';
 /** Each reading asks all nodes. */
 const REFRESH_MS = 30_000;
 
-function describeOrigin({ Local }: BackupSnapshot): string {
-  if (Local?.IsStandbyCopy) return 'The copy of a standby';
-  if (Local?.Reason === 'removed') return 'A removed volume';
-  if (Local?.Reason === 'replaced') return 'Replaced data';
-  return Local?.Reason === 'superseded' ? 'Left by a failover or a move' : 'A snapshot';
+function describeContents(copy: BackupSnapshot): string {
+  const origin = describeCopyOrigin(copy).replace(/^./, (first) => first.toUpperCase());
+  return isSetAside(copy) ? origin : `${origin} from ${dateTime(copy.Time)}`;
+}
+
+/** Returns the copies of the other volumes that one restore has replaced, or that one snapshot has saved. */
+function siblingsOf(copy: BackupSnapshot, all: readonly BackupSnapshot[]): BackupSnapshot[] {
+  return all.filter(
+    ({ Volume, Stack, NodeID, Time }) =>
+      Volume !== copy.Volume && Stack === copy.Stack && NodeID === copy.NodeID && Time === copy.Time,
+  );
 }
 
 /** Shows the removed and replaced data that the user can restore. It shows nothing if there is none. */
@@ -39,8 +46,8 @@ export function Trash() {
         columns={{
           Volume: ({ copy }) => copy.Volume,
           Node: ({ copy }) => copy.Hostname,
-          Contents: ({ copy }) => describeOrigin(copy),
-          Saved: ({ copy }) => <Ago time={copy.Time} />,
+          Contents: ({ copy }) => describeContents(copy),
+          Trashed: ({ copy }) => <Ago time={copy.Local?.TrashedAt ?? ''} />,
           Expires: ({ copy }) => dateTime(copy.Local?.ExpiresAt ?? ''),
           Actions: ({ copy }) => (
             <Action
@@ -55,7 +62,12 @@ export function Trash() {
                   <Command text={`ruche restore ${quote(copy.Stack ?? '')} --from-trash`} />
                 </div>
               )}
-              <Restore volume={copy.Volume ?? ''} snapshot={copy} siblings={[]} dumpTargets={[]} />
+              <Restore
+                volume={copy.Volume ?? ''}
+                snapshot={copy}
+                siblings={siblingsOf(copy, copies)}
+                dumpTargets={[]}
+              />
             </Action>
           ),
         }}

@@ -2,7 +2,7 @@ import { type ReactNode, useState } from 'react';
 import { Link } from 'wouter';
 import { describeSource } from '../../src/contract/wording/stacks.ts';
 import { describeOperationStep } from '../../src/contract/wording/volumes.ts';
-import { OPERATION_NOUNS } from '../../src/model/wording/index.ts';
+import { isSetAside, OPERATION_NOUNS } from '../../src/model/wording/index.ts';
 import { Action } from '../components/action.tsx';
 import { Badge, Card, Loading, useParam } from '../components/basics.tsx';
 import { Restore } from '../components/data-actions.tsx';
@@ -147,7 +147,12 @@ function useEntries({ record, records }: VolumeProps) {
     ...(saved.data ?? []).filter(({ ClusterID }) => ClusterID === clusterId),
   ];
   const restoreAction = (snapshot: BackupSnapshot) => (
-    <Action label="Restore" subject={`${Name} to ${dateTime(snapshot.Time)}`} denied={undefined} outlivesButton>
+    <Action
+      label="Restore"
+      subject={isSetAside(snapshot) ? `${Name} from the trash` : `${Name} to ${dateTime(snapshot.Time)}`}
+      denied={undefined}
+      outlivesButton
+    >
       <Restore
         volume={Name}
         snapshot={snapshot}

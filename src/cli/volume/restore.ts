@@ -75,7 +75,7 @@ export async function restoreIfStack(
   if (data === undefined) return false;
   if ((flags.as ?? flags.volume ?? flags.output) !== undefined)
     throw usageError(`${stack} is a stack, but --as, --volume and --output need a volume or a service`);
-  await restoreState(daemon, await chooseStackState(daemon, data, at), flags);
+  await restoreState(daemon, await chooseStackState(daemon, data, at), flags, { isWholeStack: true });
   return true;
 }
 
@@ -89,6 +89,7 @@ async function restoreState(
   daemon: DaemonAddress,
   { steps, warnings }: StackState,
   flags: RestoreFlags,
+  { isWholeStack = false } = {},
 ): Promise<void> {
   if (flags.at !== undefined) requireRecent(steps.flat(), flags.at);
   const planned = [];
@@ -97,7 +98,12 @@ async function restoreState(
       ...(flags.node !== undefined && { Node: flags.node }),
       DryRun: true,
     });
-    printPlain(...describeRestorePlan(plan, snapshots), ...plan.Warnings.map((warning) => `Warning: ${warning}.`));
+    // The plan of one step knows nothing of the others, and the state of a stack names the data that all leave out.
+    const redundant = isWholeStack
+      ? (plan.WarningDetails ?? []).filter(({ Code }) => Code === 'data-not-restored')
+      : [];
+    const ofStep = plan.Warnings.filter((warning) => !redundant.some(({ Message }) => Message === warning));
+    printPlain(...describeRestorePlan(plan, snapshots), ...ofStep.map((warning) => `Warning: ${warning}.`));
     planned.push({ snapshots, plan });
   }
   for (const warning of warnings) printPlain(`Warning: ${warning}.`);
@@ -109,8 +115,9 @@ async function restoreState(
       Node: plan.NodeID,
       Confirmed: plan.NeedsConfirmation,
     });
-    await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target, UndoCommand }) => {
+    await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target, Message, UndoCommand }) => {
       printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
+      if (Message !== undefined) printPlain(`Warning: ${Message}.`);
       if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
     });
   }

@@ -1,10 +1,20 @@
 import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { lastStatesOf, type TrashedStackInfo, v1 } from '../../contract/index.ts';
-import type { BackupSnapshot } from '../../model/index.ts';
+import {
+  type BackupSnapshot,
+  chooseFromTrash,
+  describeCopyOrigin,
+  describeVolumes,
+  isSetAside,
+  listCandidates,
+  replacingBranch,
+  restoreCommand,
+} from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
+import { usageError } from './errors.ts';
 import { reportMissingNodes } from './list.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId } from './output.ts';
@@ -13,6 +23,50 @@ import { shortId } from './output.ts';
 export async function fetchTrash(daemon: DaemonAddress) {
   const { Snapshots, Missing } = await fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS);
   return { Snapshots: Snapshots.filter(({ Local }) => Local?.TrashedAt !== undefined), Missing };
+}
+
+/**
+ * Returns the copy that `--from-trash` means for a volume, or `undefined` if the trash has nothing with that name.
+ *
+ * @throws {RucheError} `volume-usage` if the choice is unclear, or would undo only a part of an operation.
+ */
+export async function chooseTrashedVolume(
+  daemon: DaemonAddress,
+  name: string,
+  at: string | undefined,
+): Promise<BackupSnapshot | undefined> {
+  const { Snapshots, Missing } = await fetchTrash(daemon);
+  for (const { Hostname, Reason } of Missing) printNote(`Warning: the trash of ${Hostname} is unknown: ${Reason}`);
+  const copies = Snapshots.filter(({ Volume }) => Volume === name);
+  if (copies.length === 0) return undefined;
+
+  const records = await fetchApi(daemon, v1('GET /volume-records'));
+  const copy = chooseFromTrash(copies, records, at);
+  const record = records.find(({ ID }) => copy?.VolumeIDs?.includes(ID));
+  // Without a record, a node that does not respond may have a later generation.
+  if (copy === undefined || (record === undefined && Missing.length > 0)) {
+    const when = at === undefined ? 'last' : `first after ${formatUtcTime(at)}`;
+    throw usageError(
+      `no copy in the trash is known to be the data of ${name} that was removed or replaced ${when}; choose one:${listCandidates(copies)}`,
+    );
+  }
+
+  const branch = record && replacingBranch(record, at);
+  if (branch === undefined || copy.Local?.Generation !== branch.Generation - 1) return copy;
+  const siblings = records
+    .filter(
+      (other) => other !== record && other.Stack === record?.Stack && replacingBranch(other, at)?.At === branch.At,
+    )
+    .flatMap((other) => {
+      const ofOther = Snapshots.filter(({ VolumeIDs }) => VolumeIDs?.includes(other.ID));
+      return chooseFromTrash(ofOther, records, at) ?? [];
+    });
+  if (siblings.length === 0) return copy;
+  const others = describeVolumes(siblings.map(({ Volume = '' }) => Volume));
+  const ids = [copy, ...siblings].map(({ ID }) => ID);
+  throw usageError(
+    `${name} was replaced together with ${others}, and would not match that data; choose one:\n  ${restoreCommand(ids)}   # all of them\n  ${restoreCommand([copy.ID])}   # only ${name}`,
+  );
 }
 
 /** Returns the removals of stacks that can be undone, oldest first. */
@@ -36,17 +90,19 @@ export async function listTrash(flags: ConnectionOptions & ListFlags): Promise<v
 }
 
 function printTrash(copies: readonly BackupSnapshot[], stacks: readonly TrashedStackInfo[]): void {
-  const rows = lastStatesOf(copies).map(({ ID, Volume = '', Hostname, Time, Local }) => [
-    Volume,
-    Hostname,
-    shortId(ID),
-    formatUtcTime(Time),
-    formatUtcTime(Local?.ExpiresAt),
+  const rows = lastStatesOf(copies).map((copy) => [
+    copy.Volume ?? '',
+    copy.Hostname,
+    shortId(copy.ID),
+    String(copy.Local?.Generation ?? '-'),
+    formatUtcTime(copy.Local?.TrashedAt),
+    formatUtcTime(copy.Local?.ExpiresAt),
+    isSetAside(copy) ? describeCopyOrigin(copy) : `${describeCopyOrigin(copy)} from ${formatUtcTime(copy.Time)}`,
   ]);
-  printTable(['NAME', 'NODE', 'SNAPSHOT', 'TIME', 'EXPIRES'], rows);
+  printTable(['NAME', 'NODE', 'SNAPSHOT', 'GENERATION', 'TRASHED', 'EXPIRES', 'CONTENTS'], rows);
   for (const { Name, RemovedAt } of stacks) printNote(`The stack ${Name} was removed at ${formatUtcTime(RemovedAt)}.`);
   if (rows.length + stacks.length === 0) return;
   printNote('To bring a stack or a volume back, run: ruche restore NAME --from-trash');
-  printNote('To choose the copy of a volume, run: ruche volume restore --snapshot SNAPSHOT');
+  printNote('To choose the copies, run: ruche volume restore --snapshot SNAPSHOT [--snapshot SNAPSHOT]...');
   printNote('To free the space of a volume, run: ruche volume rm --purge NAME');
 }

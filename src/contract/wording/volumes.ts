@@ -1,7 +1,7 @@
 /** The plans, the progress and the results of volume operations, for the CLI and the dashboard. This file runs in a browser. */
 import { formatBytes, formatList, formatTimestamp } from '../../base/index.ts';
 import type { BackupSnapshot } from '../../model/index.ts';
-import { describeVolumes, OPERATION_NOUNS } from '../../model/wording/index.ts';
+import { describeCopyOrigin, describeVolumes, isSetAside, OPERATION_NOUNS } from '../../model/wording/index.ts';
 import type { BackupStatus, MovePlanInfo, RestorePlanInfo, VolumeOperationInfo, VolumeRecordInfo } from '../volumes.ts';
 
 /** Formats an RFC 3339 time. The commands print UTC, and the dashboard shows local times. */
@@ -27,16 +27,26 @@ export function withoutSharedData(
   return records.filter((record) => !usersOf(record).some((service) => sharers.has(service)));
 }
 
-export function describeSnapshot(
-  { ID, Time, Hostname, SizeBytes, Local }: BackupSnapshot,
-  formatTime: TimeFormat = formatTimestamp,
-): string {
+export function describeSnapshot(snapshot: BackupSnapshot, formatTime: TimeFormat = formatTimestamp): string {
+  const { ID, Time, Hostname, SizeBytes, Local } = snapshot;
+  if (isSetAside(snapshot))
+    return `snapshot ${shortId(ID)} (${describeCopyOrigin(snapshot)} on ${Hostname}, in the trash since ${formatTime(Time)})`;
   if (Local !== undefined) {
     const period = Local.UnchangedUntil === Time ? '' : `, unchanged until ${formatTime(Local.UnchangedUntil)}`;
     return `snapshot ${shortId(ID)} (${formatTime(Time)}${period}, on ${Hostname})`;
   }
   const details = [formatTime(Time), ...(Hostname ? [`from ${Hostname}`] : []), formatBytes(SizeBytes)];
   return `snapshot ${shortId(ID)} (${details.join(', ')})`;
+}
+
+/** Says since when a restore of some snapshots discards the writes. */
+export function describeRestorePoint(
+  snapshots: readonly BackupSnapshot[],
+  formatTime: TimeFormat = formatTimestamp,
+): string {
+  if (snapshots.some(isSetAside)) return 'that data was last in use';
+  const [oldest = ''] = snapshots.map(({ Time }) => Time).sort();
+  return formatTime(oldest);
 }
 
 /** Returns the steps of a move or a failover, without its warnings. */
@@ -90,11 +100,9 @@ export function describeRestorePlan(
     const { Name, Exists } = Volumes[at] ?? {};
     return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot, formatTime)}.`;
   });
-  const [oldest] = snapshots
-    .filter((_, at) => Volumes[at]?.Exists)
-    .map(({ Time }) => Time)
-    .sort();
-  if (oldest !== undefined) volumes.push(`This discards the writes since ${formatTime(oldest)}.`);
+  const replacing = snapshots.filter((_, at) => Volumes[at]?.Exists);
+  if (replacing.length > 0)
+    volumes.push(`This discards the writes since ${describeRestorePoint(replacing, formatTime)}.`);
   return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
 }
 

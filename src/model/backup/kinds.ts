@@ -7,6 +7,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import { type Branch, isAncestorAt } from '../volume/branches.ts';
 import type { SnapshotReason } from '../volume/local-snapshot.ts';
 import type { ReplicaHostname } from '../volume/replica-hostname.ts';
+import { isSetAside } from '../wording/index.ts';
 
 export const BACKUP_REPOSITORY_ID = 'backup-repository';
 
@@ -205,13 +206,12 @@ export interface BackupSnapshot {
  * @param records The volume records that exist.
  */
 export function isInHistory(
-  { Time, Local, VolumeIDs = [] }: BackupSnapshot,
+  snapshot: BackupSnapshot,
   records: ReadonlyArray<{ readonly ID: string; readonly Branches?: readonly Branch[] | undefined }>,
   time: Timestamp,
 ): boolean {
-  // A volume can stop changing long before a node retires, removes or replaces it.
-  const showsItsTime = !['superseded', 'removed', 'replaced'].includes(Local?.Reason ?? '');
-  if (!showsItsTime || Local?.IsStandbyCopy) return false;
+  const { Time, Local, VolumeIDs = [] } = snapshot;
+  if (isSetAside(snapshot) || Local?.IsStandbyCopy) return false;
 
   const owners = records.filter(({ ID }) => VolumeIDs.includes(ID));
   if (owners.length === 0) return Local?.TrashedAt === undefined && Date.parse(Time) <= Date.parse(time);

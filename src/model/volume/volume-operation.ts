@@ -1,6 +1,6 @@
 /** Moves, failovers, restores and imports. All times are store times. See docs/design/volume-operations.md. */
 import * as Type from 'typebox';
-import { assert, type Instant } from '../../base/index.ts';
+import { assert, fnv1a64, type Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
 import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
@@ -9,6 +9,8 @@ import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../wording/index.ts';
 import type { SavedState } from './branches.ts';
 import { TRASH_VOLUME_PREFIX } from './copy.ts';
+import { restoreCommand } from './copy-choice.ts';
+import { LOCAL_SNAPSHOT_PREFIX } from './local-snapshot.ts';
 import type { ReplicaHostname } from './replica-hostname.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
@@ -109,7 +111,7 @@ export interface VolumeOperation extends Meta {
       readonly Hostnames?: readonly ReplicaHostname[];
       /** The state of the volume's own history that a restore returns to. */
       readonly SavedState?: SavedState;
-      /** The highest generation that the nodes have of a record that no longer exists. */
+      /** The highest generation that the nodes have of a record that was removed, or whose data is missing. */
       readonly LastGeneration?: number;
     }>;
     /** The keys of the slots whose tasks stop for the swap. */
@@ -217,6 +219,15 @@ export function keptVolumeName(name: string, operationId: string): string {
   return `${TRASH_VOLUME_PREFIX}${operationId.slice(0, 8)}-${name.slice(0, 230)}`;
 }
 
+/**
+ * Returns the ID of the copy in the trash with the data that an operation replaces. The node and the managers derive it
+ * alike, so an undo can name exactly that copy. It has the 24 digits of any local snapshot.
+ */
+export function keptCopyId(name: string, operationId: string): string {
+  const digits = fnv1a64(`${name}/${operationId}`) + fnv1a64(`${operationId}/${name}`);
+  return LOCAL_SNAPSHOT_PREFIX + digits.slice(0, 24);
+}
+
 /** Returns the volumes whose replaced data is in the trash of the target. */
 function trashedVolumesOf(operation: VolumeOperation): string[] {
   const { KeptVolumes = [] } = operation.Status;
@@ -251,13 +262,10 @@ export function undoCommandOf(operation: VolumeOperation): string | undefined {
   const { Source } = operation.Spec;
   const { UndoSnapshots, OldCopies = [] } = operation.Status;
   if (Source.Kind === 'node') return `ruche volume move ${Source.Replica} ${Source.Hostname}`;
-  if (UndoSnapshots !== undefined)
-    return `ruche volume restore ${UndoSnapshots.map((id) => `--snapshot ${id.slice(0, 8)}`).join(' ')}`;
-
-  // If the data in use was on another node, the target's trash has something else.
-  const hasReplacedCurrentData = !changesNode(Source) && Source.Kind !== 'conversion' && OldCopies.length === 0;
-  const names = hasReplacedCurrentData ? trashedVolumesOf(operation) : [];
-  return names.length === 0 ? undefined : names.map((name) => `ruche restore ${name} --from-trash`).join(' && ');
+  // If the data in use was on another node, the target has kept something else.
+  if (changesNode(Source) || Source.Kind === 'conversion' || OldCopies.length > 0) return undefined;
+  const ids = UndoSnapshots ?? trashedVolumesOf(operation).map((name) => keptCopyId(name, operation.ID));
+  return ids.length === 0 ? undefined : restoreCommand(ids);
 }
 
 /** Returns the source of an operation, in code that only one kind of source can reach. */

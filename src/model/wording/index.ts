@@ -9,6 +9,29 @@ export function describeVolumes(names: readonly string[]): string {
   return `${noun}${names.length === 1 ? '' : 's'} ${names.join(', ')}`;
 }
 
+interface LocalCopy {
+  readonly Local?: { readonly Reason: string; readonly IsStandbyCopy?: boolean };
+}
+
+/** The whole volumes in the trash, by their `SnapshotReason`. */
+const SET_ASIDE_VOLUMES = new Map([
+  ['removed', 'a removed volume'],
+  ['replaced', 'replaced data'],
+  ['superseded', 'the data that a failover or a move left'],
+]);
+
+/**
+ * Reports whether a copy is the last state of a volume that a node has moved to its trash. Its time is that of this
+ * step, and its data can be much older.
+ */
+export const isSetAside = ({ Local }: LocalCopy): boolean => SET_ASIDE_VOLUMES.has(Local?.Reason ?? '');
+
+/** Returns a phrase such as `a removed volume` for a local copy. */
+export function describeCopyOrigin({ Local }: LocalCopy): string {
+  if (Local?.IsStandbyCopy) return 'the copy of a standby';
+  return SET_ASIDE_VOLUMES.get(Local?.Reason ?? '') ?? 'a snapshot';
+}
+
 /** What users call an operation with each source. */
 export const OPERATION_NOUNS = {
   node: 'move',

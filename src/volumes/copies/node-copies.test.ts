@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type CopyReview, standbyHolder, TRASH_MS } from '../../model/index.ts';
+import { type CopyReview, keptCopyId, standbyHolder, TRASH_MS } from '../../model/index.ts';
 import { isTrashed, type VolumeMark, VolumeMarks } from '../host/marks.ts';
 import { HoldReconciler } from '../pool/holds.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
@@ -275,7 +275,7 @@ test('a full pool gives up old snapshots and then the oldest trash, but no hold 
 
 describe('replaced data', () => {
   const replace = (node: FakeNode, heldBy?: string) =>
-    node.copies.startReplacement()('data', {
+    node.copies.startReplacement('operation')('data', {
       keptName: 'kept',
       heldBy,
       moveData: () => node.storage.moveData('data', 'kept'),
@@ -290,7 +290,7 @@ describe('replaced data', () => {
     expect(node.volumes.get('kept')?.content).toBe('orders');
     expect(await node.marks.markOf('data', never)).toBeUndefined();
     expect(await node.copies.listTrashedVolumes(never)).toMatchObject([
-      { volume: 'data', recordId: 'record', generation: 1, reason: 'replaced' },
+      { id: keptCopyId('data', 'operation'), volume: 'data', recordId: 'record', generation: 1, reason: 'replaced' },
     ]);
   });
 
@@ -304,8 +304,9 @@ describe('replaced data', () => {
   test('is neither purged nor given up for space while its restore can be reverted', async () => {
     const node = await FakeNode.marked();
     await replace(node, 'restore');
+    const id = keptCopyId('data', 'operation');
     await node.review(0, { revertibleIds: ['restore'] });
-    expect(await node.copies.purge(['volume1'])).toEqual(['volume1']);
+    expect(await node.copies.purge([id])).toEqual([id]);
     expect(await node.copies.freeDiskSpace()).toBe(false);
     expect(node.copies.earlyDeletion).toBeUndefined();
 

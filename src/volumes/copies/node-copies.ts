@@ -9,7 +9,7 @@
  * clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import type { Log } from '../../base/index.ts';
-import { type CopyReview, isStandbyHolder, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
+import { type CopyReview, isStandbyHolder, keptCopyId, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
 import { refused } from '../errors.ts';
 import {
   dataGenerationOf,
@@ -173,12 +173,12 @@ export class NodeCopies {
 
   /**
    * Returns the function with which one swap moves the data that it replaces to the trash. All volumes of the swap get
-   * the same removal time, so that they can be restored together.
+   * the same removal time.
    */
-  startReplacement(): (name: string, replacement: Replacement) => Promise<void> {
-    const { trash, newId, wall } = this.#options;
+  startReplacement(operationId: string): (name: string, replacement: Replacement) => Promise<void> {
+    const { trash, wall } = this.#options;
     const at = wall();
-    return (name, replacement) => trash.addReplaced(name, { id: newId(), at }, replacement);
+    return (name, replacement) => trash.addReplaced(name, { id: keptCopyId(name, operationId), at }, replacement);
   }
 
   /** Takes a volume out of the trash, because an operation has put its data back. */

@@ -305,7 +305,7 @@ export async function swap(
   signal.throwIfAborted();
   // From here on, a lost connection must not leave the volumes half replaced.
   const never = new AbortController().signal;
-  const trashReplaced = copies.startReplacement();
+  const trashReplaced = copies.startReplacement(operationId);
   const heldBy = request.isRevertible ? operationId : undefined;
   for (const one of found.filter((each) => !isDone(each))) {
     await swapOne(engines, one, (replacement) => trashReplaced(one.volume.Name, { ...replacement, heldBy }), never);

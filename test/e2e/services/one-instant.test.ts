@@ -171,6 +171,15 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
     expect(await foundAtStart()).toEqual(saved.numbers);
   });
 
+  test('get their replaced data back in one operation, by the command that a restore has printed', async () => {
+    const ids = (await newest(isBackup)).map(({ ID }) => `--snapshot ${ID}`).join(' ');
+    const [, undo = ''] = /To undo this, run: ruche (.*)/.exec(await ruche(`volume restore ${ids} --yes`)) ?? [];
+    const refusal = await tryRuche('restore shop_files --from-trash --yes');
+    const idsIn = (text: string) => new Set(text.match(/--snapshot \w+/g));
+    expect([refusal.status, idsIn(refusal.stderr)]).toEqual([1, idsIn(undo)]);
+    expect(await ruche(`${undo} --yes`)).toContain('Restored volumes shop_files, shop_rows');
+  });
+
   test('are restored to one instant with the cluster', async () => {
     await loseAllServers();
     const { status, stdout, stderr } = await tryRuche(`cluster restore ${repository()} --lab ${LAB} --yes`);

@@ -96,7 +96,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       expect(await runningTask(name)).toEqual(first);
 
       await ruche(`exec -n ${name} sh -c`, ['rm /data/random; touch /data/newer']);
-      expect(await ruche(restore, '--yes')).toContain(`ruche restore ${name} --from-trash`);
+      expect(await ruche(restore, '--yes')).toContain('To undo this, run: ruche volume restore --snapshot s');
       const kept = (await volumesOn(node)).find((each) => each.startsWith('ruche-trash-') && each.endsWith(name)) ?? '';
       const second = await runningTask(name, first.id);
       expect(await shell(DESCRIBE_VOLUME, await pathOf(node, name))).toBe(original);

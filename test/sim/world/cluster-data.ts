@@ -311,7 +311,7 @@ async function swapStaged(
   if (pending.some(({ Name }) => isInUse(host, Name))) return { refusal: 'a container still uses the volume' };
 
   if (pending.some(({ IsPooled }) => IsPooled)) data.pool.requireIo('write');
-  const trashReplaced = data.copies.startReplacement();
+  const trashReplaced = data.copies.startReplacement(ID);
   const heldBy = Spec.Source.Kind === 'dump' ? ID : undefined;
   for (const { Name, IsPooled = false } of pending) {
     const entries = data.staged.get(`${ID}/${Name}`) ?? [];

@@ -17,7 +17,13 @@ import {
   type Warning,
   warning,
 } from '../../../control/index.ts';
-import type { BackupSnapshot, VolumeRecord } from '../../../model/index.ts';
+import {
+  type BackupSnapshot,
+  describeCopyOrigin,
+  isSetAside,
+  newestCopy,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
@@ -80,6 +86,7 @@ export async function restoreStack(
   }
   const choices = missing.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));
   const records = choices.flatMap(({ record, copy }) => (copy === undefined ? [] : record));
+  const removedLater = volumesRemovedLater(view, removal, Snapshots);
 
   let isComplete = nextRestoreWrite(view, removal, records, { now: view.storeTime, random }) === undefined;
   while (!DryRun && !isComplete)
@@ -90,7 +97,7 @@ export async function restoreStack(
     });
 
   const [revision] = itemsOf(removal, 'revision');
-  const copies = [...choices.flatMap(({ copy }) => copy ?? []), ...volumesRemovedLater(view, removal, Snapshots)];
+  const copies = [...choices.flatMap(({ copy }) => copy ?? []), ...removedLater];
   const Volumes = copies.map(({ Volume = '', NodeID, Hostname, ID }) => ({
     Name: Volume,
     NodeID,
@@ -98,21 +105,25 @@ export async function restoreStack(
     Snapshot: ID,
   }));
   const losses = choices.flatMap(({ record, copy }) => describeLoss(view, record, copy) ?? []);
+  // Without a record, only the nodes know which of them had the last generation.
+  const doubts = (removedLater.length === 0 ? [] : Missing).map(({ Hostname }) =>
+    warning('data-at-risk', name, `${Hostname} does not respond, and its trash may have newer data of the stack`),
+  );
   return {
     HasVariables: itemsOf(removal, 'stackVariables').length > 0,
     ...(revision && { Revision: revision.Record.Number }),
     Volumes: Volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Hostname, b.Hostname)),
-    ...warningFields([...losses, ...keptVolumeWarnings(view, removal, copies)]),
+    ...warningFields([...losses, ...doubts, ...keptVolumeWarnings(view, removal, copies)]),
   };
 }
 
-/** Prefers the removed volume itself to the newest snapshot of the same generation. `copies` are sorted, oldest first. */
+/** Returns the removed volume itself, or else the newest copy of the same generation. */
 function chooseCopy(record: VolumeRecord, copies: readonly BackupSnapshot[]): BackupSnapshot | undefined {
   const ofRecord = copies.filter(
     ({ VolumeIDs, Local }) =>
       VolumeIDs?.includes(record.ID) && (Local?.Generation ?? record.Generation) === record.Generation,
   );
-  return ofRecord.findLast((copy) => isRemovedVolume(record, copy)) ?? ofRecord.at(-1);
+  return newestCopy(ofRecord.filter((copy) => isRemovedVolume(record, copy))) ?? newestCopy(ofRecord);
 }
 
 function isRemovedVolume({ NodeID }: VolumeRecord, copy: BackupSnapshot): boolean {
@@ -125,8 +136,9 @@ function describeLoss(view: View, record: VolumeRecord, copy: BackupSnapshot | u
   const hasLostNode = view.get('node', NodeID) === undefined;
   const cause = hasLostNode ? 'that node has been removed' : 'it was empty or has been deleted';
   const parts = [`the trash does not have volume ${Name} from ${hostnameOfData(view, record)}, because ${cause}`];
-  if (copy !== undefined) parts.push(`it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`);
-  else parts.push('it starts empty');
+  if (copy === undefined) parts.push('it starts empty');
+  else if (isSetAside(copy)) parts.push(`it gets ${describeCopyOrigin(copy)} on ${copy.Hostname}`);
+  else parts.push(`it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`);
   if (copy === undefined && LastBackup !== undefined)
     parts.push(`to find its backups, run "ruche volume snapshot ls ${Name}"`);
   return warning('data-not-restored', Name, parts.join('; '));

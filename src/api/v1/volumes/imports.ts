@@ -66,7 +66,7 @@ async function describeImport(ports: ApiPorts, exchange: Exchange<'name' | 'node
   if (moved.length > 0) Steps.push(`Move ${formatList(moved)} to ${Hostname}.`);
   if (services.length === 0) Steps.push('No service uses it yet.');
   Steps.push(COMPOSE_HOSTNAME_ADVICE);
-  const newerCopies = await newerCopyWarnings(ports, exchange, view, replacementsOf(view, spec, undefined));
+  const newerCopies = await newerCopyWarnings(ports, exchange, view, replacementsOf(view, spec, []));
   Steps.push(...[...newerCopies, ...warnings].map(({ message }) => `Warning: ${message}.`));
   return { NodeID, Hostname, Steps, NeedsConfirmation: exists || record !== undefined || services.length > 0 };
 }

@@ -3,10 +3,16 @@ import { formatTimestamp } from '../../../base/index.ts';
 import { findOriginal, isDataUnreachable, isLeftBehind, type Warning, warning } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
+  compareCopies,
   copyHolderOf,
+  describeCopyOrigin,
+  isSetAside,
   nameOf,
+  newestCopy,
+  restoreCommand,
   type VolumeOperation,
   type VolumeRecord,
+  writtenBefore,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -16,8 +22,8 @@ import { listLocalSnapshots } from './local-snapshots.ts';
 /** The data of a volume record that a plan gives up. */
 export interface Replacement {
   readonly recordId: string;
-  /** When the data that takes its place was saved. It is undefined for an empty volume or an import. */
-  readonly savedAt: string | undefined;
+  /** The snapshot that takes its place. It is undefined for an empty volume or an import. */
+  readonly successor: BackupSnapshot | undefined;
 }
 
 /**
@@ -39,7 +45,7 @@ export async function newerCopyWarnings(
   if (lost.length === 0) return [];
 
   const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
-  return lost.flatMap(({ recordId, savedAt = '' }) => {
+  return lost.flatMap(({ recordId, successor }) => {
     const record = view.get('volumeRecord', recordId);
     const holder = record && view.get('node', copyHolderOf(record) ?? '');
     if (record !== undefined && holder !== undefined && Missing.some(({ NodeID }) => NodeID === holder.ID)) {
@@ -47,22 +53,30 @@ export async function newerCopyWarnings(
       return warning('data-at-risk', record.Name, message);
     }
 
-    const isNewer = ({ Time }: BackupSnapshot) => savedAt === '' || Date.parse(Time) > Date.parse(savedAt);
-    const newer = Snapshots.filter((copy) => copy.VolumeIDs?.includes(recordId) && isNewer(copy));
-    // A former primary takes its last snapshot when it is back online, so that time overstates how new the data is.
+    const newer = Snapshots.filter((copy) => copy.VolumeIDs?.includes(recordId) && isNewer(copy, successor, record));
     const isOnStandby = ({ NodeID, Local }: BackupSnapshot) => NodeID === holder?.ID && Local?.IsStandbyCopy === true;
     const standbyCopy = newer.findLast(isOnStandby);
-    const copy = standbyCopy ?? newer.at(-1);
+    const copy = standbyCopy ?? newestCopy(newer);
     if (copy === undefined) return [];
     return warning('data-at-risk', copy.Volume ?? '', describeCopy(copy, standbyCopy && record));
   });
 }
 
+function isNewer(copy: BackupSnapshot, successor: BackupSnapshot | undefined, record: VolumeRecord | undefined) {
+  if (successor === undefined) return true;
+  const haveGenerations = [copy, successor].every(({ Local }) => Local?.Generation !== undefined);
+  if (haveGenerations && copy.VolumeIDs?.[0] === successor.VolumeIDs?.[0]) return compareCopies(copy, successor) > 0;
+  return Date.parse(writtenBefore(copy, record)) > Date.parse(successor.Time);
+}
+
 /** @param promotable The record of the copy, if a failover can use that copy. */
-function describeCopy({ ID, Volume, Hostname, Time }: BackupSnapshot, promotable: VolumeRecord | undefined): string {
-  const copy = `a newer copy of volume ${Volume}, from ${formatTimestamp(Time)}`;
+function describeCopy(snapshot: BackupSnapshot, promotable: VolumeRecord | undefined): string {
+  const { ID, Volume, Hostname, Time } = snapshot;
+  const copy = isSetAside(snapshot)
+    ? `a copy of volume ${Volume} in its trash that may be newer (${describeCopyOrigin(snapshot)})`
+    : `a newer copy of volume ${Volume}, from ${formatTimestamp(Time)}`;
   if (promotable === undefined)
-    return `${Hostname} has ${copy}; to use it instead, run: ruche volume restore --snapshot ${ID.slice(0, 8)} --node ${Hostname}`;
+    return `${Hostname} has ${copy}; to use it instead, run: ${restoreCommand([ID])} --node ${Hostname}`;
   return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ruche volume move ${Volume} ${Hostname} --accept-data-loss`;
 }
 
@@ -70,11 +84,12 @@ function describeCopy({ ID, Volume, Hostname, Time }: BackupSnapshot, promotable
 export function replacementsOf(
   view: View,
   { Stack, Volumes }: VolumeOperation['Spec'],
-  savedAt: string | undefined,
+  snapshots: readonly BackupSnapshot[],
 ): Replacement[] {
-  const ids = Volumes.flatMap(({ Volume, RecordID }) => [
-    findOriginal(view, Volume.Name, RecordID, Stack)?.ID,
-    RecordID,
-  ]);
-  return [...new Set(ids)].flatMap((recordId) => (recordId === undefined ? [] : { recordId, savedAt }));
+  return Volumes.flatMap(({ Volume, RecordID }, at) => {
+    const ids = new Set([findOriginal(view, Volume.Name, RecordID, Stack)?.ID, RecordID]);
+    // One dump can fill several volumes.
+    const successor = snapshots[at] ?? snapshots[0];
+    return [...ids].flatMap((recordId) => (recordId === undefined ? [] : { recordId, successor }));
+  });
 }

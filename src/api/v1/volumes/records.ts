@@ -144,7 +144,7 @@ async function describeNewerCopies(
   view: View,
   record: VolumeRecord,
 ): Promise<string[]> {
-  const warnings = await newerCopyWarnings(ports, exchange, view, [{ recordId: record.ID, savedAt: undefined }]);
+  const warnings = await newerCopyWarnings(ports, exchange, view, [{ recordId: record.ID, successor: undefined }]);
   return warnings.map(({ message }) => `Warning: ${message}.`);
 }
 

@@ -297,7 +297,7 @@ function replacedByBackups(view: View, { recoveries }: Pick<DataPlan, 'recoverie
   return recoveries
     .flatMap(({ Volumes }) => Volumes)
     .filter(({ RecordID }) => !hasStandby(RecordID))
-    .map(({ RecordID, Snapshot }) => ({ recordId: RecordID, savedAt: Snapshot?.Time }));
+    .map(({ RecordID, Snapshot }) => ({ recordId: RecordID, successor: Snapshot }));
 }
 
 /** It rejects if a standby that is not down fails to respond, because a backup would lose more than its copy. */

@@ -1,5 +1,11 @@
 import type { RestorePlanInfo, RestoreRequest } from '../../../contract/index.ts';
-import { operationCreation, planRestore, repositoryAccess, restoredNames } from '../../../control/index.ts';
+import {
+  knowsLastGeneration,
+  operationCreation,
+  planRestore,
+  repositoryAccess,
+  restoredNames,
+} from '../../../control/index.ts';
 import { type BackupSnapshot, isLocalSnapshotId, nameOf, newId, type Permissions } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
@@ -96,8 +102,9 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   const available = await candidatesFor(ports, exchange, request.Snapshots);
   const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix, request.Snapshots));
   const initial = await consistentView(swarm, signal);
-  const lacksRecord = ({ VolumeIDs = [] }: BackupSnapshot) => VolumeIDs.some((id) => !initial.get('volumeRecord', id));
-  const copies = snapshots.some(lacksRecord) ? (await listLocalSnapshots(ports, exchange)).Snapshots : undefined;
+  const needsCopies = ({ VolumeIDs = [] }: BackupSnapshot) =>
+    !VolumeIDs.every((id) => knowsLastGeneration(initial, id));
+  const copies = snapshots.some(needsCopies) ? (await listLocalSnapshots(ports, exchange)).Snapshots : undefined;
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeReading(view, exchange, snapshot);
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
@@ -109,12 +116,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   };
 
   const { spec, services, restarted, moved, warnings } = decide(initial, request.Node);
-  const newerCopies = await newerCopyWarnings(
-    ports,
-    exchange,
-    initial,
-    replacementsOf(initial, spec, snapshots[0]?.Time),
-  );
+  const newerCopies = await newerCopyWarnings(ports, exchange, initial, replacementsOf(initial, spec, snapshots));
   const found = await volumesOnTarget(ports, spec, signal);
   // One dump can fill several volumes.
   const Volumes = found.map((volume, at) => ({ ...volume, Snapshot: (snapshots[at] ?? snapshots[0])?.ID ?? '' }));

@@ -3,6 +3,7 @@ import {
   type BackupSnapshot,
   describeSpread,
   describeVolumes,
+  isInHistory,
   type LostVolume,
   matchOlderBackup,
   type Recovery,
@@ -68,7 +69,11 @@ export function planRecoveries(
     const group = groups.get(key) ?? { ...(Stack !== undefined && { Stack }), Volumes: [] as LostVolume[] };
     group.Volumes.push({ RecordID, Name, FormerNodeID, ...(Snapshot && { Snapshot }) });
     groups.set(key, group);
-    warnings.push(...warningsAbout(Name, { 'backup-doubtful': sizeWarnings(Name, history) }));
+    warnings.push(
+      ...warningsAbout(Name, {
+        'backup-doubtful': [...sizeWarnings(Name, history), ...branchWarnings(record, Snapshot)],
+      }),
+    );
     if (newest !== undefined && Snapshot !== newest) {
       const message = `the backup of ${Name} from ${formatTimestamp(newest.Time)} is not used, because it lacks other volumes of its group`;
       warnings.push(warning('backup-doubtful', Name, message));
@@ -155,6 +160,19 @@ function reasonToSkip(record: VolumeRecord, snapshot: BackupSnapshot | undefined
   if (Claims.length > 0) return 'a global service has its own copy on each node';
   if (snapshot === undefined) return 'it has no backup; no service writes to it';
   return IsRequired && !isLeftBehind(record) && snapshot.Kind === 'files' ? undefined : 'no service writes to it';
+}
+
+/**
+ * Warns about a backup with writes that a later restore, import or failover has discarded. It is used nevertheless,
+ * because the backup before it can be a day older, and a failover discards only seconds.
+ */
+function branchWarnings(record: VolumeRecord, backup: BackupSnapshot | undefined): string[] {
+  const replacedAt = record.Branches?.at(-1)?.At;
+  if (backup === undefined || replacedAt === undefined || Date.parse(backup.Time) >= Date.parse(replacedAt)) return [];
+  if (isInHistory(backup, [record], replacedAt)) return [];
+  return [
+    `the backup of ${record.Name} has data that a restore, an import or a failover replaced at ${formatTimestamp(replacedAt)}; for earlier backups, see: ruche volume snapshot ls ${record.Name}`,
+  ];
 }
 
 function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[] {

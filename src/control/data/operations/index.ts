@@ -35,7 +35,7 @@ export {
   UPLOAD_LEASE_MS,
   uploadRenewal,
 } from './requests.ts';
-export { findOriginal, planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
+export { findOriginal, knowsLastGeneration, planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
 export { planDataRollback } from './rollback-plan.ts';
 export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';

@@ -14,6 +14,7 @@ import {
   describeVolumes,
   hasFeatureLevel,
   isJob,
+  isSetAside,
   LEVEL_0_6,
   MAX_ADOPTED_GENERATION,
   MAX_OPERATION_VOLUMES,
@@ -32,9 +33,10 @@ import {
   type VolumeRecord,
   type VolumeSource,
   volumeAffinityOf,
+  writtenBefore,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { servicesTiedTo } from '../../placement/groups/index.ts';
+import { findGroup, servicesTiedTo } from '../../placement/groups/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
@@ -53,6 +55,7 @@ import {
   referenceOfSlot,
   replicasWithVolumes,
   volumeMountsOn,
+  writersOfRecord,
 } from '../../volumes/records/index.ts';
 import { arrivalObstacle } from './capacity.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
@@ -82,8 +85,8 @@ export interface RestoreRequest {
   /** The volumes that a dump replaces. It is needed only if the replica has other data on the node too. */
   readonly volumes?: readonly string[] | undefined;
   /**
-   * The local snapshots and copies that all nodes have. They are needed only if the volume record of a snapshot no
-   * longer exists.
+   * The local snapshots and copies that all nodes have. They are needed only if `knowsLastGeneration` is false for
+   * the record of a snapshot.
    */
   readonly copies?: readonly BackupSnapshot[] | undefined;
 }
@@ -106,8 +109,36 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
  */
 export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   const plan = planSnapshots(view, request);
-  const times = request.snapshots.map(({ Time }) => Time);
-  return { ...plan, warnings: [...plan.warnings, ...jobWarnings(view, plan.services, times)] };
+  const times = request.snapshots.map((snapshot) =>
+    writtenBefore(snapshot, view.get('volumeRecord', snapshot.VolumeIDs?.[0] ?? '')),
+  );
+  const warnings = [...plan.warnings, ...groupWarnings(view, plan), ...jobWarnings(view, plan.services, times)];
+  return { ...plan, warnings };
+}
+
+/** Names the other services of the group, whose data would no longer match the restored volumes. */
+function groupWarnings(view: View, { spec, node }: RestorePlan): Warning[] {
+  const names = spec.Volumes.map(({ Volume }) => Volume.Name);
+  const writerIds = new Set(spec.MovedSlots.map(({ ServiceID }) => ServiceID));
+  const replaced = [...writerIds]
+    .flatMap((id) => [...view.find('volumeRecord', 'service', id)])
+    // `separationWarnings` names the services that a restore on another node leaves behind.
+    .filter(({ Name, NodeID }) => names.includes(Name) && NodeID === node.ID);
+  const ofGroup = new Set(replaced.flatMap((record) => findGroup(view, record).records));
+  const kept = [...ofGroup].flatMap((record) => {
+    const writers = writersOfRecord(view, record);
+    // `warningsFor` names the other volumes of the restored services.
+    const isNamed = names.includes(record.Name) || writers.some(({ ID }) => writerIds.has(ID));
+    return isNamed || writers[0] === undefined ? [] : { service: nameOf('service', writers[0]), volume: record.Name };
+  });
+  return Array.from(
+    Map.groupBy(kept, ({ service }) => service),
+    ([service, entries]) => {
+      const volumes = formatList([...new Set(entries.map(({ volume }) => volume))]);
+      const message = `${service} keeps its current data in ${volumes}, which may not match the restored data afterward`;
+      return warning('data-not-restored', service, message);
+    },
+  );
 }
 
 function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
@@ -189,10 +220,19 @@ function continuationOf(view: View, snapshot: BackupSnapshot, copies: readonly B
   if (!hasFeatureLevel(view, LEVEL_0_6)) return { RecordID };
 
   const SavedState = { Time, ...(Local?.Generation !== undefined && { Generation: Local.Generation }) };
-  if (view.get('volumeRecord', RecordID) !== undefined) return { RecordID, SavedState };
+  if (knowsLastGeneration(view, RecordID)) return { RecordID, SavedState };
   const ofRecord = [snapshot, ...copies].filter(({ VolumeIDs }) => VolumeIDs?.includes(RecordID));
   const highest = ofRecord.reduce((max, copy) => Math.max(max, copy.Local?.Generation ?? 0), 0);
   return { RecordID, SavedState, LastGeneration: Math.min(highest, MAX_ADOPTED_GENERATION) };
+}
+
+/**
+ * Reports whether the store knows the highest generation of a record. One that has come back from the trash with its
+ * stack is `missing`, and has the generation of that removal, although the stack may have run and been removed since.
+ */
+export function knowsLastGeneration(view: View, recordId: string): boolean {
+  const record = view.get('volumeRecord', recordId);
+  return record !== undefined && record.Problem !== 'missing';
 }
 
 function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
@@ -200,8 +240,9 @@ function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
     throw impossible('local snapshots cannot be restored together with those in the backup repository');
   if (first.Local !== undefined) {
     // Local snapshots belong together if one node took them at the same instant. They cannot be matched by replica,
-    // because services can share volumes.
-    if (other.NodeID !== first.NodeID || other.Time !== first.Time)
+    // because services can share volumes. A node sets whole volumes aside one by one, after their tasks have stopped.
+    const areSimultaneous = other.Time === first.Time || (isSetAside(first) && isSetAside(other));
+    if (other.NodeID !== first.NodeID || !areSimultaneous)
       throw impossible('the snapshots were not taken together, so restore them one at a time');
     return;
   }

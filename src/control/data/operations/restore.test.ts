@@ -120,6 +120,21 @@ test('a copy of a local snapshot stays in the pool, unless it is for a preview o
   ]);
 });
 
+test('a record that has come back from the trash continues above all generations that the nodes have', () => {
+  const { world } = deploy(db);
+  const copyOf = (Generation: number) => ({
+    ...world.snapshot('db', 'files'),
+    Local: { Reason: 'removed', UnchangedUntil: '', ExpiresAt: '', Generation } as const,
+  });
+  const request = { snapshots: [copyOf(1)], copies: [copyOf(3)], node: undefined, name: undefined };
+  const [record = expect.unreachable()] = world.view.list('volumeRecord');
+  const object = { ...record, Problem: 'missing' } as const;
+  world.commit({ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] });
+  world.commit(operationCreation(world.view, 'op', planRestore(world.view, request), world.now));
+  world.work(60);
+  expect(world.view.get('volumeRecord', record.ID)?.Generation).toBe(4);
+});
+
 test('the recovery of data does not wait for the services of other stacks', () => {
   const { world } = deploy(db, service('web', 'web:1'));
   world.createService(web(1, { Name: 'unrelated' }));

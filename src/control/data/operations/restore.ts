@@ -47,7 +47,7 @@ export function handOver(view: View, { Spec }: VolumeOperation, context: WriteCo
       volume: Volume,
       record,
       formerId: RecordID,
-      formerGeneration: LastGeneration,
+      formerGeneration: isOfOtherRecord ? undefined : LastGeneration,
       branch: SavedState === undefined || isOfOtherRecord ? {} : { From: SavedState },
       hostnames: Hostnames,
     };

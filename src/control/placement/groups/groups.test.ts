@@ -246,6 +246,22 @@ test.each(['db:prefer', 'db@zone:prefer'])('the rule %s is no tie', (rule) => {
     expect(operations[name]?.run(world, 'db'), name).toEqual(['db']);
 });
 
+test('the restore of one member names the data that the others keep', () => {
+  const world = new GroupWorld({
+    db: stateful('db'),
+    app: stateful('app', { [WITH]: 'db' }),
+    other: stateful('other'),
+  });
+  const warningsOf = (...keys: string[]) => {
+    const snapshots = keys.map((key) => ({ ...world.snapshot(key, 'files'), Volume: `shop_${key}` }));
+    return planRestore(world.view, { snapshots, node: undefined, name: undefined }).warnings.map(
+      ({ message }) => message,
+    );
+  };
+  expect(warningsOf('db')).toEqual([expect.stringContaining('shop_app keeps its current data in shop_app')]);
+  expect([warningsOf('db', 'app'), warningsOf('other')]).toEqual([[], []]);
+});
+
 describe('a restore on another node', () => {
   const planElsewhere = (world: GroupWorld) => {
     const snapshots = [{ ...world.snapshot('db', 'files'), Volume: 'shop_db' }];
@@ -389,6 +405,14 @@ describe('the backups of a group', () => {
     expect(() => plan(snapshots.map((each, at) => ({ ...each, Time: at === 0 ? MONDAY : TUESDAY })))).toThrow(
       'one backup',
     );
+  });
+
+  test('are not used in a recovery without a warning if a restore has discarded their data', () => {
+    const { world, archive } = start();
+    const record = { ...world.volume('db'), Branches: [{ Generation: 2, At: WEDNESDAY, From: { Time: MONDAY } }] };
+    const warningsOf = (time: string) => planRecoveries(world.view, [record], [archive('db', time)]).warnings;
+    expect(warningsOf(MONDAY)).toEqual([]);
+    expect(warningsOf(TUESDAY)).toMatchObject([{ message: expect.stringContaining('a failover replaced at') }]);
   });
 
   test('give a recovery the last complete one, or else say how far apart they are', () => {

@@ -207,6 +207,17 @@ test('a volume that was removed after its stack is restored with that stack', ()
     copy('of another stack', 'blog_files', 4_000, { Stack: 'blog' }),
   ];
   expect(volumesRemovedLater(world.view, removal, copies)).toMatchObject([{ ID: 'last' }]);
+
+  const ofRecord = (recordId: string, NodeID: string, Generation: number, delayMs: number) => {
+    const Local = { Reason: 'removed', UnchangedUntil: '', ExpiresAt: '', Generation } as const;
+    return copy(`on-${NodeID}`, 'shop_files', delayMs, { VolumeIDs: [recordId], NodeID, Local });
+  };
+  const current = ofRecord('files', 'a', 2, 1_000);
+  // A former primary was down at first, so its outdated volume was removed last.
+  expect(volumesRemovedLater(world.view, removal, [current, ofRecord('files', 'b', 1, 2_000)])).toEqual([current]);
+  expect(() => volumesRemovedLater(world.view, removal, [current, ofRecord('other', 'b', 1, 2_000)])).toThrow(
+    /--snapshot on-a.*--snapshot on-b/s,
+  );
 });
 
 test('the plan to replace a node names the removed stacks in its trash', () => {

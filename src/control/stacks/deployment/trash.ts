@@ -6,8 +6,10 @@
 import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  chooseFromTrash,
   equalCanonical,
   isHostPath,
+  listCandidates,
   type RevisionRecord,
   type StoredStack,
   stackId,
@@ -110,7 +112,8 @@ function laterRemovals(view: View, { name, removedAt }: TrashedStack): TrashedSt
  * Returns the copies of the volumes that a removal has left in place, and that a user has then removed one by one. The
  * removal has no records of them, but the stack would start empty without them.
  *
- * @param copies What the nodes have, oldest first.
+ * @param copies What the nodes have.
+ * @throws {RucheError} `stack-conflict` if it is unclear which copy has the last data of a volume.
  */
 export function volumesRemovedLater(
   view: View,
@@ -122,12 +125,25 @@ export function volumesRemovedLater(
   const end = nextRemoval === undefined ? Number.POSITIVE_INFINITY : Date.parse(nextRemoval.removedAt);
   const records = [...trashedRecordsOf(removal), ...view.find('volumeRecord', 'stack', removal.name)];
   const recordedNames = new Set(records.map(({ Name }) => Name));
-  const removed = copies.filter(({ Stack, Volume = '', Local, Time }) => {
-    const isInPeriod = Date.parse(Time) >= start && Date.parse(Time) < end;
-    return Stack === removal.name && Local?.Reason === 'removed' && isInPeriod && !recordedNames.has(Volume);
+  const earlier = copies.filter(({ Time }) => Date.parse(Time) < end);
+  const removed = earlier.filter(({ Stack, Volume = '', Local, Time }) => {
+    const isSinceRemoval = Date.parse(Time) >= start;
+    return Stack === removal.name && Local?.Reason === 'removed' && isSinceRemoval && !recordedNames.has(Volume);
   });
-  // A volume may have been restored and removed again. The later entry wins.
-  return [...new Map(removed.map((copy) => [`${copy.NodeID} ${copy.Volume}`, copy])).values()];
+  return Array.from(
+    Map.groupBy(removed, ({ Volume }) => Volume),
+    ([name, entries]) => {
+      // A former primary that was down during the removal has an outdated volume, which a user may have removed last.
+      const recordIds = entries.flatMap(({ VolumeIDs = [] }) => VolumeIDs);
+      const candidates = earlier.filter(
+        (copy) => entries.includes(copy) || copy.VolumeIDs?.some((id) => recordIds.includes(id)),
+      );
+      const chosen = chooseFromTrash(candidates, []);
+      if (chosen !== undefined) return chosen;
+      const reason = `it is unclear which data of volume ${name} the stack needs; restore that first, and then run this command again:${listCandidates(candidates)}`;
+      throw controlError('stack-conflict', { reason });
+    },
+  );
 }
 
 /**

@@ -85,7 +85,7 @@ function recordRelocation(
   isPromotion: boolean,
   time: Timestamp,
 ): void {
-  const Generation = (record?.Generation ?? formerGeneration) + 1;
+  const Generation = Math.max(record?.Generation ?? 0, formerGeneration) + 1;
   const startsBranch = branch !== undefined && hasFeatureLevel(writes.view, LEVEL_0_6);
   const arrived = {
     ...placeOf(node),
