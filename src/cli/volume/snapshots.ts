@@ -1,7 +1,14 @@
 import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { type BackupSnapshot, isHostPath, isInHistory, isLocalSnapshotId } from '../../model/index.ts';
+import { describeSnapshot, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import {
+  type BackupSnapshot,
+  isHostPath,
+  isInHistory,
+  isLocalSnapshotId,
+  restoreCommand,
+  type Service,
+} from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
@@ -93,8 +100,47 @@ export async function chooseSnapshots(
     throw usageError(
       'there is no snapshot in the backup repository, or the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
     );
-  return ids.flatMap((id) =>
+  const chosen = ids.flatMap((id) =>
     selectSnapshots(isLocalSnapshotId(id) ? local : (saved?.matching ?? []), id, name, saved?.isReplicated),
+  );
+  if (name !== undefined && ids.includes('latest'))
+    rejectFormerVolumes(name, await ofFormerVolumes(daemon, name, chosen));
+  return chosen;
+}
+
+interface FormerBackups {
+  /** The backups of volumes that the service no longer mounts. Restoring those would not change what it runs with. */
+  readonly backups: readonly BackupSnapshot[];
+  /** The volumes that it mounts now. */
+  readonly volumes: readonly string[];
+}
+
+/** Finds none if no service has this name, as after a removal. */
+async function ofFormerVolumes(
+  daemon: DaemonAddress,
+  name: string,
+  backups: readonly BackupSnapshot[],
+): Promise<FormerBackups> {
+  const ofService = backups.filter(({ Volume = name }) => Volume !== name);
+  const services = ofService.length === 0 ? [] : await fetchApi<Service[]>(daemon, '/services');
+  const service = services.find(({ Spec }) => Spec.Name === name);
+  if (service === undefined) return { backups: [], volumes: [] };
+
+  const mounts = service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  const volumes = mounts.flatMap(({ Type, Source }) => (Type === 'volume' && Source) || []);
+  // A template such as "data-{{.Task.Slot}}" stands for several names.
+  const matches = (source: string, volume: string) =>
+    source.includes('{{') ? volume.startsWith(source.slice(0, source.indexOf('{{'))) : source === volume;
+  const isMounted = ({ Volume = '' }: BackupSnapshot) => mounts.some(({ Source = '' }) => matches(Source, Volume));
+  return { backups: ofService.filter((backup) => !isMounted(backup)), volumes };
+}
+
+function rejectFormerVolumes(service: string, { backups, volumes }: FormerBackups): void {
+  const newest = backups.at(-1);
+  if (newest === undefined) return;
+  const target = volumes.length === 1 ? volumes[0] : 'VOLUME';
+  throw usageError(
+    `${describeSnapshot(newest)} has the data of volume ${newest.Volume}, which ${service} no longer uses; to put it into a volume that ${service} uses now, run: ${restoreCommand([newest.ID])} --as ${target}`,
   );
 }
 
@@ -133,10 +179,13 @@ export async function chooseByTime(daemon: DaemonAddress, name: string, at: stri
   if (isCloseEnough(local, at)) return local;
 
   const saved = await trySavedSnapshotsOf(daemon, name);
-  const earlier = saved.matching.filter((snapshot) => isOfLiveData(snapshot) && isInHistory(snapshot, live, at));
+  const inHistory = saved.matching.filter((snapshot) => isOfLiveData(snapshot) && isInHistory(snapshot, live, at));
+  const former = await ofFormerVolumes(daemon, name, inHistory);
+  const earlier = inHistory.filter((snapshot) => !former.backups.includes(snapshot));
   if (earlier.some(({ Time }) => unchangedUntil === undefined || Time > unchangedUntil))
     return selectSnapshots(earlier, 'latest', name, saved.isReplicated);
   if (local.length > 0) return local;
+  rejectFormerVolumes(name, former);
   throw usageError(
     `there is no snapshot of the data that ${name} had at ${formatUtcTime(at)}; to list them, run: ${advice}`,
   );

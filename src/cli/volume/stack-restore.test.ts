@@ -3,6 +3,7 @@ import { serveJson } from '../../../test/support/json-server.ts';
 import type { VolumeRecordInfo } from '../../contract/index.ts';
 import { type BackupSnapshot, STACK_LABEL } from '../../model/index.ts';
 import { requireRecent } from './restore.ts';
+import { chooseSnapshots } from './snapshots.ts';
 import { chooseStackState, describeState, findGroupInstant, findStackData, mergeSteps } from './stack-restore.ts';
 
 const time = (clock: string) => `2030-01-31T${clock}:00.000Z`;
@@ -53,11 +54,28 @@ test('chooses the last complete backup of a group over a newer one that was inte
   const responses: Record<string, unknown> = {
     'local-snapshots': { Snapshots: [], Missing: [] },
     'volume-records': [files, rows],
+    services: [],
     snapshots: [...complete, backup('files', 'app', '10:30')],
   };
   const daemon = await serveJson(({ url = '' }) => responses[url.split('/').at(-1) ?? '']);
   const state = await chooseStackState(daemon, { stack: 'shop', records: [files, rows], shared: [] }, time('10:40'));
   expect(state).toEqual({ steps: [complete], warnings: [] });
+});
+
+test.each([
+  { at: time('10:40') },
+  { snapshot: ['latest'] },
+])('a service is not restored from a volume that it no longer mounts, with %j', async (choice) => {
+  const TaskTemplate = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'rows' }] } };
+  const responses: Record<string, unknown> = {
+    'local-snapshots': { Snapshots: [], Missing: [] },
+    'volume-records': [{ ...rows, CreatedAt: time('11:00') }],
+    snapshots: [backup('former', 'db', '10:00')],
+    services: [{ Spec: { Name: 'db', TaskTemplate } }],
+  };
+  const daemon = await serveJson(({ url = '' }) => responses[url.split('/').at(-1) ?? '']);
+  await expect(chooseSnapshots(daemon, 'db', choice)).rejects.toThrow(/which db no longer uses.* --as rows$/);
+  expect(idsOf(await chooseSnapshots(daemon, 'former', choice))).toEqual(['former@10:00']);
 });
 
 test('names the services that are left out', () => {
