@@ -290,7 +290,11 @@ const operationSchema = Type.Object(
     Stack: Type.Optional(Type.String()),
     Volumes: Type.Array(Type.String()),
     Phase: choice(OPERATION_PHASES, 'The tasks run during staging, and no data changes before swapping.'),
-    Message: Type.Optional(text('Why a task is not ready in the phase starting. Lists omit it.')),
+    Message: Type.Optional(
+      text(
+        'Why a task is not ready in the phase starting, or that the node of a complete restore is down. Lists omit it.',
+      ),
+    ),
     Error: Type.Optional(text('Why the operation has failed, or why its phase is being repeated.')),
     ProgressBytes: integer('What the phase has transferred. A move can exceed TotalBytes, because files change.'),
     TotalBytes: integer('It is 0 until it is known. A snapshot counts twice, because it is also verified.'),

@@ -38,7 +38,9 @@ export function operationHandlers({ swarm, random }: ApiPorts) {
   const read = async (exchange: Exchange) => {
     const view = await consistentView(swarm, exchange.signal);
     const operation = findVisible(view, exchange);
-    const Message = startObstacle(visibleView(view, exchange.identity?.permissions), operation);
+    const Message =
+      startObstacle(visibleView(view, exchange.identity?.permissions), operation) ??
+      describeLostTarget(view, operation);
     return json({ ...describeOperation(view, operation), ...(Message !== undefined && { Message }) });
   };
   return {
@@ -64,6 +66,13 @@ export function operationHandlers({ swarm, random }: ApiPorts) {
       return await read(exchange);
     },
   } satisfies Handlers;
+}
+
+/** A restore is complete even if its node dies while the tasks start, so its result must not promise that they run there. */
+function describeLostTarget(view: View, { Spec: { Source, Target }, Status }: VolumeOperation): string | undefined {
+  const isTargetReady = view.get('node', Target.NodeID)?.Status.State === 'ready';
+  if (Status.Phase !== 'complete' || changesNode(Source) || isTargetReady) return undefined;
+  return `${Target.Hostname} has gone down since, so an undo must wait until it is back; its services continue only if they fail over to a standby; see: ruche status`;
 }
 
 /** Viewers see only moves and failovers, because the error of a restore or an import can quote the data. */
