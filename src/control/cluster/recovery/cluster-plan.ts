@@ -66,11 +66,16 @@ export function planClusterRestore(
   request: Pick<ClusterRestore['Spec'], 'Location' | 'SavedAt' | 'IsRehearsal'>,
   snapshots: readonly BackupSnapshot[],
 ): ClusterRestorePlan {
-  const { recoveries, warnings: dataWarnings } = planRecoveries(
+  const { recoveries, warnings: ofRecoveries } = planRecoveries(
     view,
     [...view.list('volumeRecord')],
     snapshots,
     (record) => isOnlyGlobalCopy(view, record),
+  );
+  // The restore ends all deployments, so none of them writes to the data in the meantime.
+  const deploying = [...view.list('stack')].filter(isBeingDeployed).map(({ Spec }) => Spec.Name);
+  const dataWarnings = ofRecoveries.filter(
+    ({ code, subject }) => code !== 'job-not-repeated' || !deploying.includes(subject),
   );
   const current = currentImages(view);
   const archives = new Map(snapshots.map((snapshot) => [snapshot.Image, snapshot]));
