@@ -204,6 +204,8 @@ export interface ProbeResult {
   readonly status?: number;
   /** The ports that a probe for listeners has found. */
   readonly ports?: readonly number[];
+  /** The ports that have listeners, but none on a wildcard address. That includes those on the loopback address. */
+  readonly singleAddressPorts?: readonly number[];
 }
 
 /** Runs HTTP and TCP probes against the node's tasks. */

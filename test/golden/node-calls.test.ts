@@ -78,7 +78,7 @@ goldenMethod(
   },
   [
     {
-      tasks: [{ hasHealthCheck: false, isListening: true, openPorts: [80], responses: [200] }],
+      tasks: [{ hasHealthCheck: false, isListening: true, openPorts: [80], singleAddressPorts: [], responses: [200] }],
       traffic: [
         {
           serviceId: 'web',

@@ -53,10 +53,12 @@ export async function examineTask(
   const broken = [listener, ...responses].find(({ outcome }) => outcome === 'error');
   if (broken !== undefined) return broken.message.slice(0, MAX_PROBE_MESSAGE);
   const isOpen = (port: number) => listener.ports?.includes(port) === true;
+  const singleAddressPorts = publishedPorts.filter((port) => listener.singleAddressPorts?.includes(port));
   return {
     hasHealthCheck: container.health !== 'none',
     isListening: [...(container.exposedPorts ?? []), ...publishedPorts].some(isOpen),
-    openPorts: publishedPorts.filter(isOpen),
+    openPorts: publishedPorts.filter((port) => isOpen(port) && !singleAddressPorts.includes(port)),
+    singleAddressPorts,
     responses: responses.map(({ status, message }) => status ?? message.slice(0, MAX_PROBE_MESSAGE)),
   };
 }

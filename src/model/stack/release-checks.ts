@@ -82,8 +82,10 @@ export interface TaskExamination {
   readonly hasHealthCheck: boolean;
   /** Whether the task listens on a port that it exposes or publishes, other than on the loopback address. */
   readonly isListening: boolean;
-  /** The published ports of the query on which it listens. */
+  /** The published ports of the query on which it listens on all its addresses. */
   readonly openPorts: readonly number[];
+  /** Those on which it listens only on particular addresses, such as the loopback address or that of its hostname. */
+  readonly singleAddressPorts: readonly number[];
   /** One entry for each request of the query. */
   readonly responses: readonly SiteResponse[];
 }

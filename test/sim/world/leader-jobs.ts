@@ -76,6 +76,7 @@ export function simulatedExamination({ tasks }: NodeQuery, status = 200): NodeEx
     hasHealthCheck: false,
     isListening: true,
     openPorts: publishedPorts,
+    singleAddressPorts: [],
     responses: requests.map(() => status),
   });
   return { tasks: tasks.map(examine), traffic: [] };

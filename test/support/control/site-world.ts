@@ -33,6 +33,8 @@ export class SiteWorld extends OperationWorld {
   readonly requested = new Set<string>();
   /** Whether no node responds to the manager's queries. */
   areNodesSilent = false;
+  /** Whether all tasks listen only on the address of their hostname. */
+  listensOnHostname = false;
   readonly #histories = new RequestHistories();
   readonly #job = releaseVerdictJob(() => Promise.reject(new Error('the world responds in place of the nodes')));
 
@@ -95,10 +97,13 @@ export class SiteWorld extends OperationWorld {
       const task = this.view.get('task', taskId) as Task;
       for (const request of requests) this.requested.add(formatRouteRequest(request));
       const ports = [...this.agents.exposedPorts(task), ...publishedPorts];
+      const isOnHostname = this.listensOnHostname;
+      const listening = publishedPorts.filter((port) => this.agents.listensOn(task, port));
       return {
         hasHealthCheck: false,
         isListening: ports.some((port) => this.agents.listensOn(task, port)),
-        openPorts: publishedPorts.filter((port) => this.agents.listensOn(task, port)),
+        openPorts: isOnHostname ? [] : listening,
+        singleAddressPorts: isOnHostname ? listening : [],
         responses: requests.map(({ Path }) => this.agents.respond(task, Path)),
       };
     });

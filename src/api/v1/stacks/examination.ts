@@ -16,11 +16,13 @@ import type { ApiPorts } from '../../ports.ts';
 
 const reason = Type.String({ maxLength: MAX_PROBE_MESSAGE });
 const ages = Type.Array(Type.Integer({ minimum: 0 }), { maxItems: MAX_REMEMBERED_OUTCOMES });
+const ports = Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }), { maxItems: MAX_COMPARED_PORTS });
 
 const taskSchema = Type.Object({
   hasHealthCheck: Type.Boolean(),
   isListening: Type.Boolean(),
-  openPorts: Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }), { maxItems: MAX_COMPARED_PORTS }),
+  openPorts: ports,
+  singleAddressPorts: ports,
   responses: Type.Array(Type.Union([Type.Integer({ minimum: 100, maximum: 599 }), reason]), {
     maxItems: MAX_ROUTES_PER_SERVICE + MAX_COMPARED_PORTS,
   }),

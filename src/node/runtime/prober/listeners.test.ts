@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeListeners } from './listeners.ts';
+import { describeListeners, portsWithoutWildcard } from './listeners.ts';
 
 test.each([
   [['0B00007F:0035', 'junk'], 'no TCP port'],
@@ -13,4 +13,9 @@ test.each([
   [[`${'0'.repeat(24)}01000000:0BB8`], '[::1]:3000, but the proxy needs 0.0.0.0:3000'],
 ])('describes the listeners %j', (entries, text) => {
   expect(describeListeners(entries, 3000)).toBe(`the task listens on ${text}`);
+});
+
+test('finds the ports that have no listener on a wildcard address', () => {
+  const entries = ['0300000A:0050', '0100007F:0051', '0100007F:0052', '00000000:0052', `${'0'.repeat(32)}:0053`];
+  expect(portsWithoutWildcard(entries)).toEqual([80, 81]);
 });

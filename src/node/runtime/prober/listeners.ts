@@ -3,6 +3,7 @@ import { parseListener } from '../../../os/index.ts';
 
 /** The engine's DNS server listens inside the container, but it is no part of the application. */
 const EMBEDDED_DNS = '127.0.0.11';
+const WILDCARDS = ['0.0.0.0', '[::]', '[::ffff:0.0.0.0]'];
 
 /**
  * Explains why a task does not accept the proxy's connections on `port`.
@@ -22,4 +23,11 @@ export function describeListeners(entries: readonly string[], port: number): str
   const isLoopback = onPort.every(({ host }) => host.startsWith('127.') || host === '[::1]');
   const advice = isLoopback ? '' : '; for a server that listens on its hostname, such as Next.js, set HOSTNAME=0.0.0.0';
   return `${found}, but the proxy needs 0.0.0.0:${port}${advice}`;
+}
+
+/** Returns the ports on which a task listens only on particular addresses. */
+export function portsWithoutWildcard(entries: readonly string[]): number[] {
+  const listeners = entries.flatMap((entry) => parseListener(entry) ?? []).filter(({ host }) => host !== EMBEDDED_DNS);
+  const byPort = Map.groupBy(listeners, ({ port }) => port);
+  return [...byPort].filter(([, onPort]) => !onPort.some(({ host }) => WILDCARDS.includes(host))).map(([port]) => port);
 }

@@ -11,7 +11,7 @@ import {
   SystemCallError,
 } from '../../../os/index.ts';
 import { type Exchange, exchangeOf, type PortRequest, type Reply } from './exchange.ts';
-import { describeListeners } from './listeners.ts';
+import { describeListeners, portsWithoutWildcard } from './listeners.ts';
 import { type SendRequest, visitSite } from './redirects.ts';
 
 /**
@@ -85,9 +85,12 @@ function isNodeNetwork({ path }: Sandbox): boolean {
 async function findListeners(sandbox: Sandbox): Promise<ProbeResult> {
   try {
     if (isNodeNetwork(sandbox)) return error(USES_NODE_NETWORK);
-    const ports = reachablePorts(await readListeners(sandbox.path));
-    if (ports.length === 0) return failure('the task listens on no port that others can reach');
-    return { outcome: 'success', message: `the task listens on port ${ports[0]}`, ports };
+    const listeners = await readListeners(sandbox.path);
+    const ports = reachablePorts(listeners);
+    const singleAddressPorts = portsWithoutWildcard(listeners);
+    if (ports.length === 0)
+      return { ...failure('the task listens on no port that others can reach'), singleAddressPorts };
+    return { outcome: 'success', message: `the task listens on port ${ports[0]}`, ports, singleAddressPorts };
   } catch (cause) {
     return error(`cannot list the sockets in the task's network namespace: ${messageOf(cause)}`);
   }

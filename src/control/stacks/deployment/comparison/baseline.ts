@@ -83,7 +83,7 @@ export function observationsOf(running: Examinations): Observation[] {
 }
 
 /**
- * Returns what the entry points of a new service are compared with. A route is listed even if nothing worked there, so
+ * Returns what the entry points of a new service are compared with. Each is listed even if nothing worked there, so
  * that its errors cause a warning.
  *
  * @param releases The observations of earlier releases, newest first. An entry point must match the best of them.
@@ -104,7 +104,6 @@ export function entryPointBaselines(
     const [Status] = statuses.sort((a, b) => severityOf(a) - severityOf(b));
     const WasListening = earlier.some(({ results }) => results.WasListening);
     const keys = new Set(earlier.toReversed().flatMap(({ results }) => results.WorkingRequests ?? []));
-    if (route === undefined && !WasListening) return [];
     return {
       Name: name,
       ...(Status !== undefined && { Status }),

@@ -51,6 +51,8 @@ export interface EntryPointExamination {
   readonly response: SiteResponse | undefined;
   /** Whether the task listens on the target of a published port. It is absent for a route, and without a task. */
   readonly isListening: boolean | undefined;
+  /** Whether it listens there only on a single address, which the published port does not lead to. */
+  readonly isOnOneAddress: boolean;
   /** The visitors' requests for a route at all proxies. */
   readonly requests: readonly RequestHistory[];
 }
@@ -156,6 +158,7 @@ export function combineResponses(
         entryPoint,
         response: examined?.responses[requested.indexOf(entryPoint)],
         isListening: route === undefined ? examined?.openPorts.includes(port) : undefined,
+        isOnOneAddress: route === undefined && examined?.singleAddressPorts.includes(port) === true,
         requests: mergeHistories(ofRoute.flatMap(({ requests }) => requests)),
       };
     };

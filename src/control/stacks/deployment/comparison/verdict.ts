@@ -71,6 +71,8 @@ interface Problem {
   /** Whether the same thing worked before the release. Otherwise, the problem is only a warning. */
   readonly failsRelease: boolean;
   readonly mayBeStarting: boolean;
+  /** Set if there are too few requests yet to tell whether the release is broken. */
+  readonly isUndecided?: true;
 }
 
 /** Reports whether a deployment has entry points that must be compared before it can succeed. */
@@ -123,8 +125,13 @@ function subjectsOf(view: View, stack: StoredStack): ComparedService[] {
   return stack.Deployment.Services.flatMap(({ Name, Baseline: baseline }) => {
     const service = live.get(Name);
     if (service === undefined || baseline === undefined) return [];
-    const names = new Set(baseline.EntryPoints.map((each) => each.Name));
-    const entryPoints = entryPointsOf(service.Spec, neighbors).filter(({ name }) => names.has(name));
+    const entryPoints = entryPointsOf(service.Spec, neighbors).flatMap((entryPoint) => {
+      const before = baseline.EntryPoints.find((each) => each.Name === entryPoint.name);
+      if (before === undefined) return [];
+      // Nothing is known about a port that is new or was closed, so only its listeners are read.
+      const isUnknownPort = entryPoint.route === undefined && !before.WasListening;
+      return isUnknownPort ? { ...entryPoint, request: undefined } : entryPoint;
+    });
     return entryPoints.length === 0 ? [] : { service, entryPoints, baseline };
   });
 }
@@ -141,6 +148,7 @@ function nextVerdict(
   const regressions: Regression[] = [];
   const warnings: string[] = [];
   let retriesGaps = false;
+  let awaitsRequests = false;
   for (const subject of subjectsOf(view, stack)) {
     const name = nameOfSpec(subject.service.Spec);
     const examination = examinations.get(name);
@@ -154,12 +162,13 @@ function nextVerdict(
     }
     const [problem] = problems;
     if (problem !== undefined) warnings.push(`${name}: ${problem.message}`);
+    awaitsRequests ||= problems.some(({ isUndecided }) => isUndecided) && now < pending.StartedAt + ERROR_PERIOD_MS;
     const [gap] = examination.gaps;
     if (gap === undefined) continue;
     warnings.push(`${name} was not checked completely: ${gap}`);
     retriesGaps ||= subject.baseline.EntryPoints.some(hasWorked) && now < pending.StartedAt + GAP_RETRY_MS;
   }
-  if (regressions.length > 0 || retriesGaps) return { ...pending, Regressions: regressions };
+  if (regressions.length > 0 || retriesGaps || awaitsRequests) return { ...pending, Regressions: regressions };
   return { State: 'passed', Warnings: warnings };
 }
 
@@ -231,10 +240,15 @@ function deadlineOf(regression: Regression, { Spec }: Service, stack: StoredStac
 
 function portProblem(
   { WasListening }: EntryPointBaseline,
-  { entryPoint, isListening }: EntryPointExamination,
+  { entryPoint: { port }, isListening, isOnOneAddress }: EntryPointExamination,
 ): Problem | undefined {
+  if (isOnOneAddress) {
+    const advice = 'for a server that listens on its hostname, such as Next.js, set HOSTNAME=0.0.0.0';
+    const message = `the task listens on only one of its addresses, but its published port needs 0.0.0.0:${port}; ${advice}`;
+    return { message, failsRelease: WasListening === true, mayBeStarting: true };
+  }
   if (!WasListening || isListening !== false) return undefined;
-  return { message: describeClosedPort(entryPoint.port), failsRelease: true, mayBeStarting: true };
+  return { message: describeClosedPort(port), failsRelease: true, mayBeStarting: true };
 }
 
 /** Returns the problem with the response to the entry point's own request, if there is one. */
@@ -293,6 +307,13 @@ function visitorProblem(
       return { message: problem, failsRelease: false, mayBeStarting };
     const advice = `the service label ruche.update.deadline allows more time, and ${COMPARE_LABEL}=false turns this check off`;
     return { message: `${problem}, but worked in the previous release; ${advice}`, failsRelease: true, mayBeStarting };
+  }
+  // On a quiet site, the monitor period is too short for the errors that would fail the release.
+  const errors = countRecent(suspects.flatMap(({ errorAgesMs }) => errorAgesMs));
+  if (errors > 0 && WorkingRequests !== undefined && !isAccepted(500)) {
+    const share = `${errors} of the last ${errors + successes} requests for ${entryPoint.addresses[0]}`;
+    const message = `${share} have failed with a status of 5xx, although those pages worked in the previous release`;
+    return { message, failsRelease: false, mayBeStarting: false, isUndecided: true };
   }
   const worksInPart = successes > 0 || severityOf(response) === 0;
   if (WorkingRequests === undefined || worksInPart || !areMost(({ missAgesMs }) => missAgesMs)) return undefined;

@@ -210,6 +210,47 @@ test('a client that keeps breaking a page with its query cannot fail a release w
   expect(world.finish().State).toBe('succeeded');
 });
 
+describe('on a quiet site, a release that breaks its other pages', () => {
+  /** A visitor requests one page every `intervalSeconds`, before and during the release. */
+  function release(intervalSeconds: number) {
+    const world = running(web('web:1'));
+    world.agents.setBehavior('web:2', { respond: (path) => (path === '/' ? 200 : 500) });
+    world.visits = ['/issues'];
+    world.work(2);
+    world.start([web('web:2')]);
+    let second = 0;
+    return world.finish(() => {
+      world.visits = ++second % intervalSeconds === 0 ? ['/issues'] : [];
+    });
+  }
+
+  test('is watched until there are enough errors to fail it', () => {
+    expect(release(3).State).toBe('failed');
+  });
+
+  test('names the errors if they stay too few', () => {
+    const Notes = [expect.stringContaining('although those pages worked')];
+    const world = running(web('web:1'));
+    world.agents.setBehavior('web:2', { respond: (path) => (path === '/rare' ? 500 : 200) });
+    world.visits = ['/rare', '/a', '/b'];
+    world.work(2);
+    expect(world.deploy([web('web:2')])).toMatchObject({ State: 'succeeded', Notes });
+  });
+});
+
+test('a server that listens only on its hostname causes a warning, and fails a release if its port has worked', () => {
+  const stack = (version: number) => [service('web', `web:${version}`, publishing(8000, 80))];
+  const advice = expect.stringContaining('HOSTNAME=0.0.0.0');
+  const first = new SiteWorld();
+  first.listensOnHostname = true;
+  expect(first.deploy(stack(1))).toMatchObject({ State: 'succeeded', Notes: [advice] });
+
+  const later = running(...stack(1));
+  later.start(stack(2), { TimeoutSeconds: 60 });
+  later.listensOnHostname = true;
+  expect(later.finish()).toMatchObject({ State: 'failed', Failure: { Message: advice } });
+});
+
 describe('an unchanged site in front of a changed service', () => {
   /** The site responds with status 500 at `path` unless its application server has one of the images `db:1` and `db:2`. */
   function site(path: string): SiteWorld {
