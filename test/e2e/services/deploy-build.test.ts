@@ -210,7 +210,7 @@ RUN --mount=type=secret,id=file --mount=type=secret,id=variable,env=V echo $(ls 
     const result = await run(process.execPath, [resolve('dist/ruche.mjs'), ...deployment('wiki')], {
       env,
     });
-    expect(result, result.stderr).toMatchObject({ status: 0, stderr: expect.stringContaining('no docker CLI') });
+    expect(result, result.stderr).toMatchObject({ status: 0, stderr: expect.stringContaining('with the cluster') });
     expect(await served('wiki')).toContain('.dockerignore version 3 5\n');
   });
 });
