@@ -316,7 +316,9 @@ function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefine
       reason: hasDoneItsWork(machine, container) ? 'completed' : undefined,
       at,
     });
-  const healthReport = isStopped ? container.healthReport : undefined;
+  // The health check does not count until the hook has finished, so its result must not hide the hook's failure.
+  const isInHook = status.Reason === 'post-start-pending';
+  const healthReport = isStopped && !isInHook ? container.healthReport : undefined;
   return transition(machine, 'failed', {
     ...exitMessage(machine, healthReport),
     error: exitError(machine, container),
