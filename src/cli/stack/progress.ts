@@ -167,7 +167,7 @@ function canaryNotice(entries: readonly Entry[]): string[] {
   ]);
 }
 
-/** Visitors get these errors while the deployment waits, so the user learns at once how to end them. */
+/** Visitors get these errors while the deployment waits, so the user learns immediately how to end them. */
 function errorNotice(stack: string, { Services, Revision: { RollbackTo } }: DeploymentStatus): string[] {
   const failing = Services.find(({ HasErrors }) => HasErrors);
   if (failing === undefined) return [];

@@ -214,7 +214,7 @@ function protectionProblem(record: VolumeRecordInfo, scheduled: ReadonlySet<stri
   if (isHostPath(record.Name)) return 'host paths are not backed up; use a volume';
   if (users.length > 0 && !users.some((name) => scheduled.has(name)))
     return `${users[0]} has no label ruche.backup.schedule`;
-  // Only services have backups. An earlier one lacks the last writes before the stack was removed.
+  // Only services have backups. An earlier one is missing the last writes before the stack was removed.
   if (users.length === 0) return 'no service writes to it, so it gets no new backup; save it with: ruche volume export';
   return record.LastBackup === undefined ? 'run: ruche backup now' : undefined;
 }

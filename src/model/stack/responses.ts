@@ -5,7 +5,7 @@ import { formatRouteRequest, type RouteRequest } from '../ingress/route-request.
 export const REDIRECT_LOOP_STATUS = 508;
 
 /** With these, a working application asks for a login or for a pause. A broken one has no reason to send them. */
-const DELIBERATE_REFUSALS: readonly number[] = [401, 429];
+const ACCESS_CONTROL_STATUSES: readonly number[] = [401, 429];
 
 /** The final status of a request after its redirects, or what happened instead. */
 export type SiteResponse = number | string;
@@ -23,7 +23,7 @@ export function severityOf(response: SiteResponse | undefined): 0 | 1 | 2 {
  * @param accepted The status that the user has declared as intended.
  */
 export function isRegression(before: number | undefined, response: SiteResponse, accepted?: number): boolean {
-  const isIntended = response === accepted || DELIBERATE_REFUSALS.some((status) => status === response);
+  const isIntended = response === accepted || ACCESS_CONTROL_STATUSES.some((status) => status === response);
   return !isIntended && severityOf(response) > severityOf(before);
 }
 

@@ -42,7 +42,7 @@ export function writtenBefore(copy: BackupSnapshot, record: History | undefined)
 
 /**
  * Returns the volume in the trash that was removed or replaced last, or the first one after a time. It returns
- * `undefined` if the trash lacks that volume, or if several could be meant. Another copy is never a substitute.
+ * `undefined` if that volume is not in the trash, or if several could be meant. Another copy is never a substitute.
  *
  * @param copies What the trash of all nodes has under one volume name, including the snapshots.
  * @param records The volume records that exist.

@@ -88,7 +88,7 @@ function containerOf(view: View, { ServiceID, Internal }: Task) {
 }
 
 /**
- * Returns a task that has completed at once, although the task that it replaced had kept running. A broken start script does
+ * Returns a task that has completed immediately, although the task that it replaced had kept running. A broken start script does
  * that to a worker. Reads all tasks of the service.
  *
  * @param since The store time at which the service was updated.

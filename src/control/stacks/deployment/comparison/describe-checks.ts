@@ -1,4 +1,4 @@
-/** Words the line `Check` of a plan, which says how a service will be judged, and what nothing will check. */
+/** Formats the line `Check` of a plan: how a service will be verified, and which entry points will not be. */
 import { formatList } from '../../../../base/index.ts';
 import {
   type EntryPointBaseline,

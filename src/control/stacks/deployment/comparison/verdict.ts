@@ -71,7 +71,7 @@ interface Problem {
   /** Whether the same thing worked before the release. Otherwise, the problem is only a warning. */
   readonly failsRelease: boolean;
   readonly mayBeStarting: boolean;
-  /** Set if there are too few requests yet to tell whether the release is broken. */
+  /** Set if there are too few requests yet to decide whether the release is broken. */
   readonly isUndecided?: true;
 }
 

@@ -12,7 +12,7 @@ export function seededMounts(spec: ServiceSpec): Mount[] {
 }
 
 /**
- * Warns if a build has changed files that a volume hides. Ruche cannot tell whether they are code, which the release should
+ * Warns if a build has changed files that a volume hides. Ruche cannot determine whether they are code, which the release should
  * replace, or the initial state of data, which it must keep. Like Compose, it keeps them.
  */
 export function withHiddenFileWarnings(

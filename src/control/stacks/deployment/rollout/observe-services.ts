@@ -60,11 +60,11 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
   return { entry: { ...judged, ...(hasTouchedData && { HasTouchedData: true }) }, readiness };
 }
 
-/** Fails a service that was a server or a worker until this release, and now exits at once. */
+/** Fails a service that was a server or a worker until this release, and now exits immediately. */
 function withEarlyCompletion(view: View, live: Service, readiness: Readiness, since: Instant): Readiness {
   const task = findEarlyCompletion(view, live, since);
   if (task === undefined) return readiness;
-  const message = `it exited at once with code 0, but the previous version kept running; if that is intended, set the label ${COMPARE_LABEL}=false`;
+  const message = `it exited immediately with code 0, but the previous version kept running; if that is intended, set the label ${COMPARE_LABEL}=false`;
   return { ...readiness, state: 'failed', message, taskId: task.ID };
 }
 

@@ -417,7 +417,7 @@ describe.each([
   ['no restart policy', {}],
   ['restart: on-failure', { TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }],
   ['a stop-first update', STOP_FIRST],
-] as const)('a service with %s whose new version exits at once with code 0', (_, options) => {
+] as const)('a service with %s whose new version exits immediately with code 0', (_, options) => {
   const ONE_SHOT = { exitsAfterMs: 500, exitCode: 0, completes: true } as const;
 
   function release(world: SiteWorld, Labels = {}) {
@@ -429,7 +429,7 @@ describe.each([
   test('fails if the old one kept running, which then runs again', () => {
     const world = running(service('worker', 'worker:1', options));
     const { State, Failure } = release(world);
-    expect([State, Failure?.Message]).toEqual(['rolled-back', expect.stringContaining('exited at once')]);
+    expect([State, Failure?.Message]).toEqual(['rolled-back', expect.stringContaining('exited immediately')]);
     world.run(10);
     expect(world.assignedTask(world.named('worker').ID).Status.State).toBe('running');
   });
