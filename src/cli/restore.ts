@@ -19,6 +19,7 @@ interface RestoreFlags extends ConnectionOptions {
   readonly at?: string;
   readonly snapshot?: readonly string[];
   readonly fromTrash?: true;
+  readonly node?: string;
   readonly dryRun?: true;
   readonly yes?: true;
 }
@@ -41,6 +42,12 @@ export function registerRestore(program: Command): void {
         .conflicts(['at', 'fromTrash']),
     )
     .option('--from-trash', 'Restore what was removed or replaced last')
+    .addOption(
+      new Option(
+        '--node <node>',
+        'Node to restore to; the services follow their data (default: where the data is)',
+      ).conflicts('fromTrash'),
+    )
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Do not prompt before replacing data, or after a warning')
     // A service can have the name of its stack, so the argument is also needed as it was typed.

@@ -118,6 +118,8 @@ describe('a stack with x-ruche', requiresBtrfs, () => {
     const unconfirmed = await tryRuche(`-p shop restore --at ${at}`);
     expect(unconfirmed).toMatchObject({ status: 1, stdout: expect.stringContaining('This discards the writes since') });
     expect(await readNotes()).toEqual(['mistake', 'mistake']);
+    const other = unconfirmed.stdout.includes('on node1') ? 'node3' : 'node1';
+    expect(await ruche(`-p shop restore --at ${at} --node ${other} --dry-run`)).toContain(`on ${other}`);
 
     expect(await ruche(`-p shop restore --at ${at} --yes`)).toContain('Restored volumes shop_files, shop_rows');
     expect(await readNotes()).toEqual(['good', 'good']);
