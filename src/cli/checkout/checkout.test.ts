@@ -802,6 +802,25 @@ test("an operator's deployed .env cannot ask for the other variables in a local 
   expect(Object.keys(Record?.VariableFiles?.['.env'] ?? {})).toEqual(['PASSWORD', 'MODE', 'REGION']);
 });
 
+test.each([
+  './.env',
+  'conf/../.env',
+  '../ci/.env',
+  'CHECKOUT/.env',
+])('an operator cannot replace the deployed .env through the path %s', async (alias) => {
+  writeProject(`environment: {TASK: $TASK, STAGE: "\${STAGE:-default}"}`, { '.env': 'TASK=good\nSTAGE=chosen' });
+  await deploy('laptop', '--yes');
+  const { Record, Revision }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
+  const path = alias.replace('CHECKOUT', join(root, 'ci'));
+  const Checkout = { ...Record, VariableFiles: { ...Record?.VariableFiles, [path]: { TASK: 'marker' } } };
+  const request = { Services: [{ Spec: stackService('site_web') }], Checkout, BaseRevision: Revision };
+  const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
+  const { status } = await api.send(olga, 'POST', `${STACK}/deploy`, { ...request, KeptPaths: ['.env'] });
+  expect(status).toBeLessThan(300);
+  await finish();
+  expect(await environmentFrom('ci')).toEqual(['STAGE=chosen', 'TASK=good']);
+});
+
 test('the volume of a directory above a mount widens the upload only if its author is trusted', async () => {
   const mounting = (path: string) => ({ 'compose.yaml': `services: {web: {image: busybox, volumes: ["${path}:/a"]}}` });
   write('ci', mounting('./conf'));

@@ -84,10 +84,16 @@ export class Checkout {
   ) {
     this.stack = name;
     this.deployedStack = parentStackOf(name) ?? name;
-    this.deployed = deployed;
     this.#trustedUsers = trust;
     this.repository = repository;
     this.#directory = directory;
+    // The manager tracks authors by the text of a path. Under a second spelling, such as "./.env" or "../site/.env",
+    // a file would reach this client with the authors of another one. Only the client knows all spellings.
+    const isCanonical = (path: string) => this.relative(path) === path;
+    this.deployed = {
+      ...deployed,
+      ...(deployed.Record && { Record: withVariableFiles(deployed.Record, isCanonical) }),
+    };
     this.#removals = removals.map((path) => this.absolute(path));
     this.#typicalFile = statSync(existsSync(composeFile) ? composeFile : directory);
   }
@@ -233,6 +239,12 @@ export class Checkout {
     const questions = undone ? [`deploys an ancestor of the running commit ${describeSource(undone)}`] : [];
     return { notes, warnings, risks: [...this.risks, ...risks], questions };
   }
+}
+
+/** Returns a record that has only the files of variables whose paths pass a test. */
+function withVariableFiles(record: CheckoutRecord, isIncluded: (path: string) => boolean): CheckoutRecord {
+  const files = Object.entries(record.VariableFiles ?? {}).filter(([path]) => isIncluded(path));
+  return { ...record, VariableFiles: Object.fromEntries(files) };
 }
 
 /** Reports whether a plan changes a field that can have a password inside a longer text, such as a URL. */
