@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors, formatBytes, formatList, formatMs } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, formatList, formatMs, formatShellArgument } from '../base/index.ts';
 
 /** Errors of the HTTP API. Messages that Docker also has keep its wording, because clients match on them. */
 export const apiError = defineErrors({
@@ -203,7 +203,7 @@ export const apiError = defineErrors({
   'volume-required': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
-      `remove ${name}: volume is in use - the cluster keeps its data for a service; to delete it, run: ruche volume rm ${name}`,
+      `remove ${name}: volume is in use - the cluster keeps its data for a service; to delete it, run: ruche volume rm ${formatShellArgument(name)}`,
   },
   'invalid-filter': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
   'invalid-filter-value': {

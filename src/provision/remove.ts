@@ -1,4 +1,4 @@
-import { formatList, messageOf } from '../base/index.ts';
+import { formatList, formatShellArgument, messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.ts';
 import { isTerminal, type Node, ZONE_WITHDRAWAL_MS } from '../model/index.ts';
@@ -190,7 +190,7 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
       name,
       [
         'it has the data of services; add --move-to NODE to move all of it, use --force to leave it behind, or first run:',
-        ...replicas.map(({ Name }) => `  ruche volume move ${Name} NODE`),
+        ...replicas.map(({ Name }) => `  ruche volume move ${formatShellArgument(Name)} NODE`),
       ].join('\n'),
     );
   // Global services need no copy.

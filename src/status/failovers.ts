@@ -1,5 +1,5 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
-import { formatList, formatMs, type Instant } from '../base/index.ts';
+import { formatList, formatMs, formatShellArgument, type Instant } from '../base/index.ts';
 import type { Problem } from '../contract/index.ts';
 import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import {
@@ -78,7 +78,7 @@ export function pastFailovers(view: View): Array<ClusterProblem & { readonly At:
     const [kept] = OldCopies;
     const advice =
       kept &&
-      `; when ${kept.Hostname} is back, it keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${kept.Name}`;
+      `; when ${kept.Hostname} is back, it keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${formatShellArgument(kept.Name)}`;
     const Message = summary + (advice ?? '');
     return { Key: `failover/${operation.ID}`, Message, ...(Stack && { Stack }), At: timeOfDay(view, PromotedAt) };
   });

@@ -1,4 +1,4 @@
-import { formatList } from '../base/index.ts';
+import { formatList, formatShellArgument } from '../base/index.ts';
 import type { ClusterStatus } from '../contract/index.ts';
 import { hostnameOfData, stackOf, visibleView } from '../control/index.ts';
 import {
@@ -45,6 +45,6 @@ function describeCopies(view: View, service: Service, name: string): Warnings {
     ({ Released, IsRequired, Stack }) => IsRequired && Released?.Reason === 'surplus' && Stack === current?.Stack,
   );
   if (current === undefined || unused.length === 0) return [];
-  const Message = `${serviceName} does not see what its former replicas wrote to ${volume} on ${hostsOf(unused)}; save what you need, and then run: ruche volume rm ${name} --node NODE`;
+  const Message = `${serviceName} does not see what its former replicas wrote to ${volume} on ${hostsOf(unused)}; save what you need, and then run: ruche volume rm ${formatShellArgument(name)} --node NODE`;
   return [{ Message }];
 }

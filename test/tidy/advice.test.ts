@@ -1,8 +1,10 @@
-// Checks that messages name a `ruche` command where one does the job, because users may not have the docker CLI.
+// Checks the commands that messages suggest. Users may not have the docker CLI, and they paste what they read.
 import { globSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { apiError } from '../../src/api/errors.ts';
 import { responseError } from '../../src/client/index.ts';
+
+const SOURCES = globSync('src/**/*.ts').filter((file) => !file.endsWith('.test.ts'));
 
 const REPLACED_COMMANDS =
   /docker (swarm (init|join|leave)|node (ls|update|promote|demote)|service (logs|ls|ps|scale)|stack (ls|ps|rm)|network (ls|rm)|(secret|config) (create|ls|rm))\b/;
@@ -27,8 +29,21 @@ function namesReplacedCommand(file: string): boolean {
 }
 
 test('messages do not name a docker command that a ruche command replaces', () => {
-  const files = globSync('src/**/*.ts').filter((file) => !file.endsWith('.test.ts'));
-  expect(files.filter(namesReplacedCommand).sort()).toEqual(EXCEPTIONS);
+  expect(SOURCES.filter(namesReplacedCommand).sort()).toEqual(EXCEPTIONS);
+});
+
+/** Matches a suggested command whose first argument is the name of a volume, and captures the expression for it. */
+const VOLUME_ARGUMENT = /(?:ruche|docker) volume (?:[a-z]+ )+(?:--purge )?\$\{([^}]+)\}/g;
+/** Quoted names, and expressions that are not names of volumes. */
+const SAFE_ARGUMENT = /formatShellArgument|^quote\(|^argument$|^kind$|^ids\.|^IsTrashed |^owner\?\.Spec\.Name /;
+
+// The name of a volume record can be a host path, which an operator chooses and an administrator may paste.
+test('suggested commands quote the names of volumes', () => {
+  const unquoted = SOURCES.flatMap((file) => {
+    const expressions = Array.from(readFileSync(file, 'utf8').matchAll(VOLUME_ARGUMENT), (match) => match[1] ?? '');
+    return expressions.filter((expression) => !SAFE_ARGUMENT.test(expression)).map((each) => `${file}: ${each}`);
+  });
+  expect(unquoted).toEqual([]);
 });
 
 test.each([

@@ -1,7 +1,7 @@
 /** Sends the project's directories to the cluster: their files as images, and their local data directly into volumes. */
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
-import { formatBytes } from '../../base/index.ts';
+import { formatBytes, formatShellArgument } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type Plan, v1 } from '../../contract/index.ts';
 import { projectImageName } from '../../model/index.ts';
@@ -91,7 +91,7 @@ export async function chooseLocalData(
 
 function adviceForExistingVolume({ path, volume }: PackedDirectory, wantsCopy: boolean): string {
   return wantsCopy
-    ? `To replace its data, run "ruche volume import ${volume} ${printable(path)}".`
+    ? `To replace its data, run "ruche volume import ${formatShellArgument(volume)} ${printable(formatShellArgument(path))}".`
     : 'To send a file of settings, give it a mount of its own.';
 }
 

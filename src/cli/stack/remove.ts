@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { formatShellArgument } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import { isHostPath, type Node, nameOf, parentStackOf, STACK_LABEL } from '../../model/index.ts';
@@ -62,7 +63,9 @@ async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<v
   else if (names.length > 0)
     writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
   if (names.length === 0) return;
-  writeOutput(`${printable(`To free the space now, run: ruche volume rm --purge ${names.join(' ')}`)}\n`);
+  writeOutput(
+    `${printable(`To free the space now, run: ruche volume rm --purge ${names.map(formatShellArgument).join(' ')}`)}\n`,
+  );
 }
 
 /** Names the volumes that a stack has used without owning them. The removal does not move those to the trash. */

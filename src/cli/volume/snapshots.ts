@@ -1,4 +1,4 @@
-import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
+import { compareText, formatBytes, formatShellArgument, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeSnapshot, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import {
@@ -170,7 +170,7 @@ function isCloseEnough([first]: readonly BackupSnapshot[], at: string): boolean 
 /** Returns the best snapshots or backups of a volume or a service for a time. Throws `volume-usage` if there are none. */
 export async function chooseByTime(daemon: DaemonAddress, name: string, at: string): Promise<BackupSnapshot[]> {
   const { matching, records, Missing } = await localSnapshotsOf(daemon, name);
-  const advice = `ruche volume snapshot ls ${name}`;
+  const advice = `ruche volume snapshot ls ${formatShellArgument(name)}`;
   requireAllNodes(records, Missing, advice);
   const live = recordsLiveAt(records, at);
   const isOfLiveData = (snapshot: BackupSnapshot) => !hasOtherData(snapshot, live);
@@ -211,10 +211,10 @@ export function selectLocalAt(
   const [newer, older] = [volumes.find((volume) => !hasHistory(volume)), volumes.find(hasHistory)];
   if (newer !== undefined && older !== undefined && newer.Name !== older.Name)
     throw usageError(
-      `volume ${newer.Name} has no local snapshot from that time, so name one volume, such as ${older.Name}, or choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+      `volume ${newer.Name} has no local snapshot from that time, so name one volume, such as ${older.Name}, or choose the snapshots by their IDs: ruche volume snapshot ls ${formatShellArgument(name)}`,
     );
   throw usageError(
-    `${name} has several replicas, or volumes without a common snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+    `${name} has several replicas, or volumes without a common snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${formatShellArgument(name)}`,
   );
 }
 
@@ -287,7 +287,7 @@ export function selectSnapshots(
   if (isReplicated && newest.Kind === 'dump' && isOfSameService && newest.SizeBytes >= formerBytes / 2) return [newest];
   if (others.length > 0)
     throw usageError(
-      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume snapshot ls ${name}`,
+      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume snapshot ls ${formatShellArgument(name)}`,
     );
   // A backup that has failed, or is still running, may have saved only some of the volumes.
   const missing = snapshots.find(
@@ -295,7 +295,7 @@ export function selectSnapshots(
   );
   if (missing?.Volume !== undefined)
     throw usageError(
-      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume snapshot ls ${name}`,
+      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume snapshot ls ${formatShellArgument(name)}`,
     );
   return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
 }

@@ -1,4 +1,5 @@
 /** Implements `ruche volume import` and `ruche volume export`. */
+import { formatShellArgument } from '../../base/index.ts';
 import { clientError, type DaemonAddress, fetchApi, openDownload, putBytes } from '../../client/index.ts';
 import {
   describeSnapshot,
@@ -120,7 +121,7 @@ async function planSnapshotExport(daemon: DaemonAddress, name: string, choice: S
   const [snapshot, other] = (await chooseSnapshots(daemon, name, choice)).filter(({ Volume }) => Volume === name);
   if (snapshot === undefined || other !== undefined)
     throw usageError(
-      `an export needs one snapshot of the files of a volume; to list them, run: ruche volume snapshot ls ${name}`,
+      `an export needs one snapshot of the files of a volume; to list them, run: ruche volume snapshot ls ${formatShellArgument(name)}`,
     );
   const { ID, NodeID, Hostname } = snapshot;
   const plan: TransferPlan = {

@@ -47,6 +47,7 @@ test.each<[string, TaskSpec]>([
   ['relative path inside the volume', mount({ VolumeOptions: { Subpath: 'a/../..' } })],
   ['"v" is not a valid name', mount({ Source: 'v' })],
   ['"./data" is not a valid name', mount({ Source: './data' })],
+  ['"web $(id)" is not a valid name', mount({ Source: '{{.Service.Name}} $(id)' })],
   ['require ReadOnly', bind({ BindOptions: { ReadOnlyForceRecursive: true } })],
 ])('rejects a task template that no node could run: %s', (message, task) => {
   expect(() => accept(task)).toThrow(message);
@@ -89,4 +90,12 @@ test('rejects a service label that is set only on the container, where it would 
 test('only distinct writable volumes count as data', () => {
   for (const task of [volumes(64), volumes(100, { ReadOnly: true }), volumes(100, { Source: 'shared' })])
     expect(() => accept(task)).not.toThrow();
+});
+
+test('checks the name of a volume with the labels that its template reads', () => {
+  const Source = 'data-{{index .Service.Labels "x"}}';
+  const TaskTemplate = { ContainerSpec: { Image: 'a', Mounts: [{ Type: 'volume', Source, Target: '/t' } as const] } };
+  const withLabel = (x: string) => acceptServiceSpec({ Name: 'web', Labels: { x }, TaskTemplate }, 51);
+  expect(withLabel('eu').Labels).toEqual({ x: 'eu' });
+  expect(() => withLabel('/../a')).toThrow('"data-/../a" is not a valid name');
 });

@@ -7,6 +7,7 @@ import { logOptionsProblem } from './log-options.ts';
 import { mountsProblem } from './mount-checks.ts';
 import { taskNetworks } from './policies.ts';
 import type { ServiceSpec, TaskSpec } from './service-spec.ts';
+import { sampleMounts } from './template-check.ts';
 
 const MAX_PORT = 65_535;
 /**
@@ -51,6 +52,13 @@ export function checkFeasible(spec: ServiceSpec): void {
   checkLogDriver(task.LogDriver ?? {});
   if (task.NetworkAttachmentSpec !== undefined) rejectSpec('TaskSpec: a service cannot have a NetworkAttachmentSpec');
   if (task.ContainerSpec !== undefined) checkContainer(task.ContainerSpec);
+  checkVolumeTemplates(spec);
+}
+
+/** Applies the rules for volumes to the names that their templates yield, as far as those are known without a node. */
+function checkVolumeTemplates(spec: ServiceSpec): void {
+  const problem = mountsProblem(sampleMounts(spec).filter(({ Type }) => Type === 'volume'));
+  if (problem !== undefined) rejectSpec(`ContainerSpec: ${problem}`);
 }
 
 /** The options of other drivers, and of the node's default driver, are left for the node to check. */

@@ -3,6 +3,7 @@ import { modelError } from '../errors.ts';
 import { TemplateBudget } from '../go-template/budget.ts';
 import { expandTemplate, type TemplateContext } from '../go-template/expand.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
+import type { ServiceSpec } from './service-spec.ts';
 
 /**
  * The work that the templates of one task may take, in the characters of a `TemplateBudget`. Every manager expands the hostname
@@ -18,6 +19,13 @@ const placeholderContext: TemplateContext = {
   Node: { ID: 'nodeid', Hostname: 'node-hostname', Platform: { Architecture: 'x86_64', OS: 'linux' } },
   Task: { ID: 'taskid', Name: 'taskname', Slot: '1' },
 };
+
+/** Returns the mounts of a service's first task on an arbitrary node. Throws if a template cannot be expanded. */
+export function sampleMounts({ Name = 'servicename', Labels = {}, TaskTemplate }: ServiceSpec): readonly Mount[] {
+  const { Mounts = [] } = TaskTemplate?.ContainerSpec ?? {};
+  const context = { ...placeholderContext, Service: { ID: 'serviceid', Name, Labels } };
+  return expandContainer({ Mounts }, context).Mounts ?? [];
+}
 
 /** Throws if a template cannot be expanded, like Swarm's best-effort check at service creation. */
 export function checkTemplates(container: ContainerSpec): void {

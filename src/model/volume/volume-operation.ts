@@ -1,6 +1,6 @@
 /** Moves, failovers, restores and imports. All times are store times. See docs/design/volume-operations.md. */
 import * as Type from 'typebox';
-import { assert, fnv1a64, type Instant } from '../../base/index.ts';
+import { assert, fnv1a64, formatShellArgument, type Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
 import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
@@ -251,7 +251,7 @@ export function removalsOf(copies: ReadonlyArray<Omit<OldCopy, 'IsTrashed'> & { 
   const groups = Map.groupBy(copies, ({ Hostname, IsTrashed = false }) => `${Hostname} ${IsTrashed}`);
   return Array.from(groups.values(), (group) => {
     const { Hostname = '', IsTrashed = false } = group[0] ?? {};
-    const names = group.map(({ Name }) => Name).join(' ');
+    const names = group.map(({ Name }) => formatShellArgument(Name)).join(' ');
     const command = `ruche volume rm ${IsTrashed ? '--purge ' : ''}${names} --node ${Hostname}`;
     return { hostname: Hostname, isTrashed: IsTrashed, command };
   });
@@ -261,7 +261,7 @@ export function removalsOf(copies: ReadonlyArray<Omit<OldCopy, 'IsTrashed'> & { 
 export function undoCommandOf(operation: VolumeOperation): string | undefined {
   const { Source } = operation.Spec;
   const { UndoSnapshots, OldCopies = [] } = operation.Status;
-  if (Source.Kind === 'node') return `ruche volume move ${Source.Replica} ${Source.Hostname}`;
+  if (Source.Kind === 'node') return `ruche volume move ${formatShellArgument(Source.Replica)} ${Source.Hostname}`;
   // If the data in use was on another node, the target has kept something else.
   if (changesNode(Source) || Source.Kind === 'conversion' || OldCopies.length > 0) return undefined;
   const ids = UndoSnapshots ?? trashedVolumesOf(operation).map((name) => keptCopyId(name, operation.ID));

@@ -8,7 +8,9 @@
  * A mark is a small file in which a node notes the record and the generation of one of its volumes. Store time is the
  * clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
+
 import type { Log } from '../../base/index.ts';
+import { formatShellArgument } from '../../base/index.ts';
 import { type CopyReview, isStandbyHolder, keptCopyId, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
 import { refused } from '../errors.ts';
 import {
@@ -147,7 +149,7 @@ export class NodeCopies {
     const mark = await marks.markOf(name, signal);
     if (mark?.Trash !== undefined)
       throw refused(
-        `volume ${name} is in the trash; to delete it now, run: ruche volume rm --purge ${mark.Trash.Volume}`,
+        `volume ${name} is in the trash; to delete it now, run: ruche volume rm --purge ${formatShellArgument(mark.Trash.Volume)}`,
       );
     if (decideDeletion({ cause: 'removal', hasRecord: isKnown || mark !== undefined }) !== 'trash') return false;
 

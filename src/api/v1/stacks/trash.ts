@@ -1,5 +1,5 @@
 /** Lists and restores removed stacks. See docs/design/copies.md. */
-import { compareText, formatTimestamp } from '../../../base/index.ts';
+import { compareText, formatShellArgument, formatTimestamp } from '../../../base/index.ts';
 import type { RequestOf, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
 import {
   allOf,
@@ -140,6 +140,6 @@ function describeLoss(view: View, record: VolumeRecord, copy: BackupSnapshot | u
   else if (isSetAside(copy)) parts.push(`it gets ${describeCopyOrigin(copy)} on ${copy.Hostname}`);
   else parts.push(`it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`);
   if (copy === undefined && LastBackup !== undefined)
-    parts.push(`to find its backups, run "ruche volume snapshot ls ${Name}"`);
+    parts.push(`to find its backups, run "ruche volume snapshot ls ${formatShellArgument(Name)}"`);
   return warning('data-not-restored', Name, parts.join('; '));
 }

@@ -1,5 +1,5 @@
 /** Warns before older data replaces the newest copy that is left of a volume. See docs/design/copies.md. */
-import { formatTimestamp } from '../../../base/index.ts';
+import { formatShellArgument, formatTimestamp } from '../../../base/index.ts';
 import { findOriginal, isDataUnreachable, isLeftBehind, type Warning, warning } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
@@ -77,7 +77,7 @@ function describeCopy(snapshot: BackupSnapshot, promotable: VolumeRecord | undef
     : `a newer copy of volume ${Volume}, from ${formatTimestamp(Time)}`;
   if (promotable === undefined)
     return `${Hostname} has ${copy}; to use it instead, run: ${restoreCommand([ID])} --node ${Hostname}`;
-  return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ruche volume move ${Volume} ${Hostname} --accept-data-loss`;
+  return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ruche volume move ${formatShellArgument(Volume ?? '')} ${Hostname} --accept-data-loss`;
 }
 
 /** Returns the records that a restore or an import gives up. A snapshot can be of an earlier record than the current one. */

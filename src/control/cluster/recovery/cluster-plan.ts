@@ -1,4 +1,4 @@
-import { formatTimestamp } from '../../../base/index.ts';
+import { formatShellArgument, formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   type ClusterRestore,
@@ -132,7 +132,7 @@ function unusedSnapshotWarnings(
       warning(
         'data-not-restored',
         name,
-        `the backups of ${name} are not restored automatically; see: ruche volume snapshot ls ${name}`,
+        `the backups of ${name} are not restored automatically; see: ruche volume snapshot ls ${formatShellArgument(name)}`,
       ),
     );
 }

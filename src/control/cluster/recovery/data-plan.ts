@@ -1,4 +1,4 @@
-import { formatBytes, formatTimestamp } from '../../../base/index.ts';
+import { formatBytes, formatShellArgument, formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   describeSpread,
@@ -171,7 +171,7 @@ function branchWarnings(record: VolumeRecord, backup: BackupSnapshot | undefined
   if (backup === undefined || replacedAt === undefined || Date.parse(backup.Time) >= Date.parse(replacedAt)) return [];
   if (isInHistory(backup, [record], replacedAt)) return [];
   return [
-    `the backup of ${record.Name} has data that a restore, an import or a failover replaced at ${formatTimestamp(replacedAt)}; for earlier backups, see: ruche volume snapshot ls ${record.Name}`,
+    `the backup of ${record.Name} has data that a restore, an import or a failover replaced at ${formatTimestamp(replacedAt)}; for earlier backups, see: ruche volume snapshot ls ${formatShellArgument(record.Name)}`,
   ];
 }
 

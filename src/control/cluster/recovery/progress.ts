@@ -1,6 +1,6 @@
 /** What a recovery does next for each volume. The loop acts on it, and the status shows it, so it is not stored. */
 
-import { formatList, type Instant, RucheError } from '../../../base/index.ts';
+import { formatList, formatShellArgument, type Instant, RucheError } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   errorReasonOf,
@@ -79,16 +79,16 @@ function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeOperation, record: 
 function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record: VolumeRecord): VolumeProgress {
   const { Name, Snapshot, Attempt } = volume;
   if (Snapshot === undefined)
-    return blocked(`it has no backup; to start without its data, run: ruche volume reset ${Name}`);
+    return blocked(`it has no backup; to start without its data, run: ruche volume reset ${formatShellArgument(Name)}`);
   const failed = Attempt && findOperation(view, Attempt.RestoreID);
   if ((Attempt?.Count ?? 0) >= MAX_ATTEMPTS)
     return blocked(
-      `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "ruche volume snapshot ls ${Name}", and run: ruche volume restore ${Name} --snapshot ID --node NODE`,
+      `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "ruche volume snapshot ls ${formatShellArgument(Name)}", and run: ruche volume restore ${formatShellArgument(Name)} --snapshot ID --node NODE`,
     );
 
   if (Snapshot.Kind === 'dump' && (isOfGlobalService(record) || isHostPath(Name)))
     return blocked(
-      `Ruche loads a dump only into a volume of a replicated service; save it with "ruche volume restore ${Snapshot.Service} --snapshot ${Snapshot.ID.slice(0, 8)} --output FILE", and load it yourself after: ruche volume reset ${Name}`,
+      `Ruche loads a dump only into a volume of a replicated service; save it with "ruche volume restore ${formatShellArgument(Snapshot.Service ?? '')} --snapshot ${Snapshot.ID.slice(0, 8)} --output FILE", and load it yourself after: ruche volume reset ${formatShellArgument(Name)}`,
     );
   const obstacle = Snapshot.Kind === 'dump' ? obstacleToDump(view, recovery, record, Snapshot) : undefined;
   if (obstacle !== undefined) return blocked(obstacle);

@@ -8,7 +8,7 @@
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 
-import { assert, type Instant } from '../../../base/index.ts';
+import { assert, formatShellArgument, type Instant } from '../../../base/index.ts';
 import {
   copyHolderOf,
   isJob,
@@ -49,7 +49,9 @@ export function describeReturn(
   const former = view.get('node', nodeId);
   if (hasCopy || former === undefined || others.length > 0) return undefined;
   const host = nameOf('node', former);
-  const command = records.map(({ Name }) => `ruche volume reset ${Name} --to ${host}`).join(' && ');
+  const command = records
+    .map(({ Name }) => `ruche volume reset ${formatShellArgument(Name)} --to ${host}`)
+    .join(' && ');
   return { advice: `go back to the older data on ${host}: ${command}`, command };
 }
 

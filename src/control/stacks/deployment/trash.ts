@@ -3,7 +3,7 @@
  *
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
-import { formatList } from '../../../base/index.ts';
+import { formatList, formatShellArgument } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   chooseFromTrash,
@@ -168,7 +168,7 @@ function nextRecordWrite(view: View, records: readonly VolumeRecord[], context: 
   if (record === undefined) return undefined;
   const occupant = findVolumeRecord(view, record.NodeID, record.Name);
   if (occupant !== undefined) {
-    const reason = `${describeVolumeRecord(view, occupant)} has other data now; remove it first: ruche volume rm ${record.Name}`;
+    const reason = `${describeVolumeRecord(view, occupant)} has other data now; remove it first: ruche volume rm ${formatShellArgument(record.Name)}`;
     throw controlError('stack-conflict', { reason });
   }
   const { Internal: _internal, Version: _version, Standby: _standby, ...fields } = record;

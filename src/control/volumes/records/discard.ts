@@ -1,6 +1,6 @@
 /** The two commands by which a user gives up data: `ruche volume rm` and `ruche volume reset`. */
 
-import { formatList } from '../../../base/index.ts';
+import { formatList, formatShellArgument } from '../../../base/index.ts';
 import {
   type Node,
   type NodeId,
@@ -55,7 +55,7 @@ export function recordRemoval(view: View, record: VolumeRecord): Transaction {
   const users = servicesOfRecord(view, record).map((service) => nameOf('service', service));
   if (users.length > 0)
     throw refused(
-      `${what} is used by ${formatList(users)}; remove the service or its mount first, or, if the data is lost, run: ruche volume reset ${record.Name}`,
+      `${what} is used by ${formatList(users)}; remove the service or its mount first, or, if the data is lost, run: ruche volume reset ${formatShellArgument(record.Name)}`,
     );
   if (view.get('stack', stackId(record.Stack ?? ''))?.Deployment.Phase === 'rollout')
     throw refused(`${what} belongs to the stack ${record.Stack}, which is being deployed; try again afterward`);

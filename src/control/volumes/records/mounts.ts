@@ -17,6 +17,7 @@ import {
   type Task,
   type TemplateContext,
   taskTemplateContext,
+  VOLUME_NAME,
   type VolumeOrigin,
   type VolumeRecord,
 } from '../../../model/index.ts';
@@ -47,7 +48,11 @@ export function mountsOfTask(view: View, task: Task, node: Node | undefined): Ex
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   if (template === undefined) return [];
   const placed = { ...task, NodeID: node?.ID ?? task.NodeID ?? ('' as NodeId), HasSlot: task.Internal.HasSlot };
-  return mountsOfSpec(effectiveSpec(view, task), taskTemplateContext(placed, template, node?.Description ?? {}));
+  const context = taskTemplateContext(placed, template, node?.Description ?? {});
+  // A template can yield any text. The node rejects a task with an invalid volume name, which must not get a record.
+  return mountsOfSpec(effectiveSpec(view, task), context).filter(
+    ({ name }) => isHostPath(name) || VOLUME_NAME.test(name),
+  );
 }
 
 /**

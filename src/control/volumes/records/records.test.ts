@@ -237,6 +237,13 @@ describe('replicas', () => {
     expect(world.hostsOf('db')).toEqual([home]);
   });
 
+  test('are not created for an invalid name that a template yields', () => {
+    const world = new DataWorld();
+    const Mounts = [volume('data{{if eq .Task.Slot "2"}}$(id){{end}}')];
+    world.deploy([stateful('db', { Replicas: 2, Mounts })]);
+    expect(world.records.map(({ Name }) => Name)).toEqual(['shop_data']);
+  });
+
   test.each([
     'data',
     'data{{.Task.Slot}}',

@@ -185,8 +185,8 @@ function copyCommands(
   const owner = isNew && successor.VolumeOptions?.Labels?.[STACK_LABEL] === stack ? ` --stack ${stack}` : '';
   return [
     ...(writers.length > 0 ? [`ruche scale ${writers.sort().join(' ')}`] : []),
-    `ruche volume export ${old.Source} ${archive}`,
-    `ruche volume import ${successor.Source} ${archive}${owner} --node ${formatShellArgument(copy.Hostname)}`,
+    `ruche volume export ${formatShellArgument(old.Source ?? '')} ${archive}`,
+    `ruche volume import ${formatShellArgument(successor.Source ?? '')} ${archive}${owner} --node ${formatShellArgument(copy.Hostname)}`,
   ].join(' && ');
 }
 

@@ -4,7 +4,7 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 
-import { formatList } from '../../../../base/index.ts';
+import { formatList, formatShellArgument } from '../../../../base/index.ts';
 import {
   COMPOSE_HOSTNAME_ADVICE,
   changesNode,
@@ -251,7 +251,7 @@ function describeAmbiguity(
   if (copies.length > 0 || mount.stack !== undefined) return undefined;
   const exception =
     unreachable.length === 0 ? '' : `, unless it is on ${formatList(unreachable)}, which did not respond`;
-  return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${mount.name}"`;
+  return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${formatShellArgument(mount.name)}"`;
 }
 
 function adoptCopy(view: View, mount: ExpandedMount, copy: FoundVolume, context: WriteContext): Transaction[] {
