@@ -27,7 +27,7 @@ export function statusProblems(view: View, status: Omit<ClusterStatus, 'ClusterI
     }),
     ...paused.map(({ ID, Name, Stack, Rollout }) => ({
       Key: `rollout/${ID}`,
-      Message: `service ${Name}: ${Rollout?.Message}`,
+      Message: `service ${Name}: ${Rollout?.Message}; when the cause has gone, continue with: ruche restart ${Name}`,
       ...(Stack && { Stack }),
     })),
     ...Services.Unconverged.map(serviceProblem),
