@@ -22,7 +22,7 @@ function requireStack({ permissions }: RuleContext, stack: string): undefined {
   if (!permissions.operates(stack)) throw denied(`you are not an operator of stack ${stack}`);
 }
 
-/** A build that names a stack can read and write that stack's cache mounts. */
+/** A build that names a stack can read and write that stack's build cache. */
 export function checkBuildStack(context: RuleContext): undefined {
   const stack = context.exchange.query.get('stack');
   if (stack) requireStack(context, stack);

@@ -30,6 +30,9 @@ import { readFilter, summarizeContext } from './summary.ts';
 import { replaceTag, taggedImageOf, tagOf, withTag } from './tags.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
 
+const SHARED_CACHE_WARNING =
+  'Warning: Docker shares its build cache among all projects, so this branch could put files into later images. Do not build production with this Docker, or choose another one with --builder.';
+
 /** A build produces these itself, or does not need them. */
 const DISPOSABLE_PATH =
   /(^|\/)(node_modules|__pycache__|\.?venv|\.\w*cache|\.DS_Store|\.idea|\.vscode)$|\.(log|pyc|swp)$/;
@@ -90,6 +93,8 @@ export async function buildStack(
   const missingFromBases = await findMissingFromBases(needed);
   for (const decision of decisions) explain(checkout, decision);
   if (needed.length > 0) await checkBuilds(cluster, builder, needed);
+  const isPreview = checkout.stack !== checkout.deployedStack;
+  if (needed.length > 0 && isPreview && builder.kind !== 'embedded') report(SHARED_CACHE_WARNING);
   for (const decision of needed) await checkSubmodules(checkout, decision);
 
   // An interrupt must not leave an exported image behind.

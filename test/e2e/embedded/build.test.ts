@@ -249,6 +249,17 @@ RUN --mount=type=cache,target=/link/a/cache --mount=type=cache,target=/link/b/ca
     }
   });
 
+  test('reuses the result of a command only in its own stack', async () => {
+    const build = async (stack: string) => {
+      await buildForStack(stack, 'RUN cat /proc/sys/kernel/random/uuid > /result');
+      return await docker(`run --rm --network none ${stack} cat /result`);
+    };
+    const ofPreview = await build('shop--preview-a');
+    const ofStack = await build('shop');
+    expect(ofStack).not.toBe(ofPreview);
+    expect(await build('shop')).toBe(ofStack);
+  });
+
   test('does not make a stack wait for the locked cache mount of another', async () => {
     const locked = 'RUN --mount=type=cache,target=/c,sharing=locked';
     const { output } = await buildForStack(

@@ -95,14 +95,14 @@ export class Backend implements BuildBackend {
       const copy: CopyStep = { kind: 'copy', from, sources: [{ kind: 'entry', path }], destination: MOUNT_ENTRY };
       contents.set(mount, await this.#prepareFiles([], copy, sources));
     }
-    // The result may reveal what a cache mount or a secret contains, so no other stack can reuse it.
-    const isPrivate = step.mounts.some(({ kind }) => kind === 'cache' || kind === 'secret');
     // The cache must not even have a digest of a secret's value.
     const mountInputs = step.mounts.map((mount) =>
       mount.kind === 'secret' ? secrets.has(mount.id) : contents.get(mount)?.checksum,
     );
     return {
-      inputs: [step, mountInputs, isPrivate ? options.stack : ''],
+      // Stacks never share the result. It can reveal a secret or a cache mount, and it depends on inputs that are not
+      // in the key, such as extra hosts and proxies, through which one stack could plant files for another.
+      inputs: [step, mountInputs, options.stack],
       makeLayer: async () => this.#addLayer(await writeRunLayer(this.#build, layers, step, contents)),
     };
   }

@@ -29,7 +29,7 @@ export interface BuildOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** The lowercase name of the last stage to build, or an empty string. */
   readonly target: string;
-  /** The stack that owns the cache mounts, or an empty string. This parameter and the next two are Ruche's own. */
+  /** The stack that owns the cache mounts and the results of `RUN`, or an empty string. This parameter and the next two are Ruche's own. */
   readonly stack: string;
   /** The length of the secrets at the start of the body. See `receiveSecrets`. */
   readonly secretsBytes: number;
