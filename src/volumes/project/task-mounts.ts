@@ -96,9 +96,9 @@ export class TaskMounts implements ProjectMounts {
     const { Target = '', VolumeOptions: { Labels = {}, Subpath = '' } = {} } = mount;
     const isContent = files.directory.Kind === 'content';
     // An empty or large single file is uploaded like a directory of read-only content. A task that writes to it gets a
-    // volume of its own, so that readers still see the file as it was sent.
+    // volume of its own, so that readers and later tasks, which may have more privileges, see the file as it was sent.
     const isWritableFile = isContent && Subpath !== '' && writablePaths.includes(cleanPath(Target));
-    const identity = [files.stack, versionOf(files), user.uid, user.gid, ...(isWritableFile ? ['writable'] : [])];
+    const identity = [files.stack, versionOf(files), user.uid, user.gid, ...(isWritableFile ? [taskId] : [])];
     const key = hash('sha256', JSON.stringify(identity)).slice(0, 32);
     const volume = isContent ? { Name: `ruche-files-${key}`, Labels: {} } : { Name: files.directory.Volume, Labels };
     const common = { Target, ReadOnly: isContent ? !isWritableFile : mount.ReadOnly === true };

@@ -182,6 +182,10 @@ describe.each([
     expect(await shell('echo c >> /own/settings; cat /own/settings /fixed/settings')).toBe('a c a');
     expect(await shell('stat -c %u /fixed/* | uniq; chown 999 /fixed/* 2>&1 | grep -c Read-only')).toBe('0 3');
     expect(await shell('stat -c %s:%a /.dockerenv; readlink /etc/mtab')).toBe('0:755 /proc/mounts');
+
+    await shell('for file in /own/*; do echo changed > $file; done');
+    await exitsWith(0, deployStack(name, { server: { ...server, environment: { RELEASE: '2' } } }));
+    expect(await shell('grep -l changed /own/* | wc -l')).toBe('0');
     await exitsWith(0, ruche(`stack rm ${name} --yes`));
   });
 
