@@ -20,7 +20,10 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly checkVolume?: CheckVolume;
   readonly projectMounts?: ProjectMounts;
   readonly pool?: Pick<VolumePool, 'problem' | 'warning' | 'exists' | 'isSupported' | 'monitor' | 'releaseSpace'>;
-  readonly copies?: Pick<NodeCopies, 'hasTrashedVolumes' | 'earlyDeletion' | 'freeDiskSpace' | 'deletePreviewVolume'>;
+  readonly copies?: Pick<
+    NodeCopies,
+    'hasTrashedVolumes' | 'trashedVolumes' | 'purge' | 'earlyDeletion' | 'freeDiskSpace' | 'deletePreviewVolume'
+  >;
   /** Undefined for a simulated engine, which stores nothing. */
   readonly space?: SpaceRequests;
   /** Terminates the process. */

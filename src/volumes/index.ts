@@ -28,7 +28,7 @@ export { hasArchivedState } from './project/archived-state.ts';
 export { type OpenImage, openFileSet } from './project/file-set.ts';
 export { ProjectVolumes } from './project/project-volumes.ts';
 export { Subpaths } from './project/subpaths.ts';
-export { TaskMounts } from './project/task-mounts.ts';
+export { CONTENT_VOLUME, TaskMounts } from './project/task-mounts.ts';
 export { TaskUsers } from './project/task-users.ts';
 export { requireRecordedData } from './recorded-data.ts';
 export { SnapshotHost } from './snapshot-host.ts';

@@ -1,5 +1,5 @@
 /** Finds, measures and deletes what previews have stored on this node. */
-import { dirname } from 'node:path';
+import { basename, dirname } from 'node:path';
 import type { Engine } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -9,25 +9,25 @@ import {
   STACK_LABEL,
 } from '../../model/index.ts';
 import { ExecError, exec, TOOL_ENVIRONMENT } from '../../os/index.ts';
-import type { NodeCopies, VolumeEngine } from '../../volumes/index.ts';
+import { CONTENT_VOLUME, type NodeCopies, type VolumeEngine } from '../../volumes/index.ts';
 
 export interface PreviewFiles {
-  /** Returns the stacks with a container or a volume here whose names are those of previews. */
+  /** Returns the stacks with a container, a volume or trash here whose names are those of previews. */
   list(signal: AbortSignal): Promise<StoredPreview[]>;
 }
 
 export interface StoredPreview {
   readonly stack: string;
-  /** Returns the allocated bytes of the volumes, writable layers and logs, or `undefined` if that takes too long. */
+  /** Returns the allocated bytes of the volumes, trash, writable layers and logs, or `undefined` if that takes too long. */
   measure(timeoutMs: number, signal: AbortSignal): Promise<number | undefined>;
-  /** Kills and removes the containers, and then deletes the volumes. */
+  /** Kills and removes the containers, and then deletes the volumes and the trash. */
   delete(signal: AbortSignal): Promise<void>;
 }
 
 export function previewFiles(
   engine: Pick<Engine, 'inspectContainer' | 'removeContainer'>,
   volumeEngine: Pick<VolumeEngine, 'list' | 'listContainers'>,
-  copies: Pick<NodeCopies, 'deletePreviewVolume'>,
+  copies: Pick<NodeCopies, 'deletePreviewVolume' | 'purge' | 'trashedVolumes'>,
 ): PreviewFiles {
   async function list(signal: AbortSignal): Promise<StoredPreview[]> {
     const volumes = await volumeEngine.list(signal);
@@ -35,13 +35,16 @@ export function previewFiles(
     const containersByStack = Map.groupBy(await volumeEngine.listContainers(), ({ Labels }) =>
       previewOfContainer(Labels),
     );
-    const stacks = new Set([...volumesByStack.keys(), ...containersByStack.keys()]);
+    const trashByStack = Map.groupBy(copies.trashedVolumes, ({ Trash }) => Trash.Stack ?? '');
+    const stacks = new Set([...volumesByStack.keys(), ...containersByStack.keys(), ...trashByStack.keys()]);
     const previews = [...stacks].filter((stack) => parentStackOf(stack) !== undefined);
     return previews.map((stack) => {
       const containers = containersByStack.get(stack) ?? [];
       const named = (volumesByStack.get(stack) ?? []).map(({ Name }) => Name);
-      // The anonymous volumes of a container have no label. They are removed with it.
-      const names = new Set([...named, ...containers.flatMap(({ Mounts }) => Mounts.map(({ Name }) => Name))]);
+      const trashed = trashByStack.get(stack) ?? [];
+      // Anonymous volumes and those with the project's files have no label. They are removed after their containers.
+      const mounted = containers.flatMap(({ Mounts }) => Mounts.map(volumeOfMount));
+      const names = new Set([...named, ...mounted, ...trashed.map(({ Name }) => Name)]);
       return {
         stack,
         async measure(timeoutMs, inner) {
@@ -52,6 +55,7 @@ export function previewFiles(
         async delete(inner) {
           await Promise.all(containers.map(({ Id }) => engine.removeContainer(Id, inner)));
           for (const name of named) await copies.deletePreviewVolume(name, inner);
+          await copies.purge(trashed.map(({ Trash }) => Trash.ID));
         },
       };
     });
@@ -63,6 +67,12 @@ export function previewFiles(
   }
 
   return { list };
+}
+
+/** A single file of the project is a bind mount, whose source is in a directory with the name of its volume. */
+function volumeOfMount({ Name, Source = '' }: { Name?: string | undefined; Source?: string | undefined }) {
+  const parent = basename(dirname(Source));
+  return CONTENT_VOLUME.test(parent) ? parent : Name;
 }
 
 /**

@@ -94,6 +94,11 @@ export class NodeCopies {
     return this.#options.trash.list().length > 0;
   }
 
+  /** The marks of the volumes in the trash. */
+  get trashedVolumes(): readonly TrashedVolume[] {
+    return this.#options.trash.list();
+  }
+
   /** What the node has recently deleted for lack of space. */
   get earlyDeletion(): 'snapshots' | 'trash' | undefined {
     const now = this.#options.wall();

@@ -2,7 +2,7 @@
 import { DEFAULT_PREVIEW_DISK_BYTES, type NodeId, nameOf, parentStackOf, stackId } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { isPreview, isRemoved, planDeployment, unrestrictedCaller } from '../deployment/index.ts';
+import { isPreview, isRemoved, isUndeployedPreview, planDeployment, unrestrictedCaller } from '../deployment/index.ts';
 
 export interface PreviewBudget {
   readonly stack: string;
@@ -10,10 +10,10 @@ export interface PreviewBudget {
   readonly budgetBytes: number;
 }
 
-/** Returns the budgets of those stacks that are previews. */
+/** Returns the budgets of those stacks that are previews. That includes one with only imported volumes or trash. */
 export function previewDiskBudgets(view: View, stacks: readonly string[]): PreviewBudget[] {
   return stacks
-    .filter((stack) => isPreview(view, stack))
+    .filter((stack) => isPreview(view, stack) || isUndeployedPreview(view, stack))
     .map((stack) => {
       const settings = view.get('stack', stackId(parentStackOf(stack) ?? ''))?.Previews;
       return { stack, budgetBytes: settings?.DiskBytes ?? DEFAULT_PREVIEW_DISK_BYTES };

@@ -88,8 +88,9 @@ test('the reservations of a preview from version 0.5 keep no task from being pla
 
 test('a node can evict only a preview that it runs, and learns the budgets of no other stack', () => {
   const world = withPreview({ web: {} });
-  const stacks = ['staging', PREVIEW, 'staging--preview-unknown'];
-  expect(previewDiskBudgets(world.view, stacks)).toEqual([{ stack: PREVIEW, budgetBytes: 20 * 1024 ** 3 }]);
+  const stacks = ['staging', PREVIEW, 'staging--preview-removed', 'other--preview-a'];
+  const expected = [PREVIEW, 'staging--preview-removed'].map((stack) => ({ stack, budgetBytes: 20 * 1024 ** 3 }));
+  expect(previewDiskBudgets(world.view, stacks)).toEqual(expected);
 
   const evict = (stack: string, nodeId: NodeId) => previewEviction(world.view, stack, nodeId, contextOf(world));
   const own = previewTasks(world)[0]?.NodeID ?? expect.unreachable('no task');
