@@ -352,7 +352,9 @@ async function requireJoinable(
   const required = cluster === undefined ? version : await runningVersion(cluster);
   for (const { machine, membership } of candidates) {
     if (membership !== undefined && !nodes.some(({ ID }) => ID === membership.NodeID))
-      throw machine.error('it belongs to another cluster; to take it out, run there: ruche leave');
+      throw machine.error(
+        'it belongs to another cluster, or was removed from this one; to take it out, run there: ruche leave',
+      );
     if (membership === undefined && required !== version)
       throw machine.error(
         `the cluster runs ${required ?? 'Docker'}, but the packages have version ${version}; use --packages, or first run: ruche cluster upgrade`,
