@@ -10,7 +10,9 @@ import { labelFeatures } from '../labels/check.ts';
 import { enabledLabels } from '../labels/container.ts';
 import { metaFields, versionSchema } from '../meta.ts';
 import { nameKey } from '../names.ts';
+import { joinsIngress } from '../network/rules.ts';
 import { runAttributes } from '../schedule/scheduled-job.ts';
+import { INGRESS } from '../task-template/kind.ts';
 import { affinityRules, affinityTargetNames } from './affinity.ts';
 import { isAutoscaled, scalingAttributes } from './autoscale.ts';
 import { specsInUse } from './canary.ts';
@@ -63,7 +65,11 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
           Privileges?.CredentialSpec?.Config,
         ]),
       ),
-    network: (service) => distinctKeys(taskNetworks(service.Spec).map(({ Target }) => Target)),
+    network: ({ Spec }) =>
+      distinctKeys([
+        ...taskNetworks(Spec).map(({ Target }) => Target),
+        joinsIngress(Spec, Spec.Labels) ? INGRESS : undefined,
+      ]),
     // Requested and allocated ports by `portKey`: in any publish mode, and in ingress mode only.
     port: (service) => distinctKeys(publishedPorts(service).map(portKey)),
     ingressPort: (service) => distinctKeys(publishedPorts(service).filter(isIngress).map(portKey)),

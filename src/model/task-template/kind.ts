@@ -4,7 +4,7 @@ import { joinsIngress } from '../network/rules.ts';
 import { imageRequestOf } from '../service/image.ts';
 import type { TaskTemplate } from './task-template.ts';
 
-/** The key of the ingress network in the `network` index. Templates do not reference that network by ID. */
+/** The key of the ingress network in the `network` indexes. Services and templates do not reference that network by ID. */
 export const INGRESS = 'ingress';
 
 export const taskTemplateKind: Kind<TaskTemplate, 'network' | 'imageRequest'> = {

@@ -72,11 +72,9 @@ export function unusedNetworkRemoval(view: View, network: Network, now: Instant)
 
 /** Returns an error that names a service or task using the network, or undefined if the network is unused. */
 function inUseError(view: View, network: Network): RucheError | undefined {
-  if (network.Spec.Ingress === true) {
-    for (const { ServiceID, SpecVersion } of view.find('template', 'network', INGRESS))
-      if (view.get('service', ServiceID)?.Internal.SpecVersion === SpecVersion)
-        return controlError('ingress-in-use', { service: ServiceID });
-  }
+  if (network.Spec.Ingress === true)
+    for (const { ID } of view.find('service', 'network', INGRESS))
+      return controlError('ingress-in-use', { service: ID });
   for (const { ID } of view.find('service', 'network', network.ID))
     return controlError('network-in-use', { id: network.ID, user: 'service', userId: ID });
   const task = findBlockingTask(view, network);

@@ -2,8 +2,15 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { routeLabels } from '../../../../test/support/ingress/records.ts';
 import { registerLabel } from '../../../../test/support/labels.ts';
+import { setFeatureLevel } from '../../../../test/support/store/feature-level.ts';
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
-import { type ContainerSpec, type NetworkSpec, type ServiceSpec, VXLAN_OPTION } from '../../../model/index.ts';
+import {
+  type ContainerSpec,
+  LEVEL_0_6,
+  type NetworkSpec,
+  type ServiceSpec,
+  VXLAN_OPTION,
+} from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import {
@@ -71,6 +78,16 @@ test('creates a network, a secret and a service that uses them in one staged pas
   expect(() => payloadRemoval(store, 'secret', storedSecret)).toThrow('in use');
   const storedNetwork = store.get('network', network.id) ?? expect.unreachable('no network');
   expect(() => unusedNetworkRemoval(store, storedNetwork, context.now)).toThrow('in use by service');
+});
+
+test('the removal of the ingress network fails if a service has joined it since the decision', () => {
+  const { store, context, apply, create } = setUp();
+  write(store, [setFeatureLevel(store, LEVEL_0_6)]);
+  const ingress = networkCreation(store, { Name: 'ingress', Ingress: true }, context);
+  apply(ingress.transaction);
+  const removal = unusedNetworkRemoval(store, store.get('network', ingress.id) ?? expect.unreachable(), context.now);
+  const published = create(web({}, { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } }));
+  expect(apply(published, removal)).toEqual([true, false]);
 });
 
 test('validates a spec that did not come through the API', () => {
