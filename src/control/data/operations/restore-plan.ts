@@ -201,9 +201,11 @@ function findDestination(
   const isRenamed = name !== snapshot.Volume;
   const original = findOriginal(view, snapshot.Volume ?? '', snapshot.VolumeIDs?.[0], snapshot.Stack);
   const record = isRenamed ? chooseRecord(view, name, node) : original;
-  const users = replicas.filter(({ service, slot, nodeId }) =>
-    mountsOfReplica(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
-  );
+  const users = replicas
+    .filter(({ rejectedVolumes }) => !rejectedVolumes?.includes(name))
+    .filter(({ service, slot, nodeId }) =>
+      mountsOfReplica(service, slot, view.get('node', nodeId ?? '')).some((use) => use.name === name),
+    );
   // The service may have been renamed since the backup.
   const claimant = record && replicas.find(({ key, slot }) => slot !== undefined && findClaim(record, key));
   const namesake = findNamesake(users, snapshot);

@@ -5,7 +5,7 @@
 
 import { expectedVolumeOf, type Service, type Task, volumeAffinityOf } from '../../../model/index.ts';
 import { replaceTask, type SlotKey } from '../../replicas/tasks/index.ts';
-import { mountsOfTask, namedAfter } from './mounts.ts';
+import { isRejectedOn, mountsOfTask, namedAfter } from './mounts.ts';
 import { findVolumeRecord, placeOf, type RecordWrites, recordsOfSlot } from './records.ts';
 
 /**
@@ -19,9 +19,9 @@ export function adoptSlot(writes: RecordWrites, service: Service, key: SlotKey, 
   const node = view.get('node', last?.NodeID ?? '');
   if (last === undefined || node === undefined) return false;
   const expectedVolumes = last.Internal.Volumes ?? [];
-  const unbound = mountsOfTask(view, last, node).filter(
-    ({ name, isWritable }) => isWritable && !expectedVolumes.some(({ Name }) => Name === name),
-  );
+  const unbound = mountsOfTask(view, last, node)
+    .filter(({ name, isWritable }) => isWritable && !expectedVolumes.some(({ Name }) => Name === name))
+    .filter((mount) => !isRejectedOn(view, node.ID, mount));
   if (unbound.length === 0) return false;
 
   const IsRequired = volumeAffinityOf(service.Spec) === 'require';

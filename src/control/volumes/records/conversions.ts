@@ -14,7 +14,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isFinished, slotKeyOf } from '../../replicas/tasks/index.ts';
-import { mountsOfTask } from './mounts.ts';
+import { type ExpandedMount, isRejectedOn, mountsOfTask } from './mounts.ts';
 import { listOperations } from './operations.ts';
 import { isPooledByStack, placedVolumeOf } from './storage.ts';
 
@@ -80,7 +80,8 @@ export function findUnheldTask(view: View, operation: VolumeOperation): Task | u
   const { Target, HeldSlots } = operation.Spec;
   const node = view.get('node', Target.NodeID);
   const names = volumesOfOperation(operation);
+  const isUse = (mount: ExpandedMount) => names.includes(mount.name) && !isRejectedOn(view, Target.NodeID, mount);
   return [...view.tasksOfNode(Target.NodeID)]
     .filter((task) => !isFinished(task) && !HeldSlots.includes(slotKeyOf(task)))
-    .find((task) => mountsOfTask(view, task, node).some(({ name }) => names.includes(name)));
+    .find((task) => mountsOfTask(view, task, node).some(isUse));
 }

@@ -20,6 +20,7 @@ import {
   VOLUME_NAME,
   type VolumeOrigin,
   type VolumeRecord,
+  volumeRecordName,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
@@ -31,6 +32,8 @@ export interface ExpandedMount {
   /** The stack that declares it. An external volume has none. */
   readonly stack: string | undefined;
 }
+
+type NamedMount = Pick<ExpandedMount, 'name' | 'stack'>;
 
 /**
  * Combines a task's own mounts with the current labels of its service. A one-off task has the labels of the service
@@ -106,16 +109,18 @@ function mountsOfSpec(spec: ServiceSpec, context: TemplateContext): ExpandedMoun
  * Reports whether a node would reject a mount, because the volume belongs to another stack. This must agree with
  * `checkStackVolume`, which the node runs.
  */
-export function isForeign({ Stack: owner }: Pick<VolumeRecord, 'Stack'>, { name, stack }: ExpandedMount): boolean {
+export function isForeign({ Stack: owner }: Pick<VolumeRecord, 'Stack'>, { name, stack }: NamedMount): boolean {
   if (owner === undefined || stack === undefined || owner === stack) return false;
   return name.startsWith(`${stack}_`) || name.startsWith(`${owner}_`);
 }
 
+/** Reports whether a node has a volume of another stack under the name of a mount. Such a mount gives no right to that volume. */
+export function isRejectedOn(view: View, nodeId: NodeId, mount: NamedMount): boolean {
+  return view.byName('volumeRecord', volumeRecordName(nodeId, mount.name)).some((record) => isForeign(record, mount));
+}
+
 /** Returns the name and the stack for a new volume record, from the mount that creates it. */
-export function namedAfter({
-  name,
-  stack,
-}: Pick<ExpandedMount, 'name' | 'stack'>): Pick<VolumeRecord, 'Name' | 'Stack'> {
+export function namedAfter({ name, stack }: NamedMount): Pick<VolumeRecord, 'Name' | 'Stack'> {
   return { Name: name, ...(stack !== undefined && { Stack: stack }) };
 }
 
