@@ -10,8 +10,9 @@ import { requireStack, selectedStack } from './project.ts';
 import { confirm } from './prompt.ts';
 import { planAndApply } from './stack/submit.ts';
 import { usageError } from './volume/errors.ts';
-import { awaitOperation, START_OPTIONS } from './volume/operation.ts';
+import { START_OPTIONS } from './volume/operation.ts';
 import { restore, restoreIfStack, restoreVolumes } from './volume/restore.ts';
+import { runRestoreStep } from './volume/run-restore.ts';
 import { chooseTrashedVolume, fetchTrashedStacks } from './volume/trash.ts';
 
 interface RestoreFlags extends ConnectionOptions {
@@ -125,14 +126,16 @@ async function restoreStack(daemon: DaemonAddress, removal: TrashedStackInfo, fl
   if (plan.Warnings.length > 0 && !flags.yes) await confirm('Restore?');
 
   const { Volumes, Revision } = await submit(false);
-  for (const { Name, NodeID, Snapshot } of Volumes) {
-    const body = { Snapshots: [Snapshot], Node: NodeID, Confirmed: true };
-    const { ID = '' } = await fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
-    await awaitOperation(daemon, 'restore', ID, ({ Target }) => printPlain(`Restored volume ${Name} on ${Target}.`));
-  }
+  for (const { Name, NodeID, Snapshot } of Volumes)
+    await runRestoreStep(
+      daemon,
+      { Snapshots: [Snapshot], Node: NodeID },
+      () => flags.yes === true,
+      ({ Target }) => printPlain(`Restored volume ${Name} on ${Target}.`),
+    );
   if (Revision === undefined) return printPlain('To start the stack, run "ruche deploy" in its project.');
   printPlain('');
-  await planAndApply(daemon, { name, action: 'rollback', body: { Revision } }, { ...flags, yes: true });
+  await planAndApply(daemon, { name, action: 'rollback', body: { Revision }, isAgreed: true }, flags);
 }
 
 function describePlan({ Name, RemovedAt }: TrashedStackInfo, plan: StackRestorePlan): string[] {

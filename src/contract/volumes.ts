@@ -203,6 +203,7 @@ const snapshotsSchema = Type.Array(
             Generation: Type.Optional(Type.Integer({ description: 'The generation of the volume that it has.' })),
             IsStandbyCopy: Type.Optional(flag('Whether its node has received it as a standby.')),
             IsOutsidePool: Type.Optional(flag('Whether it is a removed volume that had no snapshots.')),
+            IsUnverified: Type.Optional(flag('Whether the cluster has no record that its node got this data.')),
             TrashedAt: Type.Optional(time('When it was moved to the trash.')),
           },
           {
@@ -218,6 +219,12 @@ const snapshotsSchema = Type.Array(
 const localSnapshotsSchema = Type.Object(
   {
     Snapshots: snapshotsSchema,
+    Unverified: Type.Optional(
+      list(
+        snapshotsSchema.items,
+        'The copies that nodes report without a record that they got this data. A worker can forge those.',
+      ),
+    ),
     Missing: list(
       Type.Object({ NodeID: text(), Hostname: text(), Reason: text() }),
       'The nodes whose snapshots could not be listed.',

@@ -425,6 +425,7 @@ export {
   trashedRecordsOf,
   trashedStacks,
   type VolumeCheckIo,
+  verifyCopy,
   volumeMountsOn,
   volumeRecordProblems,
   volumeReset,

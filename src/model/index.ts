@@ -1023,12 +1023,15 @@ export { type CopyReview, TRASH_MS, TRASH_VOLUME_PREFIX } from './volume/copy.ts
 export {
   chooseFromTrash,
   compareCopies,
+  copiesWithId,
+  describeUnverified,
   listCandidates,
   newestCopy,
   replacingBranch,
   restoreCommand,
   writtenBefore,
 } from './volume/copy-choice.ts';
+export { asRemovedRecord, formerHoldersAfter, holdersOf, type RemovedRecord } from './volume/holders.ts';
 export {
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
@@ -1102,6 +1105,7 @@ export {
   describeVolumeProblem,
   type ExpectedVolume,
   expectedVolumeOf,
+  type Holder,
   IMPLICIT_VOLUME_LABEL,
   MAX_ADOPTED_GENERATION,
   type VolumeCheck,

@@ -2,7 +2,13 @@
 import { compareText, formatList, messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type Stack, selectServices } from '../../compose/index.ts';
-import { describeSnapshot, type RestoreRequest, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import {
+  describeSnapshot,
+  type RestorePlanInfo,
+  type RestoreRequest,
+  type VolumeRecordInfo,
+  v1,
+} from '../../contract/index.ts';
 import {
   type BackupSnapshot,
   isInHistory,
@@ -13,7 +19,8 @@ import {
 } from '../../model/index.ts';
 import { cliError } from '../errors.ts';
 import { printable, printNote } from '../output.ts';
-import { awaitOperation, START_OPTIONS } from '../volume/operation.ts';
+import { START_OPTIONS } from '../volume/operation.ts';
+import { runRestoreStep } from '../volume/run-restore.ts';
 import { dryRun, type SubmitFlags } from './submit.ts';
 import { describeResult, watchDeployment } from './wait.ts';
 
@@ -57,9 +64,13 @@ export async function fillPreview(
   for (const { volume, snapshot } of sources) printNote(printable(`${volume} gets ${describeSnapshot(snapshot)}.`));
   if (flags.dryRun) return;
 
+  // The data of a preview is disposable, but that of another stack which mounts its volume is not.
+  const isAgreed = ({ Services }: RestorePlanInfo) =>
+    flags.yes === true || Services.every((service) => service.startsWith(`${name}_`));
+  const restore = (request: RestoreRequest) => runRestoreStep(daemon, request, isAgreed);
   const [dumps, files] = [sources.filter(isDump), sources.filter((source) => !isDump(source))];
   for (const { volume, snapshot } of files)
-    await restore(daemon, { Snapshots: [snapshot.ID], Stack: name, Name: volume, Node: nodes.get(volume) ?? '' });
+    await restore({ Snapshots: [snapshot.ID], Stack: name, Name: volume, Node: nodes.get(volume) ?? '' });
   if (dumps.length === 0) return;
 
   const byService = Map.groupBy(dumps, ({ snapshot }) => nameInPreview(preview, snapshot.Service ?? ''));
@@ -71,7 +82,7 @@ export async function fillPreview(
     const [newest] = group.toSorted((a, b) => compareText(b.snapshot.Time, a.snapshot.Time));
     if (newest === undefined) continue;
     const volumes = newest.isReplicated ? {} : { Volumes: group.map(({ volume }) => volume) };
-    await restore(daemon, { Snapshots: [newest.snapshot.ID], Stack: name, ...volumes });
+    await restore({ Snapshots: [newest.snapshot.ID], Stack: name, ...volumes });
   }
 }
 
@@ -138,10 +149,4 @@ async function deployLoaders(daemon: DaemonAddress, name: string, body: StackReq
   if (status.Revision.State === 'succeeded') return;
   for (const line of describeResult(name, status)) printNote(line);
   throw unavailable('the services that load the data have not started');
-}
-
-async function restore(daemon: DaemonAddress, request: RestoreRequest): Promise<void> {
-  const body = { ...request, Confirmed: true };
-  const { ID = '' } = await fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
-  await awaitOperation(daemon, 'restore', ID, undefined);
 }

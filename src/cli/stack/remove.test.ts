@@ -54,3 +54,11 @@ test('names the command that undoes a removal if the volumes of a node cannot be
   const removal = removeWithVolumes({ State: 'succeeded' }, { 'GET /volumes': undefined });
   await expect(removal).rejects.toThrow(/may remain:\s+node1: .*run: ruche restore shop --from-trash/s);
 });
+
+test('recommends a purge only of verified volumes whose names no other stack has in the trash', async () => {
+  const copy = (Volume: string, Stack: string) => ({ Volume, Stack, Local: { TrashedAt: TIME } });
+  const Snapshots = [copy('shop_data', 'shop'), copy('shop_eu_data', 'shop'), copy('shop_eu_data', 'shop_eu')];
+  const trash = { Snapshots, Unverified: [copy('keys', 'shop')], Missing: [] };
+  const { output } = await removeWithVolumes({ State: 'succeeded' }, { 'GET /local-snapshots': trash });
+  expect(output).toContain('ruche volume rm --purge shop_data\n');
+});

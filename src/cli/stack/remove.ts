@@ -56,15 +56,18 @@ export async function removeStack(
 }
 
 async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<void> {
-  const { Snapshots } = await fetchTrash(daemon);
+  const { Snapshots, Unverified } = await fetchTrash(daemon);
   const names = [...new Set(Snapshots.flatMap(({ Stack, Volume = '' }) => (Stack === stack ? Volume : [])))].sort();
   if ((await fetchTrashedStacks(daemon)).some(({ Name }) => Name === stack))
     writeOutput(`It stays in the trash for seven days. To bring it back, run: ruche restore ${stack} --from-trash\n`);
   else if (names.length > 0)
     writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
-  if (names.length === 0) return;
+  // A purge deletes everything with a name, on all nodes.
+  const others = [...Snapshots, ...Unverified].filter(({ Stack }) => Stack !== stack);
+  const purgeable = names.filter((name) => others.every(({ Volume }) => Volume !== name));
+  if (purgeable.length === 0) return;
   writeOutput(
-    `${printable(`To free the space now, run: ruche volume rm --purge ${names.map(formatShellArgument).join(' ')}`)}\n`,
+    `${printable(`To free the space now, run: ruche volume rm --purge ${purgeable.map(formatShellArgument).join(' ')}`)}\n`,
   );
 }
 

@@ -49,6 +49,8 @@ type Request = StackChange & {
   readonly notesFor?: (plan: Plan) => LocalFindings;
   /** Adds the steps that the command performs itself, such as enabling the ingress. */
   readonly amend?: (plan: Plan) => Promise<Plan>;
+  /** The user has already asked for this change, so only a risk leads to a prompt, even on a terminal. */
+  readonly isAgreed?: true;
   /** Runs once the plan is confirmed. */
   readonly beforeApply?: (plan: Plan) => Promise<void>;
 };
@@ -110,7 +112,8 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const obstacle = planObstacle(plan);
   if (obstacle !== undefined) throw cliError('stack-plan-refused', { obstacle: printable(obstacle) });
   const ingressSteps = enablesIngress(plan) ? ['enables the ingress'] : [];
-  if (!flags.yes) await confirmPlan([...planRisks(plan), ...questions, ...ingressSteps]);
+  const reasons = [...planRisks(plan), ...questions, ...ingressSteps];
+  if (!flags.yes && (reasons.length > 0 || !request.isAgreed)) await confirmPlan(reasons);
   if (enablesIngress(plan)) {
     print('', 'Enabling the ingress.');
     await startIngress(daemon).catch((cause: unknown) => {

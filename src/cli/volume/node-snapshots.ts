@@ -18,8 +18,8 @@ export async function confirmSnapshotLoss(
   { yes }: { readonly yes: true | undefined },
 ): Promise<void> {
   const name = nameOf('node', node);
-  const { Snapshots, Missing } = await listLocalSnapshots(daemon);
-  const onNode = Snapshots.filter(({ NodeID }) => NodeID === node.ID);
+  const { Snapshots, Unverified = [], Missing } = await listLocalSnapshots(daemon);
+  const onNode = [...Snapshots, ...Unverified].filter(({ NodeID }) => NodeID === node.ID);
   const warnings = Missing.some(({ NodeID }) => NodeID === node.ID)
     ? [`any snapshots and trash on ${name} are lost with it, and they cannot be listed`]
     : describeSnapshotLoss(name, onNode);

@@ -33,3 +33,7 @@ export async function* withByteProgress(verb: string, chunks: AsyncIterable<Buff
 export function ageOf(time: string | undefined): string {
   return time === undefined ? '-' : formatAge(Math.max(0, Date.now() - Date.parse(time)) / 1_000);
 }
+
+/** Follows a table that has unverified copies. */
+export const UNVERIFIED_NOTE =
+  'The cluster has no record that the node of an unverified copy got that data. Use one only if you trust that node.';

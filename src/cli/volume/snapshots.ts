@@ -1,8 +1,9 @@
 import { compareText, formatBytes, formatShellArgument, messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { describeSnapshot, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
+import { describeSnapshot, type ResponseOf, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import {
   type BackupSnapshot,
+  copiesWithId,
   isHostPath,
   isInHistory,
   isLocalSnapshotId,
@@ -15,7 +16,7 @@ import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../
 import { usageError } from './errors.ts';
 import { hasOtherData, recordsLiveAt } from './live-records.ts';
 import { START_OPTIONS } from './operation.ts';
-import { shortId } from './output.ts';
+import { shortId, UNVERIFIED_NOTE } from './output.ts';
 
 /** A local snapshot that is this close to the requested time is used without a search of the repository, which can be slow or down. */
 const CLOSE_ENOUGH_MS = 10 * 60_000;
@@ -29,11 +30,13 @@ export interface SnapshotChoice {
 export async function listSnapshots(name: string | undefined, flags: ConnectionOptions & ListFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const local = await localSnapshotsOf(daemon, name);
-  const saved = await (local.matching.length === 0 ? savedSnapshotsOf : trySavedSnapshotsOf)(daemon, name);
-  const snapshots = [...saved.matching, ...local.matching].sort((a, b) => compareText(a.Time, b.Time));
+  const listed = [...local.matching, ...local.unverified];
+  const saved = await (listed.length === 0 ? savedSnapshotsOf : trySavedSnapshotsOf)(daemon, name);
+  const snapshots = [...saved.matching, ...listed].sort((a, b) => compareText(a.Time, b.Time));
   if (flags.json) return printJson(snapshots);
   if (flags.quiet) return printPlain(...new Set(snapshots.map(({ ID }) => shortId(ID))));
   printSnapshots(snapshots);
+  if (local.unverified.length > 0) printNote(UNVERIFIED_NOTE);
   if (name !== undefined && snapshots.length === 0)
     printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);
   if (name === undefined && snapshots.length === 0)
@@ -41,7 +44,7 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
 }
 
 /** Returns the snapshots of all nodes, oldest first, and the nodes that have not responded. */
-export function listLocalSnapshots(daemon: DaemonAddress) {
+export function listLocalSnapshots(daemon: DaemonAddress): Promise<ResponseOf<'GET /local-snapshots'>> {
   return fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS).catch((error: unknown) => {
     if (error instanceof RucheError && error.code === 'daemon-too-old') return { Snapshots: [], Missing: [] };
     throw error;
@@ -60,18 +63,17 @@ function warnAboutMissingNodes(missing: ReadonlyArray<{ Hostname: string; Reason
 
 /** Returns all local snapshots, or those of a volume or a service together with its records. It warns about nodes that have not responded. */
 async function localSnapshotsOf(daemon: DaemonAddress, name: string | undefined) {
-  const { Snapshots, Missing } = await listLocalSnapshots(daemon);
+  const { Snapshots, Unverified = [], Missing } = await listLocalSnapshots(daemon);
   warnAboutMissingNodes(Missing);
-  if (name === undefined) return { matching: Snapshots, records: [], Missing };
+  if (name === undefined) return { matching: Snapshots, unverified: Unverified, records: [], Missing };
   const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(
     (record) => !isHostPath(record.Name) && (record.Name === name || usersOf(record).includes(name)),
   );
   // A copy in the trash can have outlived its record.
   const ids = new Set(records.flatMap(({ ID, Replaces }) => (Replaces === undefined ? [ID] : [ID, Replaces])));
-  const matching = Snapshots.filter(
-    ({ Volume, VolumeIDs = [] }) => Volume === name || VolumeIDs.some((id) => ids.has(id)),
-  );
-  return { matching, records, Missing };
+  const matches = ({ Volume, VolumeIDs = [] }: BackupSnapshot) =>
+    Volume === name || VolumeIDs.some((id) => ids.has(id));
+  return { matching: Snapshots.filter(matches), unverified: Unverified.filter(matches), records, Missing };
 }
 
 /** Like `savedSnapshotsOf`, but it only warns about an error, because local snapshots must be usable without the repository. */
@@ -94,7 +96,8 @@ export async function chooseSnapshots(
     if (name === undefined) throw usageError('--at needs the name of a volume or a service');
     return await chooseByTime(daemon, name, at);
   }
-  const local = ids.some(isLocalSnapshotId) ? (await localSnapshotsOf(daemon, name)).matching : [];
+  const listed = ids.some(isLocalSnapshotId) ? await localSnapshotsOf(daemon, name) : undefined;
+  const local = listed === undefined ? [] : [...listed.matching, ...listed.unverified];
   const saved = ids.every(isLocalSnapshotId) ? undefined : await savedSnapshotsOf(daemon, name);
   if (saved?.isEmpty)
     throw usageError(
@@ -262,10 +265,10 @@ export function selectSnapshots(
 ): BackupSnapshot[] {
   const scope = name === undefined ? '' : ` of ${name}`;
   if (id !== 'latest') {
-    const found = snapshots.filter(({ ID }) => ID.startsWith(id));
+    const found = copiesWithId(snapshots, id);
     // A snapshot that a standby has kept is listed for both nodes.
     const foundIds = new Set(found.map(({ ID }) => ID));
-    if (foundIds.size === 1 && id !== '') return found.slice(0, 1);
+    if (foundIds.size === 1) return found.slice(0, 1);
     throw usageError(found.length === 0 ? `there is no snapshot ${id}${scope}` : `several snapshots start with ${id}`);
   }
   if (name === undefined) throw usageError('"latest" needs the name of a volume or a service');
@@ -316,7 +319,7 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
     Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
     Hostname || '-',
     Local === undefined ? formatBytes(SizeBytes) : '-',
-    describeLocation(Local),
+    `${describeLocation(Local)}${Local?.IsUnverified ? ', unverified' : ''}`,
     ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
   ]);
   printTable(

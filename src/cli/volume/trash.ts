@@ -17,12 +17,13 @@ import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../
 import { usageError } from './errors.ts';
 import { reportMissingNodes } from './list.ts';
 import { START_OPTIONS } from './operation.ts';
-import { shortId } from './output.ts';
+import { shortId, UNVERIFIED_NOTE } from './output.ts';
 
 /** Returns the copies in the trash, oldest first, and the nodes that have not responded. */
 export async function fetchTrash(daemon: DaemonAddress) {
-  const { Snapshots, Missing } = await fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS);
-  return { Snapshots: Snapshots.filter(({ Local }) => Local?.TrashedAt !== undefined), Missing };
+  const { Snapshots, Unverified = [], Missing } = await fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS);
+  const isTrashed = ({ Local }: BackupSnapshot) => Local?.TrashedAt !== undefined;
+  return { Snapshots: Snapshots.filter(isTrashed), Unverified: Unverified.filter(isTrashed), Missing };
 }
 
 /**
@@ -35,19 +36,22 @@ export async function chooseTrashedVolume(
   name: string,
   at: string | undefined,
 ): Promise<BackupSnapshot | undefined> {
-  const { Snapshots, Missing } = await fetchTrash(daemon);
+  const { Snapshots, Unverified, Missing } = await fetchTrash(daemon);
   for (const { Hostname, Reason } of Missing) printNote(`Warning: the trash of ${Hostname} is unknown: ${Reason}`);
   const copies = Snapshots.filter(({ Volume }) => Volume === name);
-  if (copies.length === 0) return undefined;
+  const claimed = Unverified.filter(({ Volume }) => Volume === name);
+  if (copies.length + claimed.length === 0) return undefined;
 
   const records = await fetchApi(daemon, v1('GET /volume-records'));
-  const copy = chooseFromTrash(copies, records, at);
+  // The store may be older than the volume. An unverified copy can then replace nothing, and its plan asks first.
+  const isUnknown = copies.length === 0 && records.every(({ Name }) => Name !== name);
+  const copy = chooseFromTrash(isUnknown ? claimed : copies, records, at);
   const record = records.find(({ ID }) => copy?.VolumeIDs?.includes(ID));
   // Without a record, a node that does not respond may have a later generation.
   if (copy === undefined || (record === undefined && Missing.length > 0)) {
     const when = at === undefined ? 'last' : `first after ${formatUtcTime(at)}`;
     throw usageError(
-      `no copy in the trash is known to be the data of ${name} that was removed or replaced ${when}; choose one:${listCandidates(copies)}`,
+      `no copy in the trash is known to be the data of ${name} that was removed or replaced ${when}; choose one:${listCandidates(copies)}${listCandidates(claimed)}`,
     );
   }
 
@@ -83,26 +87,37 @@ export async function fetchTrashedStacks(daemon: DaemonAddress): Promise<Trashed
 export async function listTrash(flags: ConnectionOptions & ListFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   const [trash, Stacks] = await Promise.all([fetchTrash(daemon), fetchTrashedStacks(daemon)]);
+  const copies = [...trash.Snapshots, ...trash.Unverified];
   if (flags.json) printJson({ ...trash, Stacks });
-  else if (flags.quiet) printPlain(...new Set(trash.Snapshots.map(({ Volume = '' }) => Volume)));
-  else printTrash(trash.Snapshots, Stacks);
+  else if (flags.quiet) printPlain(...new Set(copies.map(({ Volume = '' }) => Volume)));
+  else printTrash(trash, Stacks);
   reportMissingNodes(trash.Missing);
 }
 
-function printTrash(copies: readonly BackupSnapshot[], stacks: readonly TrashedStackInfo[]): void {
-  const rows = lastStatesOf(copies).map((copy) => [
+function printTrash(
+  { Snapshots, Unverified }: Awaited<ReturnType<typeof fetchTrash>>,
+  stacks: readonly TrashedStackInfo[],
+): void {
+  // An unverified copy must not hide a verified one as an older state.
+  const rows = [...lastStatesOf(Snapshots), ...lastStatesOf(Unverified)].map((copy) => [
     copy.Volume ?? '',
     copy.Hostname,
     shortId(copy.ID),
     String(copy.Local?.Generation ?? '-'),
     formatUtcTime(copy.Local?.TrashedAt),
     formatUtcTime(copy.Local?.ExpiresAt),
-    isSetAside(copy) ? describeCopyOrigin(copy) : `${describeCopyOrigin(copy)} from ${formatUtcTime(copy.Time)}`,
+    describeContents(copy),
   ]);
   printTable(['NAME', 'NODE', 'SNAPSHOT', 'GENERATION', 'TRASHED', 'EXPIRES', 'CONTENTS'], rows);
   for (const { Name, RemovedAt } of stacks) printNote(`The stack ${Name} was removed at ${formatUtcTime(RemovedAt)}.`);
   if (rows.length + stacks.length === 0) return;
+  if (Unverified.length > 0) printNote(UNVERIFIED_NOTE);
   printNote('To bring a stack or a volume back, run: ruche restore NAME --from-trash');
   printNote('To choose the copies, run: ruche volume restore --snapshot SNAPSHOT [--snapshot SNAPSHOT]...');
   printNote('To free the space of a volume, run: ruche volume rm --purge NAME');
+}
+
+function describeContents(copy: BackupSnapshot): string {
+  const time = isSetAside(copy) ? '' : ` from ${formatUtcTime(copy.Time)}`;
+  return `${describeCopyOrigin(copy)}${time}${copy.Local?.IsUnverified ? ', unverified' : ''}`;
 }

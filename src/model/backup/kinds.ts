@@ -196,6 +196,8 @@ export interface BackupSnapshot {
     readonly TrashedAt?: string;
     /** It is a volume in the trash that was not in the pool. */
     readonly IsOutsidePool?: boolean;
+    /** The store does not show that its node got this data, so a worker may have forged it. See `verifyCopy`. */
+    readonly IsUnverified?: boolean;
   };
 }
 

@@ -1,10 +1,12 @@
-/** What the cluster keeps of a removed stack, beside the data on its nodes. See docs/design/copies.md. */
+/** What the cluster keeps of a removed stack or volume, beside the data on its nodes. See docs/design/copies.md. */
 import type { Instant } from '../../base/index.ts';
 import { LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { Config } from '../config/config.ts';
-import type { Kind } from '../kind.ts';
+import type { NodeId } from '../ids.ts';
+import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { Secret } from '../secret/secret.ts';
+import type { RemovedRecord } from '../volume/holders.ts';
 import type { VolumeRecord } from '../volume/volume-record.ts';
 import type { RevisionContent } from './revision.ts';
 import type { RevisionRecord } from './stack.ts';
@@ -22,13 +24,16 @@ export type TrashedItem =
   | { readonly Kind: 'stackVariables'; readonly Object: StackVariables }
   | { readonly Kind: 'secret'; readonly Object: Secret }
   | { readonly Kind: 'config'; readonly Object: Config }
-  | { readonly Kind: 'volumeRecord'; readonly Object: VolumeRecord };
+  | { readonly Kind: 'volumeRecord'; readonly Object: VolumeRecord }
+  /** The records that one name on one node has had, oldest first. They are not a part of a stack's removal. */
+  | { readonly Kind: 'removedRecords'; readonly NodeID: NodeId; readonly Records: readonly RemovedRecord[] };
 
 /** One object of a removed stack. They are stored one by one, because each can fill an entry of the Raft log. */
 export interface TrashedObject extends Meta {
   readonly ID: string;
   readonly Spec: {
-    readonly Stack: string;
+    /** It is absent for `removedRecords`. */
+    readonly Stack?: string;
     /** The time of day at which the removal started. It is the same for all objects of one removal. */
     readonly RemovedAt: Timestamp;
     /** The store time from which its seven days count. */
@@ -37,7 +42,13 @@ export interface TrashedObject extends Meta {
   readonly Internal: InternalMeta & { readonly Item: TrashedItem };
 }
 
-export const trashedObjectKind: Kind<TrashedObject, 'stack'> = {
+export const trashedObjectKind: Kind<TrashedObject, 'stack' | 'record'> = {
   level: LEVEL_0_6,
-  indexes: { stack: ({ Spec }) => Spec.Stack },
+  indexes: {
+    stack: ({ Spec }) => Spec.Stack,
+    record({ Internal: { Item } }) {
+      if (Item.Kind === 'volumeRecord') return Item.Object.ID;
+      return Item.Kind === 'removedRecords' ? distinctKeys(Item.Records.map(({ ID }) => ID)) : undefined;
+    },
+  },
 };

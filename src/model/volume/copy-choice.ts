@@ -97,6 +97,18 @@ export function replacingBranch({ Branches = [] }: History, at: Timestamp | unde
   return at === undefined ? Branches.at(-1) : Branches.find(({ At }) => Date.parse(At) >= Date.parse(at));
 }
 
+/** Returns the copies with an ID prefix. Nodes choose the IDs, so an unverified copy counts only if no other one matches. */
+export function copiesWithId(copies: readonly BackupSnapshot[], prefix: string): BackupSnapshot[] {
+  const matching = prefix === '' ? [] : copies.filter(({ ID }) => ID.startsWith(prefix));
+  const verified = matching.filter(({ Local }) => !Local?.IsUnverified);
+  return verified.length > 0 ? verified : matching;
+}
+
+/** Says why an unverified copy must not be used without a thought. */
+export function describeUnverified({ Hostname }: BackupSnapshot): string {
+  return `the cluster has no record that ${Hostname} ever got this data, so use it only if you trust that node`;
+}
+
 /** Returns the command that restores some copies in one operation. */
 export function restoreCommand(ids: readonly string[]): string {
   return `ruche volume restore ${ids.map((id) => `--snapshot ${id.slice(0, 8)}`).join(' ')}`;
@@ -112,7 +124,8 @@ export function listCandidates(copies: readonly BackupSnapshot[]): string {
   const lines = candidates.map((copy) => {
     const generation = copy.Local?.Generation === undefined ? '' : `, generation ${copy.Local.Generation}`;
     const time = `${isSetAside(copy) ? 'in the trash since' : 'from'} ${formatTimestamp(copy.Time)}`;
-    return `\n  ${restoreCommand([copy.ID])}   # ${describeCopyOrigin(copy)} on ${copy.Hostname}${generation}, ${time}`;
+    const doubt = copy.Local?.IsUnverified ? '; unverified' : '';
+    return `\n  ${restoreCommand([copy.ID])}   # ${describeCopyOrigin(copy)} on ${copy.Hostname}${generation}, ${time}${doubt}`;
   });
   return lines.join('');
 }

@@ -5,7 +5,7 @@ import { formatShellArgument, type Instant, unreachable } from '../../base/index
 import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
-import type { InternalMeta, Meta } from '../meta.ts';
+import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import { describeVolumes } from '../wording/index.ts';
 import type { Branch } from './branches.ts';
 import { formatReplicaHostnames, type ReplicaHostname } from './replica-hostname.ts';
@@ -63,6 +63,16 @@ export interface VolumeOrigin {
   readonly Path: string;
 }
 
+/** A node to which the cluster has given the data of a record. See `holders.ts`. */
+export interface Holder {
+  readonly NodeID: NodeId;
+  readonly Role: 'primary' | 'standby';
+  /** The last generation that the node had in this role. */
+  readonly Generation: number;
+  /** When the node lost this role. It is absent while the node has it. */
+  readonly Until?: Timestamp;
+}
+
 /** One volume or host path with its own data. It outlives services and stacks. A node has at most one record for each name. */
 export interface VolumeRecord extends Meta {
   readonly ID: string;
@@ -94,6 +104,10 @@ export interface VolumeRecord extends Meta {
   readonly OldCopies?: readonly NodeId[];
   /** The nodes that still have the volume from before a failover, a move or a restore took it away. It is to go to their trash. */
   readonly FormerPrimaries?: readonly NodeId[];
+  /** The nodes that were its primary or its standby, and may still have its snapshots. `RecordWrites` maintains this list. */
+  readonly FormerHolders?: readonly Holder[];
+  /** A deployment has adopted the volume because this worker has reported it. The cluster did not create it there. */
+  readonly ClaimedBy?: NodeId;
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   /** The data is in the node's pool, according to the last operation or check. */
@@ -176,7 +190,8 @@ export const volumeRecordKind: Kind<
   'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
   level: LEVEL_0_5,
-  features: ({ Hostnames, Branches }) => [
+  features: ({ Hostnames, Branches, FormerHolders, ClaimedBy }) => [
+    ...((FormerHolders ?? ClaimedBy) ? [{ name: 'the holders of a volume', level: LEVEL_0_6 } as const] : []),
     ...(Hostnames === undefined ? [] : [{ name: 'the hostname of a replica', level: LEVEL_0_6 } as const]),
     ...(Branches === undefined ? [] : [{ name: "the branches of a volume's history", level: LEVEL_0_6 } as const]),
   ],

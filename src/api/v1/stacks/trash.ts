@@ -1,5 +1,5 @@
 /** Lists and restores removed stacks. See docs/design/copies.md. */
-import { compareText, formatShellArgument, formatTimestamp } from '../../../base/index.ts';
+import { compareText, formatList, formatShellArgument, formatTimestamp } from '../../../base/index.ts';
 import type { RequestOf, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
 import {
   allOf,
@@ -65,7 +65,7 @@ export async function restoreStack(
     const current = view.get('volumeRecord', ID);
     return current === undefined || current.Problem !== undefined;
   };
-  const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
+  const { Snapshots, Unverified, Missing } = await listLocalSnapshots(ports, exchange);
   // `ruche stack rm --volumes` keeps the records if any node is down, but it has emptied the other nodes by then.
   const isEmptied = (record: VolumeRecord) => {
     const copy = chooseCopy(record, Snapshots);
@@ -109,12 +109,21 @@ export async function restoreStack(
   const doubts = (removedLater.length === 0 ? [] : Missing).map(({ Hostname }) =>
     warning('data-at-risk', name, `${Hostname} does not respond, and its trash may have newer data of the stack`),
   );
+  const gaps = [...losses, ...doubts, ...keptVolumeWarnings(view, removal, copies)];
   return {
     HasVariables: itemsOf(removal, 'stackVariables').length > 0,
     ...(revision && { Revision: revision.Record.Number }),
     Volumes: Volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Hostname, b.Hostname)),
-    ...warningFields([...losses, ...doubts, ...keptVolumeWarnings(view, removal, copies)]),
+    ...warningFields([...gaps, ...(gaps.length > 0 ? describeClaims(name, Unverified) : [])]),
   };
+}
+
+/** Points to the unverified copies of a stack that would lack data. After an older cluster state was restored, they may be real. */
+function describeClaims(stack: string, unverified: readonly BackupSnapshot[]): Warning[] {
+  const hostnames = new Set(unverified.flatMap(({ Stack, Hostname }) => (Stack === stack ? Hostname : [])));
+  if (hostnames.size === 0) return [];
+  const message = `the unverified copies on ${formatList([...hostnames].sort())} are not used, because the cluster has no record of that data there; to list them, run: ruche volume ls --trash`;
+  return [warning('data-not-restored', stack, message)];
 }
 
 /** Returns the removed volume itself, or else the newest copy of the same generation. */

@@ -1,5 +1,5 @@
 import { controlError } from '../../../control/index.ts';
-import type { BackupSnapshot } from '../../../model/index.ts';
+import { type BackupSnapshot, copiesWithId } from '../../../model/index.ts';
 import { invalid } from '../../http/errors.ts';
 
 /**
@@ -30,7 +30,7 @@ export function findSnapshot(
   prefix: string,
   together: readonly string[] = [],
 ): BackupSnapshot {
-  const matching = (start: string) => (start === '' ? [] : available.filter(({ ID }) => ID.startsWith(start)));
+  const matching = (start: string) => copiesWithId(available, start);
   const copies = matching(prefix);
   const [first] = copies;
   if (first === undefined) throw controlError('object-not-found', { object: 'snapshot', id: prefix });

@@ -8,6 +8,7 @@ import {
   requireNoOperation,
   servicesOfRecord,
   stackOf,
+  verifyCopy,
 } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
@@ -53,6 +54,9 @@ export function localSnapshotHandlers(ports: ApiPorts) {
 /**
  * Returns the copies that the caller may see, oldest first: the local snapshots, the copies on standbys, and the trash.
  * It asks all nodes, because only they know what they have.
+ *
+ * Only `Snapshots` may be chosen by a name or a time, or be recommended. A copy in `Unverified` may be forged, so it is
+ * only listed, or used by its ID.
  */
 export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: Exchange) {
   const view = await consistentView(ports.swarm, signal);
@@ -75,8 +79,10 @@ export async function listLocalSnapshots(ports: ApiPorts, { signal, identity }: 
     }
   };
   const lists = await Promise.all(nodes.map((node) => permits.run(() => listOn(node), signal)));
+  const copies = lists.flat().sort((a, b) => compareText(a.Time, b.Time) || compareText(a.Path, b.Path));
   return {
-    Snapshots: lists.flat().sort((a, b) => compareText(a.Time, b.Time) || compareText(a.Path, b.Path)),
+    Snapshots: copies.filter(({ Local }) => !Local?.IsUnverified),
+    Unverified: copies.filter(({ Local }) => Local?.IsUnverified),
     Missing,
   };
 }
@@ -97,10 +103,8 @@ function mayHaveSnapshots(view: View, node: Node): boolean {
 }
 
 /**
- * Returns `undefined` if the volume is hidden from the caller. The names come from the store if the record exists. A node learns the ID
- * of a record only when it gets that volume, so no other node can offer a snapshot of it.
- *
- * Without a record, only the node vouches for the names. Such a copy is in the trash, where nothing but its ID selects it.
+ * Returns `undefined` if the volume is hidden from the caller. The names come from the store if it has the record, or
+ * has it in the trash.
  */
 export function describeLocalSnapshot(
   view: View,
@@ -110,9 +114,9 @@ export function describeLocalSnapshot(
 ): BackupSnapshot | undefined {
   const record = view.get('volumeRecord', snapshot.recordId);
   const node = view.get('node', nodeId);
-  const owner = record ?? claimedOwner(snapshot);
+  const { isVerified, owner = claimedOwner(snapshot) } = verifyCopy(view, nodeId, snapshot);
   if (node === undefined || owner?.Name !== snapshot.volume) return undefined;
-  const { ID, Name, Stack, Claims } = owner;
+  const { Name, Stack } = owner;
   // A standby of version 0.5 has not stored the stack.
   const stacks = snapshot.isReceived ? [Stack] : [Stack, snapshot.stack];
   if (stacks.some((stack) => permissions?.operates(stack) === false)) return undefined;
@@ -121,11 +125,14 @@ export function describeLocalSnapshot(
     const spec = view.get('service', ServiceID)?.Spec ?? {};
     return hasSnapshots(spec) && !isJob(spec) ? 0 : 1;
   };
-  const [writer] = Claims.toSorted((a, b) => rankOf(a) - rankOf(b)).flatMap(({ ServiceID, Slot = 0 }) => {
-    const service = view.get('service', ServiceID);
-    if (service === undefined || permissions?.views(stackOf(service)) === false) return [];
-    return { Service: nameOf('service', service), ServiceID, Slot };
-  });
+  const claims = record?.Claims ?? [];
+  const [writer] = claims
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
+    .flatMap(({ ServiceID, Slot = 0 }) => {
+      const service = view.get('service', ServiceID);
+      if (service === undefined || permissions?.views(stackOf(service)) === false) return [];
+      return { Service: nameOf('service', service), ServiceID, Slot };
+    });
   const timeOf = (wallMs: number) => new Date(wallMs).toISOString();
   // The node moves the snapshots of a removed record to the trash at its next review.
   const trashedAt = snapshot.trashedAt ?? (record === undefined ? view.storeTime + clockOffsetMs(view) : undefined);
@@ -142,7 +149,7 @@ export function describeLocalSnapshot(
     ...(Stack !== undefined && { Stack }),
     ...writer,
     Volume: Name,
-    VolumeIDs: ID === '' ? [] : [ID],
+    VolumeIDs: snapshot.recordId === '' ? [] : [snapshot.recordId],
     ...(Hostnames.length > 0 && { Hostnames }),
     Path: `/${Name}.tar`,
     SizeBytes: 0,
@@ -153,20 +160,17 @@ export function describeLocalSnapshot(
       ...(snapshot.generation !== undefined && { Generation: snapshot.generation }),
       ...(snapshot.isReceived && { IsStandbyCopy: true }),
       ...(snapshot.isOutsidePool && { IsOutsidePool: true }),
+      ...(!isVerified && { IsUnverified: true }),
       ...(trashedAt !== undefined && { TrashedAt: timeOf(trashedAt) }),
     },
   };
 }
 
 /** Returns what a node says about the volume of a copy that has no record, if those names are valid. */
-function claimedOwner({
-  recordId,
-  volume,
-  stack,
-}: ReportedSnapshot): Pick<VolumeRecord, 'ID' | 'Name' | 'Stack' | 'Claims'> | undefined {
+function claimedOwner({ recordId, volume, stack }: ReportedSnapshot): Pick<VolumeRecord, 'Name' | 'Stack'> | undefined {
   const isValid =
     /^\w{0,64}$/.test(recordId) && VOLUME_NAME.test(volume) && (stack === undefined || STACK_NAME.test(stack));
-  return isValid ? { ID: recordId, Name: volume, ...(stack !== undefined && { Stack: stack }), Claims: [] } : undefined;
+  return isValid ? { Name: volume, ...(stack !== undefined && { Stack: stack }) } : undefined;
 }
 
 /** Reading a local snapshot requires what exporting its volume would. */
@@ -203,7 +207,8 @@ async function createSnapshots(ports: ApiPorts, exchange: Exchange, name: string
       throw controlError('volume-refused', {
         reason: `the volumes of ${name} have changed in the meantime; try again`,
       });
-    snapshots.push(...taken.flatMap((snapshot) => describeLocalSnapshot(view, permissions, nodeId, snapshot) ?? []));
+    const described = taken.flatMap((snapshot) => describeLocalSnapshot(view, permissions, nodeId, snapshot) ?? []);
+    snapshots.push(...described.filter(({ Local }) => !Local?.IsUnverified));
   }
   return snapshots;
 }

@@ -6,6 +6,7 @@ import {
   compareCopies,
   copyHolderOf,
   describeCopyOrigin,
+  describeUnverified,
   isSetAside,
   nameOf,
   newestCopy,
@@ -28,7 +29,7 @@ export interface Replacement {
 
 /**
  * Returns a warning for each record of which a node has a newer copy than its replacement, with the command that uses
- * that copy.
+ * that copy. An unverified copy is only mentioned.
  *
  * A record whose data is in use gets none, because the plan itself says that this data is replaced.
  */
@@ -44,7 +45,7 @@ export async function newerCopyWarnings(
   });
   if (lost.length === 0) return [];
 
-  const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
+  const { Snapshots, Unverified, Missing } = await listLocalSnapshots(ports, exchange);
   return lost.flatMap(({ recordId, successor }) => {
     const record = view.get('volumeRecord', recordId);
     const holder = record && view.get('node', copyHolderOf(record) ?? '');
@@ -53,12 +54,17 @@ export async function newerCopyWarnings(
       return warning('data-at-risk', record.Name, message);
     }
 
-    const newer = Snapshots.filter((copy) => copy.VolumeIDs?.includes(recordId) && isNewer(copy, successor, record));
+    const isCandidate = (copy: BackupSnapshot) =>
+      copy.VolumeIDs?.includes(recordId) && isNewer(copy, successor, record);
+    const newer = Snapshots.filter(isCandidate);
     const isOnStandby = ({ NodeID, Local }: BackupSnapshot) => NodeID === holder?.ID && Local?.IsStandbyCopy === true;
     const standbyCopy = newer.findLast(isOnStandby);
     const copy = standbyCopy ?? newestCopy(newer);
-    if (copy === undefined) return [];
-    return warning('data-at-risk', copy.Volume ?? '', describeCopy(copy, standbyCopy && record));
+    const claimed = newestCopy(Unverified.filter(isCandidate));
+    return [
+      copy && warning('data-at-risk', copy.Volume ?? '', describeCopy(copy, standbyCopy && record)),
+      claimed && warning('data-at-risk', claimed.Volume ?? '', describeClaim(claimed)),
+    ].filter((each) => each !== undefined);
   });
 }
 
@@ -67,6 +73,11 @@ function isNewer(copy: BackupSnapshot, successor: BackupSnapshot | undefined, re
   const haveGenerations = [copy, successor].every(({ Local }) => Local?.Generation !== undefined);
   if (haveGenerations && copy.VolumeIDs?.[0] === successor.VolumeIDs?.[0]) return compareCopies(copy, successor) > 0;
   return Date.parse(writtenBefore(copy, record)) > Date.parse(successor.Time);
+}
+
+function describeClaim(copy: BackupSnapshot): string {
+  const { Volume = '', Hostname } = copy;
+  return `${Hostname} reports a newer copy of volume ${Volume}, but ${describeUnverified(copy)}; to list it, run: ruche volume snapshot ls ${formatShellArgument(Volume)}`;
 }
 
 /** @param promotable The record of the copy, if a failover can use that copy. */

@@ -38,8 +38,9 @@ export async function purgeVolume(
   const isPurged = (copy: BackupSnapshot) =>
     copy.Volume === Name && copy.Local?.TrashedAt !== undefined && isChosen(copy);
 
-  const { Snapshots, Missing } = await listLocalSnapshots(ports, exchange);
-  const trashed = Snapshots.filter(isPurged);
+  // The user has named the volume, and a node deletes only its own copies, so the unverified ones go too.
+  const { Snapshots, Unverified, Missing } = await listLocalSnapshots(ports, exchange);
+  const trashed = [...Snapshots, ...Unverified].filter(isPurged);
   const silent = Missing.filter(isChosen)
     .map(({ Hostname }) => Hostname)
     .sort();
@@ -62,8 +63,8 @@ export async function purgeVolume(
     await withTimeout(ports.clock, { timeoutMs: PURGE_TIMEOUT_MS, what: `removing volume ${Name}`, signal }, (inner) =>
       requireVolumes(ports).forgetVolume(ID, { Name, Labels: {} }, true, inner),
     );
-  const purged =
-    outdated.length === 0 ? trashed : (await listLocalSnapshots(ports, exchange)).Snapshots.filter(isPurged);
+  const relisted = outdated.length === 0 ? undefined : await listLocalSnapshots(ports, exchange);
+  const purged = relisted === undefined ? trashed : [...relisted.Snapshots, ...relisted.Unverified].filter(isPurged);
 
   const remaining: string[] = [];
   for (const [nodeId, copies] of Map.groupBy(purged, ({ NodeID }) => NodeID)) {
@@ -80,10 +81,11 @@ export async function purgeVolume(
     );
 
   // The passwords of a removed stack stay for as long as a copy of one of its volumes may.
-  const keptIds = new Set(Snapshots.filter((copy) => !isPurged(copy)).flatMap(({ VolumeIDs = [] }) => VolumeIDs));
+  const remainingCopies = [...Snapshots, ...Unverified].filter((copy) => !isPurged(copy));
+  const keptIds = new Set(remainingCopies.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
   const hasResponded = (nodeId: string) =>
     view.get('node', nodeId)?.Status.State !== 'down' && !Missing.some(({ NodeID }) => NodeID === nodeId);
-  const isGone = ({ ID, Name: name, NodeID }: VolumeRecord) =>
+  const isGone = ({ ID, Name: name, NodeID }: Pick<VolumeRecord, 'ID' | 'Name' | 'NodeID'>) =>
     name === Name && !keptIds.has(ID) && hasResponded(NodeID);
   await commit(ports.swarm, signal, 'the trash', (latest) => trashPurge(latest, isGone));
   return plan;

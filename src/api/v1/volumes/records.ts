@@ -104,12 +104,12 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   ]);
   // A task that waits because of an outdated copy keeps its record, and then creates the volume.
   const blocksNewVolume = record?.State === 'new' && found?.IsSuperseded === true;
-  const decide = (latest: View): Transaction => {
+  const decide = (latest: View, now: Instant): Transaction => {
     requireNoOperation(latest, NodeID, Name);
     const current = blocksNewVolume ? undefined : findVolumeRecord(latest, NodeID, Name);
-    return allOf(current === undefined ? [] : [recordRemoval(latest, current)]);
+    return allOf(current === undefined ? [] : [recordRemoval(latest, current, now)]);
   };
-  decide(view);
+  decide(view, view.storeTime);
   if (users[0] !== undefined && !blocksNewVolume)
     throw refused(`${users[0].Spec.Name} mounts ${Name}; remove the service or its mount first`);
 

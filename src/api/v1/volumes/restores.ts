@@ -5,8 +5,16 @@ import {
   planRestore,
   repositoryAccess,
   restoredNames,
+  warning,
 } from '../../../control/index.ts';
-import { type BackupSnapshot, isLocalSnapshotId, nameOf, newId, type Permissions } from '../../../model/index.ts';
+import {
+  type BackupSnapshot,
+  describeUnverified,
+  isLocalSnapshotId,
+  nameOf,
+  newId,
+  type Permissions,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
   authorizeImport,
@@ -48,9 +56,9 @@ async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange)
 }
 
 async function localCandidates(ports: ApiPorts, exchange: Exchange): Promise<BackupSnapshot[]> {
-  const { Snapshots } = await listLocalSnapshots(ports, exchange);
+  const { Snapshots, Unverified } = await listLocalSnapshots(ports, exchange);
   const view = await consistentView(ports.swarm, exchange.signal);
-  return currentNodesFirst(Snapshots, view.list('volumeRecord'));
+  return currentNodesFirst([...Snapshots, ...Unverified], view.list('volumeRecord'));
 }
 
 /** Lists only the places that can have these IDs, so a local snapshot needs no repository. */
@@ -96,15 +104,29 @@ function authorizeOtherStack(
   if (!isDump) for (const name of restoredNames(restore)) authorizeImport(view, permissions, name, stack);
 }
 
+/**
+ * Lists the copies of all nodes, if the store does not know the last generation of a snapshot's record. The unverified
+ * ones count too: after an older state of the cluster has been restored, no others may exist. A forged generation is
+ * bounded, and only makes the new one higher than necessary.
+ */
+async function copiesForGenerations(
+  ports: ApiPorts,
+  exchange: Exchange,
+  view: View,
+  snapshots: readonly BackupSnapshot[],
+): Promise<BackupSnapshot[] | undefined> {
+  if (snapshots.every(({ VolumeIDs = [] }) => VolumeIDs.every((id) => knowsLastGeneration(view, id)))) return undefined;
+  const { Snapshots, Unverified } = await listLocalSnapshots(ports, exchange);
+  return [...Snapshots, ...Unverified];
+}
+
 async function startRestore(ports: ApiPorts, exchange: Exchange, request: RestoreRequest) {
   const { swarm } = ports;
   const { signal, identity } = exchange;
   const available = await candidatesFor(ports, exchange, request.Snapshots);
   const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix, request.Snapshots));
   const initial = await consistentView(swarm, signal);
-  const needsCopies = ({ VolumeIDs = [] }: BackupSnapshot) =>
-    !VolumeIDs.every((id) => knowsLastGeneration(initial, id));
-  const copies = snapshots.some(needsCopies) ? (await listLocalSnapshots(ports, exchange)).Snapshots : undefined;
+  const copies = await copiesForGenerations(ports, exchange, initial, snapshots);
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeReading(view, exchange, snapshot);
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
@@ -117,6 +139,16 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
 
   const { spec, services, restarted, moved, warnings } = decide(initial, request.Node);
   const newerCopies = await newerCopyWarnings(ports, exchange, initial, replacementsOf(initial, spec, snapshots));
+  const doubts = snapshots
+    .filter(({ Local }) => Local?.IsUnverified)
+    .map((copy) =>
+      warning(
+        'data-at-risk',
+        copy.Volume ?? '',
+        `snapshot ${copy.ID.slice(0, 8)} is unverified: ${describeUnverified(copy)}`,
+      ),
+    );
+  const risks = [...doubts, ...newerCopies];
   const found = await volumesOnTarget(ports, spec, signal);
   // One dump can fill several volumes.
   const Volumes = found.map((volume, at) => ({ ...volume, Snapshot: (snapshots[at] ?? snapshots[0])?.ID ?? '' }));
@@ -127,8 +159,8 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     ...(spec.Source.Kind === 'dump' && { Loader: `${services[0]?.Spec.Name}.${spec.Source.Slot}` }),
     Restarted: [...restarted],
     Moved: [...moved],
-    ...warningFields([...newerCopies, ...warnings]),
-    NeedsConfirmation: services.length > 0 || newerCopies.length > 0 || Volumes.some(({ Exists }) => Exists),
+    ...warningFields([...risks, ...warnings]),
+    NeedsConfirmation: services.length > 0 || risks.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
   const ID = newId(ports.random);
   const name = `${Volumes.map(({ Name }) => Name)} on ${plan.Hostname}`;
@@ -137,7 +169,7 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
   await commit(swarm, signal, 'the restore', (view, now) => {
     const latest = decide(view, plan.NodeID);
     if (!request.Confirmed && (plan.NeedsConfirmation || latest.services.length > 0))
-      throw invalid('the restore replaces data or stops tasks, so it must be confirmed');
+      throw invalid('the restore replaces data, stops tasks or has a risk, so it must be confirmed');
     return operationCreation(view, ID, latest, now);
   });
   return json({ ID, ...plan });

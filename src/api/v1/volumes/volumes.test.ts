@@ -1,6 +1,6 @@
 import type { RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { activeOperations, findOperation, listOperations } from '../../../control/index.ts';
 import {
@@ -23,6 +23,7 @@ let operator: RequestOptions;
 let viewer: RequestOptions;
 let snapshots: BackupSnapshot[] = [];
 let localSnapshots: ReportedSnapshot[] = [];
+let forged: ReportedSnapshot[] = [];
 
 const volumes: VolumesPort = {
   compareFiles: () => expect.unreachable(),
@@ -45,6 +46,7 @@ const volumes: VolumesPort = {
   readStandbys: async () => new Map(),
   listLocalSnapshots: async (nodeId) => {
     if (nodeId === 'down-host') throw invalid('it is down');
+    if (nodeId === 'forging-host') return forged;
     return ['pool-host', 'former-host'].includes(nodeId) ? localSnapshots : [];
   },
   async *readLocalSnapshot(_node, id) {
@@ -437,6 +439,30 @@ test('says that the standby has a newer copy before a restore, an import or a re
   expect((await api.send(operator, 'POST', '/ruche/v1/volume-records/reset', { Name: 'shop_pooled' })).raw).toMatch(
     advice,
   );
+});
+
+test('lists the copies of a node that never had their volume apart, and uses them only by ID after a warning', async () => {
+  const path = '/ruche/v1/local-snapshots';
+  const [own = expect.unreachable()] = localSnapshots;
+  await addWorker('forging-host');
+  forged = [
+    { ...own, id: 's9', takenAt: 9_000 },
+    { ...own, id: 's1x', recordId: '', volume: 'shop_new', reason: 'removed', trashedAt: 1 },
+  ];
+  onTestFinished(() => {
+    forged = [];
+  });
+  const { Snapshots, Unverified } = (await api.send(operator, 'GET', path)).body;
+  expect(JSON.stringify(Snapshots)).not.toContain('forging-host');
+  expect(Unverified).toEqual(expect.arrayContaining(['s9', 's1x'].map((ID) => expect.objectContaining({ ID }))));
+
+  const real = await restore({ Snapshots: ['s1'], DryRun: true });
+  expect(real.body.Volumes).toMatchObject([{ Snapshot: 's1' }]);
+  expect(real.raw).toContain('forging-host reports a newer copy');
+  expect(real.raw).not.toContain('--snapshot s9');
+  const named = await restore({ Snapshots: ['s1x'], DryRun: true });
+  expect(named.body).toMatchObject({ NeedsConfirmation: true, Warnings: [expect.stringContaining('is unverified')] });
+  expect((await restore({ Snapshots: ['s1x'] })).status).toBe(400);
 });
 
 describe('a volume whose former primary is its standby', () => {

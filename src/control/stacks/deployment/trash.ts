@@ -10,6 +10,7 @@ import {
   equalCanonical,
   isHostPath,
   listCandidates,
+  type NodeId,
   type RevisionRecord,
   type StoredStack,
   stackId,
@@ -30,6 +31,7 @@ import { unchanged } from '../../runtime/writes.ts';
 import {
   allTrashedStacks,
   describeVolumeRecord,
+  expiryOf,
   findVolumeRecord,
   itemsOf,
   RecordWrites,
@@ -112,7 +114,7 @@ function laterRemovals(view: View, { name, removedAt }: TrashedStack): TrashedSt
  * Returns the copies of the volumes that a removal has left in place, and that a user has then removed one by one. The
  * removal has no records of them, but the stack would start empty without them.
  *
- * @param copies What the nodes have.
+ * @param copies The verified copies on the nodes. Their names and stacks come from the store.
  * @throws {RucheError} `stack-conflict` if it is unclear which copy has the last data of a volume.
  */
 export function volumesRemovedLater(
@@ -237,42 +239,62 @@ function historyWrite(
  * Returns what the purge of a volume deletes in the store: its records in the trash, and the whole removal if it has
  * no other volume. It scans the trash.
  */
-export function trashPurge(view: View, isPurged: (record: VolumeRecord) => boolean): Transaction {
+export function trashPurge(
+  view: View,
+  isPurged: (record: Pick<VolumeRecord, 'ID' | 'Name' | 'NodeID'>) => boolean,
+): Transaction {
   const purged = allTrashedStacks(view).flatMap((removal) => {
     const records = trashedRecordsOf(removal);
     if (records.length > 0 && records.every(isPurged)) return removal.objects;
     return removal.objects.filter(({ Internal: { Item } }) => Item.Kind === 'volumeRecord' && isPurged(Item.Object));
   });
-  return removalOf(purged);
+  const remembered = [...view.list('trashedObject')].filter(
+    ({ Internal: { Item } }) =>
+      Item.Kind === 'removedRecords' && Item.Records.every((record) => isPurged({ ...record, NodeID: Item.NodeID })),
+  );
+  return removalOf([...purged, ...remembered]);
 }
 
 function removalOf(objects: readonly TrashedObject[]): Transaction {
-  return { preconditions: [], changes: objects.map(({ ID }) => ({ kind: 'remove', table: 'trashedObject', id: ID })) };
+  return {
+    // Another record may have been added to an object meanwhile.
+    preconditions: objects.map((object) => unchanged('trashedObject', object)),
+    changes: objects.map(({ ID }) => ({ kind: 'remove', table: 'trashedObject', id: ID })),
+  };
 }
 
-/** Creates the loop that deletes what the trash has had of a stack for seven days. Its keys are the names of stacks. */
+function nodesOf({ Internal: { Item } }: TrashedObject): NodeId[] {
+  if (Item.Kind === 'volumeRecord') return [Item.Object.NodeID];
+  return Item.Kind === 'removedRecords' ? [Item.NodeID] : [];
+}
+
+/** Creates the loop that deletes what the trash has had for seven days. Its keys are those of `expiryKeyOf`. */
 export function trashExpiryLoop(): Loop {
   const keys = new Worklist<string>('trash-expiry');
   const loop = keyedLoop({
     name: 'trash-expiry',
     keys,
-    start: (view) => eachInSteps(view.list('trashedObject'), ({ Spec }) => keys.mark(Spec.Stack)),
+    start: (view) => eachInSteps(view.list('trashedObject'), (object) => keys.mark(expiryKeyOf(object))),
     mark({ table, before, after }) {
       const object = table === 'trashedObject' ? (after ?? before) : undefined;
-      if (object !== undefined) keys.mark(object.Spec.Stack);
+      if (object !== undefined) keys.mark(expiryKeyOf(object));
     },
     decide: decideExpiry,
   });
   return { ...loop, dependsOn: ({ table }) => table === 'trashedObject' };
 }
 
-function decideExpiry(view: View, name: string, { now }: LoopContext): Decision {
-  const removals = trashedStacks(view, name);
+/** The objects of a stack expire by removal, and any other object on its own. No ID is a valid name of a stack. */
+const expiryKeyOf = ({ ID, Spec }: TrashedObject) => Spec.Stack ?? ID;
+
+function decideExpiry(view: View, key: string, { now }: LoopContext): Decision {
+  const single = view.get('trashedObject', key);
+  const removals =
+    single === undefined ? trashedStacks(view, key) : [{ objects: [single], expiresAt: expiryOf(single) }];
   if (removals.length === 0) return settled;
   // Keep the removal while a node with its volumes is down, because that node's trash does not expire either.
-  const isAway = ({ NodeID }: VolumeRecord) => (view.get('node', NodeID)?.Status.State ?? 'ready') !== 'ready';
-  const isExpired = (removal: TrashedStack) => now >= removal.expiresAt && !trashedRecordsOf(removal).some(isAway);
-  const expired = removals.find(isExpired);
+  const isAway = (nodeId: NodeId) => (view.get('node', nodeId)?.Status.State ?? 'ready') !== 'ready';
+  const expired = removals.find(({ expiresAt, objects }) => now >= expiresAt && !objects.flatMap(nodesOf).some(isAway));
   if (expired !== undefined) return { transactions: [removalOf(expired.objects)] };
   const nextTimes = removals.map(({ expiresAt }) => (now < expiresAt ? expiresAt : now + RECHECK_MS));
   return { transactions: [], recheckAt: Math.min(...nextTimes) };

@@ -17,7 +17,7 @@ import {
   type VolumeRecord,
   volumeLock,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { MAX_CHANGES, type View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { activeDumpRestores, changedOperation, findLockHolder } from './operations.ts';
@@ -28,8 +28,11 @@ const CHECK_INTERVAL_MS = 60_000;
  * The interval for a node with a missing or wrong volume. That blocks deployments, so a repair must be noticed soon.
  */
 const PROBLEM_INTERVAL_MS = 5_000;
-/** Limits the size of a transaction. Writing the records starts another check, which stores the remaining results. */
-const MAX_WRITES_PER_CHECK = 100;
+/**
+ * Limits the size of a transaction, in which each write has up to three changes. Writing the records starts another
+ * check, which stores the remaining results.
+ */
+const MAX_WRITES_PER_CHECK = Math.floor(MAX_CHANGES / 3);
 
 /** The I/O of the checks. Both methods are safe to repeat. */
 export interface VolumeCheckIo {

@@ -1,6 +1,6 @@
 /** The two commands by which a user gives up data: `ruche volume rm` and `ruche volume reset`. */
 
-import { formatList, formatShellArgument } from '../../../base/index.ts';
+import { formatList, formatShellArgument, type Instant } from '../../../base/index.ts';
 import {
   type Node,
   type NodeId,
@@ -26,10 +26,11 @@ import {
   withDesiredState,
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { allOf, unchanged } from '../../runtime/writes.ts';
+import { allOf } from '../../runtime/writes.ts';
 import { namedAfter } from './mounts.ts';
 import { requireUnlocked } from './operations.ts';
 import { describeVolumeRecord, findVolumeRecord, placeOf, RecordWrites, tasksOfRecord } from './records.ts';
+import { recordTrashing } from './removed-records.ts';
 
 const refused = (reason: string) => controlError('volume-refused', { reason });
 
@@ -50,7 +51,7 @@ export function requireNoOperation(view: View, nodeId: NodeId, name: string): vo
  * @throws {RucheError} `volume-refused` if a service uses it, or if its stack is being deployed, which can hand it to a
  *   service.
  */
-export function recordRemoval(view: View, record: VolumeRecord): Transaction {
+export function recordRemoval(view: View, record: VolumeRecord, now: Instant): Transaction {
   const what = describeVolumeRecord(view, record);
   const users = servicesOfRecord(view, record).map((service) => nameOf('service', service));
   if (users.length > 0)
@@ -59,10 +60,7 @@ export function recordRemoval(view: View, record: VolumeRecord): Transaction {
     );
   if (view.get('stack', stackId(record.Stack ?? ''))?.Deployment.Phase === 'rollout')
     throw refused(`${what} belongs to the stack ${record.Stack}, which is being deployed; try again afterward`);
-  return {
-    preconditions: [unchanged('volumeRecord', record)],
-    changes: [{ kind: 'remove', table: 'volumeRecord', id: record.ID }],
-  };
+  return recordTrashing(view, record, now);
 }
 
 /**

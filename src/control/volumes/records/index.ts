@@ -12,6 +12,7 @@ export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies, supportsTrash } from './copy-review.ts';
 export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
+export { isVolumeVerified, verifyCopy } from './holders.ts';
 export {
   anonymousPaths,
   isAnonymous,
@@ -75,6 +76,7 @@ export {
   isInRecovery,
   isLeftBehind,
   isOfGlobalService,
+  isOnClaimingNode,
   locationOfRecords,
   placeOf,
   RecordWrites,
@@ -94,4 +96,11 @@ export {
 } from './replicas.ts';
 export { canSnapshot, isBeingReplaced, type TakeSnapshots, writersOfRecord } from './snapshots.ts';
 export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';
-export { allTrashedStacks, itemsOf, type TrashedStack, trashedRecordsOf, trashedStacks } from './trashed-stacks.ts';
+export {
+  allTrashedStacks,
+  expiryOf,
+  itemsOf,
+  type TrashedStack,
+  trashedRecordsOf,
+  trashedStacks,
+} from './trashed-stacks.ts';

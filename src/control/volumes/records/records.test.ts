@@ -297,7 +297,7 @@ describe('lost data', () => {
     const [lost = expect.unreachable()] = world.records;
     expect(world.problems).toEqual([expect.stringContaining('shop_data is missing on host2')]);
     expect(() => world.start([stateful('postgres')])).toThrow('ruche volume reset shop_data');
-    expect(() => recordRemoval(world.view, lost)).toThrow('is used by shop_db');
+    expect(() => recordRemoval(world.view, lost, world.clock.now())).toThrow('is used by shop_db');
     world.apply([volumeReset(world.view, lost, world.host('host2'), world.context)]);
     world.run(20);
     expect([world.records, world.problems, world.hostsOf('db')]).toMatchObject([

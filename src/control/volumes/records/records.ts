@@ -9,7 +9,10 @@ import {
   copyHolderOf,
   describeVolumes,
   equalCanonical,
+  formerHoldersAfter,
+  hasFeatureLevel,
   isTerminal,
+  LEVEL_0_6,
   type Node,
   type NodeId,
   nameOf,
@@ -24,8 +27,9 @@ import {
 import type { Precondition, Transaction, View } from '../../../store/index.ts';
 import { parseSlotKey, type SlotKey, withPrecondition } from '../../replicas/tasks/index.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
-import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
-import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
+import { initialMeta, timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
+import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
+import { recordTrashing } from './removed-records.ts';
 
 /**
  * Limits the size of a record, which is rewritten for each new claim. Further replicas use the volume without a claim.
@@ -86,6 +90,11 @@ export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
   return Claims.length === 0 && Released?.Reason === 'left-behind';
 }
 
+/** Reports whether a record's data is still on the worker whose report has led to its adoption. No data follows it there. */
+export function isOnClaimingNode({ NodeID, ClaimedBy }: VolumeRecord): boolean {
+  return ClaimedBy === NodeID;
+}
+
 /** Reports whether the cluster may forget a record without a user, once its volume or its node is gone. */
 export function isDispensable(record: VolumeRecord): boolean {
   const isNeeded = record.IsRequired || copyHolderOf(record) !== undefined;
@@ -131,10 +140,12 @@ export class RecordWrites {
   }
 
   /** Creates a record. It replaces one that has the same name on the same node. */
-  create(fields: NewRecord): VolumeRecord {
+  create({ FormerHolders, ...fields }: NewRecord): VolumeRecord {
     const { now, random } = this.#context;
     const defaults = { ID: newId(random), ...initialMeta(this.view, now), Generation: 1, Claims: [] };
-    const object = { ...defaults, ...fields, Internal: { Revision: 0 } };
+    // Former holders belong to the ID, and so not to a successor that starts as a copy of a record.
+    const history = fields.ID !== undefined && FormerHolders !== undefined && { FormerHolders };
+    const object = { ...defaults, ...fields, ...history, Internal: { Revision: 0 } };
     const preconditions: Precondition[] = [
       { kind: 'absent', table: 'volumeRecord', id: object.ID },
       this.#takeName(object),
@@ -149,9 +160,19 @@ export class RecordWrites {
    */
   update({ ID }: VolumeRecord, change: Partial<VolumeRecord>): VolumeRecord {
     const before = this.#current(ID);
-    const { Released, Problem, IsPooled, Standby, Branches, ...rest } = { ...before, ...change };
+    const {
+      Released,
+      Problem,
+      IsPooled,
+      Standby,
+      Branches,
+      FormerHolders: _holders,
+      ...rest
+    } = { ...before, ...change };
+    const FormerHolders = formerHoldersAfter(before, { ...rest, Standby }, timeOfDay(this.view, this.#context.now));
     const after = {
       ...rest,
+      ...(FormerHolders.length > 0 && hasFeatureLevel(this.view, LEVEL_0_6) && { FormerHolders }),
       ...(Released && { Released }),
       ...(Problem && { Problem }),
       ...(IsPooled && { IsPooled }),
@@ -165,8 +186,7 @@ export class RecordWrites {
   }
 
   remove({ ID }: VolumeRecord): void {
-    const preconditions = [unchanged('volumeRecord', this.#current(ID))];
-    this.add({ preconditions, changes: [{ kind: 'remove', table: 'volumeRecord', id: ID }] });
+    this.add(recordTrashing(this.view, this.#current(ID), this.#context.now));
   }
 
   /** Adds the claim of a slot. A pending claim never replaces a confirmed one. */

@@ -47,14 +47,18 @@ export function trashedStacks(view: View, name: string): TrashedStack[] {
     else removals.push({ removedAt, objects });
   }
   return removals.map(({ removedAt, objects }) => {
-    const trashedAt = Math.max(...objects.map(({ Spec }) => Spec.TrashedAt));
-    return { name, removedAt, objects, expiresAt: trashedAt + TRASH_MS + EXPIRY_MARGIN_MS };
+    return { name, removedAt, objects, expiresAt: Math.max(...objects.map(expiryOf)) };
   });
+}
+
+/** Returns the store time from which an object may be deleted from the trash. */
+export function expiryOf({ Spec }: TrashedObject): Instant {
+  return Spec.TrashedAt + TRASH_MS + EXPIRY_MARGIN_MS;
 }
 
 /** Returns the removals of all stacks. It scans the trash. */
 export function allTrashedStacks(view: View): TrashedStack[] {
-  const names = new Set(Array.from(view.list('trashedObject'), ({ Spec }) => Spec.Stack));
+  const names = new Set([...view.list('trashedObject')].flatMap(({ Spec }) => Spec.Stack ?? []));
   return [...names].flatMap((name) => trashedStacks(view, name));
 }
 

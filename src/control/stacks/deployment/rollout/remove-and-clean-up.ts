@@ -75,7 +75,7 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
   removePayloads(stack, kept, isRemoved, batch);
   if (forgotten !== undefined) {
-    for (const volume of forgotten) if (!batch.isFull) batch.add(recordRemoval(view, volume));
+    for (const volume of forgotten) if (!batch.isFull) batch.add(recordRemoval(view, volume, now));
     removeVariables(view, stack, batch);
   }
   if (!batch.isEmpty) return stack;

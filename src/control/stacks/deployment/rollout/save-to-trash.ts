@@ -22,6 +22,8 @@ import { contentOf, latestRecord } from '../revisions/lookup.ts';
 import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import type { Batch } from './write-batch.ts';
 
+type StackItem = Exclude<TrashedItem, { Kind: 'removedRecords' }>;
+
 /** An object of more characters than this gets a transaction of its own, because it can fill an entry of the Raft log. */
 const LARGE_CHARACTERS = 100_000;
 
@@ -56,7 +58,7 @@ export function saveToTrash(
 }
 
 /** Returns the revision that ran before the removal, and the secrets and configs of the stack. */
-function releaseItems(view: View, stack: StoredStack): TrashedItem[] {
+function releaseItems(view: View, stack: StoredStack): StackItem[] {
   const { Spec, TracksDataSince } = stack;
   const record = lastRunningRecord(stack);
   if (record === undefined) return [];
@@ -80,7 +82,7 @@ function lastRunningRecord({ History }: StoredStack): RevisionRecord | undefined
   return History.find((record) => record.Number === latest.RollbackTo) ?? latest;
 }
 
-function dataItems(view: View, stack: string, records: readonly VolumeRecord[]): TrashedItem[] {
+function dataItems(view: View, stack: string, records: readonly VolumeRecord[]): StackItem[] {
   const variables = view.get('stackVariables', stackVariablesId(stack));
   const used = records.filter((record) => record.State !== 'new' && !isLeftBehind(record));
   return [
