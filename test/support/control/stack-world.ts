@@ -42,6 +42,7 @@ interface ServiceOptions extends ServiceSpec {
 
 /** A plan that has been committed. `warnings` and `notes` are its findings of those severities. */
 export interface StartedPlan extends Submission {
+  readonly questions: StartedPlan['warnings'];
   readonly warnings: DeploymentPlan['findings'];
   readonly notes: DeploymentPlan['findings'];
 }
@@ -174,7 +175,11 @@ export class StackWorld extends World {
     const { proposed, submission } = planDeployment(this.view, request, inputs);
     expect(proposed.preparations).toEqual([]);
     if (submission.transaction !== undefined) this.apply([submission.transaction]);
-    const { warning: warnings = [], note: notes = [] } = Object.groupBy(findings, ({ severity }) => severity);
-    return { ...submission, warnings, notes };
+    const {
+      warning: warnings = [],
+      note: notes = [],
+      question: questions = [],
+    } = Object.groupBy(findings, ({ severity }) => severity);
+    return { ...submission, warnings, notes, questions };
   }
 }

@@ -3,7 +3,7 @@
  * Several nodes can have a volume of the same name. Each of these copies has its own record and its own data.
  */
 
-import { compareText } from '../../../base/index.ts';
+import { compareText, formatShellArgument } from '../../../base/index.ts';
 import {
   claimKey,
   type ExpectedVolume,
@@ -44,6 +44,7 @@ import {
   findVolumeRecord,
   hostnameOfData,
   isLeftBehind,
+  isOnClaimingNode,
   placeOf,
   RecordWrites,
   recordsOfSlot,
@@ -107,9 +108,13 @@ export function locateReplica(
 /** Says why a replica whose data is on two nodes cannot run, and what to do. */
 export function describeSplit(view: View, { records, elsewhere }: Extract<DataPlacement, { kind: 'split' }>): string {
   const [first = elsewhere] = records;
-  const [owner] = first.Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
-  const command = `ruche volume move ${owner?.Spec.Name ?? 'SERVICE'} ${hostnameOfData(view, elsewhere)}`;
-  return `it needs ${describeVolumeRecord(view, first)} and ${describeVolumeRecord(view, elsewhere)}; while each is mounted by a service of its own, bring them together: ${command}`;
+  const [moved, staying] = isOnClaimingNode(elsewhere) ? [elsewhere, first] : [first, elsewhere];
+  const [owner] = moved.Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+  const command = `ruche volume move ${owner?.Spec.Name ?? 'SERVICE'} ${hostnameOfData(view, staying)}`;
+  const removal = isOnClaimingNode(moved)
+    ? `; the cluster did not create ${moved.Name}, so if you do not know it, run: ruche volume rm ${formatShellArgument(moved.Name)} --node ${moved.NodeID}`
+    : '';
+  return `it needs ${describeVolumeRecord(view, first)} and ${describeVolumeRecord(view, elsewhere)}; while each is mounted by a service of its own, bring them together: ${command}${removal}`;
 }
 
 function hasUsedCopy(view: View, nodeId: NodeId, name: string): boolean {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
-import { nameOf, type ServiceSpec } from '../../../../model/index.ts';
+import { type Mount, nameOf, type ServiceSpec } from '../../../../model/index.ts';
+import type { FoundVolume } from './existing-volumes.ts';
 
 function database(spec: ServiceSpec = {}, image = 'db:1') {
   const container = { Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/data' }] } as const;
@@ -61,4 +62,45 @@ test.each([
   expect(warnings.some(isAboutOwner)).toBe(Stack === undefined);
   world.finish();
   expect(world.start(Services).warnings.some(isAboutOwner)).toBe(false);
+});
+
+const mountOf = (Source: string, Labels: Record<string, string> = { 'com.docker.stack.namespace': 'shop' }) =>
+  ({ Type: 'volume', Source, Target: `/${Source}`, VolumeOptions: { Labels } }) as const;
+
+function writer(Mounts: readonly Mount[], spec: ServiceSpec = {}) {
+  const Labels = { 'ruche.volume.affinity': 'require', ...spec.Labels };
+  return [service('db', 'db:1', { container: { Mounts }, ...spec, Labels })];
+}
+
+function report(world: StackWorld, ...volumes: FoundVolume[]): void {
+  world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
+}
+
+test.each([
+  ['a worker', 'worker', writer([mountOf('shop_data')]), true],
+  ['a manager', 'manager', writer([mountOf('shop_data')]), false],
+  ['a named worker', 'worker', writer([mountOf('shop_data')], { Labels: { 'ruche.volume.nodes': 'host4' } }), false],
+  ['the only node with an external volume', 'worker', writer([mountOf('shop_data', {})]), false],
+] as const)('asks before a service starts on an unrecorded volume only if needed: %s', (_case, role, services, asks) => {
+  const world = new StackWorld();
+  report(world, { NodeID: world.addNode({ role }).ID, Name: 'shop_data', Stack: 'shop' });
+  const expected = { message: expect.stringContaining('exists already on host4, but the cluster has no record') };
+  expect(world.start(services).questions).toMatchObject(asks ? [expected] : []);
+});
+
+test("a worker's report of a shared volume does not hide the data on another node", () => {
+  const world = new StackWorld();
+  const [real, other] = [world.addNode(), world.addNode()];
+  report(world, { NodeID: real.ID, Name: 'shop_data' }, { NodeID: other.ID, Name: 'shop_data', IsShared: true });
+  world.deploy(writer([mountOf('shop_data')]));
+  expect([...world.view.list('volumeRecord')]).toMatchObject([{ NodeID: real.ID }]);
+});
+
+test('does not advise moving recorded data to a volume that a worker has reported', () => {
+  const world = new StackWorld();
+  world.deploy(writer([mountOf('shop_data')]));
+  const [{ Hostname } = expect.unreachable()] = world.view.list('volumeRecord');
+  report(world, { NodeID: world.addNode().ID, Name: 'shop_files', Stack: 'shop' });
+  const deploy = () => world.start(writer([mountOf('shop_data'), mountOf('shop_files')]));
+  expect(deploy).toThrow(new RegExp(`ruche volume move SERVICE ${Hostname}; .*ruche volume rm shop_files`));
 });

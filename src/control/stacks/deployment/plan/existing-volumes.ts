@@ -10,10 +10,13 @@ import {
   changesNode,
   describeVolumes,
   desiredReplicas,
+  hasFeatureLevel,
   isHostPath,
+  LEVEL_0_6,
   type NodeId,
   parentStackOf,
   recordedMounts,
+  type Service,
   type ServiceSpec,
   type VolumeRecord,
 } from '../../../../model/index.ts';
@@ -34,6 +37,7 @@ import {
   hostnameOfData,
   isForeign,
   isLeftBehind,
+  isVolumeVerified,
   locateReplica,
   mayHaveData,
   mountsOfReplica,
@@ -64,8 +68,15 @@ export interface VolumeInventory {
   readonly unreachable: readonly string[];
 }
 
+interface AdoptionContext extends WriteContext {
+  readonly allowsEmptyVolumes: boolean;
+  /** Those of the inventory's volumes that running tasks have as anonymous volumes. */
+  readonly anonymous?: readonly FoundVolume[];
+}
+
 interface VolumeLookup {
   readonly spec: ServiceSpec;
+  readonly live: Service | undefined;
   readonly mount: ExpandedMount;
   /** The number of replicas that mount this name. */
   readonly replicas: number;
@@ -100,7 +111,7 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
       const isKnown = knownCopies(view, mount).length > 0;
       const needsLookup =
         mount.stack === undefined ? !isKnown || others.length > 0 : !isKnown && !isDeployed && mount.isWritable;
-      return needsLookup ? [{ spec, mount, replicas: others.length + 1, isDeployed, isNew }] : [];
+      return needsLookup ? [{ spec, live, mount, replicas: others.length + 1, isDeployed, isNew }] : [];
     });
   });
 }
@@ -115,11 +126,14 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
  * A node that does not respond may have such a volume too. The service would then start empty elsewhere, which looks like a loss
  * of data, and its new writes would have to be merged with the old ones. So that deployment is refused as well, unless the user
  * has said that the volumes are new. A question would not be enough, because scripts answer all questions with `--yes`.
+ *
+ * A worker can report any volume, and so attract a service that would start on its files. The user must confirm a volume that
+ * `isVolumeVerified` does not accept. That is no refusal, because the store may only be older than the volume.
  */
 export function withExistingVolumes(
   proposed: ProposedRevision,
   inventory: VolumeInventory,
-  { allowsEmptyVolumes, ...context }: WriteContext & { readonly allowsEmptyVolumes: boolean },
+  { allowsEmptyVolumes, anonymous = [], ...context }: AdoptionContext,
 ): ProposedRevision {
   const view = new StagedView(proposed.view);
   const preparations = [...proposed.preparations];
@@ -129,13 +143,14 @@ export function withExistingVolumes(
     proposed.stack,
     proposed.content.Services.map(({ Spec }) => Spec),
   )) {
-    const { spec, mount } = lookup;
+    const { spec, live, mount } = lookup;
     const found = inventory.volumes.filter((volume) => volume.Name === mount.name && !isForeign(volume, mount));
-    if (found.some(({ IsShared }) => IsShared)) continue;
-    const usable = found.filter((volume) => isUsableCopy(view, spec, volume));
+    const usable = found.filter((volume) => !volume.IsShared && isUsableCopy(view, spec, volume));
     const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
     const silent = silentCandidates(view, lookup, copies, inventory);
     if (silent.length > 0) findings.push(describeSilentNodes(proposed.stack, lookup, silent, allowsEmptyVolumes));
+    // One node's report of a shared volume must not hide the data that another node has under that name.
+    if (copies.length === 0 && found.some(({ IsShared }) => IsShared)) continue;
     if (copies.length > lookup.replicas && copies.every(({ IsEmpty }) => IsEmpty)) continue;
     // A path that has files on every node is probably shared storage, or has been prepared on all of them.
     const isEverywhere =
@@ -150,7 +165,10 @@ export function withExistingVolumes(
       continue;
     }
     findings.push(...warningsAbout(proposed.stack, { setting: adviseOnHostname(view, lookup, copies) }));
-    for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, context))) {
+    const claimed = copies.filter((copy) => !anonymous.includes(copy) && !isVolumeVerified(view, spec, live, copy));
+    if (claimed.length > 0 && !isOnlyCandidate(view, lookup, usable, inventory))
+      findings.push(describeClaimedCopies(view, proposed.stack, lookup, claimed, inventory));
+    for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, claimed.includes(copy), context))) {
       view.add(transaction);
       preparations.push(transaction);
     }
@@ -176,6 +194,37 @@ function describeUnownedVolumes(view: View, { stack, content }: ProposedRevision
       ({ name }) =>
         `the existing volume ${name} belongs to no stack, so operators cannot see it, and "ruche rollback --data" and "ruche stack rm --volumes" leave it out; ${adviseOnOwner(stack)}`,
     );
+}
+
+/** Reports whether the project says that some data exists, as an external volume or a host path, and only one node has it. */
+function isOnlyCandidate(
+  view: View,
+  { mount }: VolumeLookup,
+  usable: readonly FoundVolume[],
+  { unreachable }: VolumeInventory,
+): boolean {
+  const isExpected = mount.stack === undefined || isHostPath(mount.name);
+  return isExpected && usable.length === 1 && unreachable.length === 0 && knownCopies(view, mount).length === 0;
+}
+
+function describeClaimedCopies(
+  view: View,
+  stack: string,
+  { spec, mount }: VolumeLookup,
+  claimed: readonly FoundVolume[],
+  { unreachable }: VolumeInventory,
+): Finding {
+  const hostnames = formatList(claimed.map((copy) => hostnameOfData(view, { ...copy, Hostname: '' })).sort());
+  const silence = unreachable.length === 0 ? '' : `, and ${formatList(unreachable)} did not respond`;
+  const fact = `the ${describeVolumes([mount.name])} exists already on ${hostnames}, but the cluster has no record of it${silence}`;
+  const advice =
+    'if that is not your data, remove it there, or choose the node with the service label ruche.volume.nodes';
+  return finding(
+    'question',
+    'data-at-risk',
+    stack,
+    `${spec.Name}: ${fact}; the service starts there with those files; ${advice}`,
+  );
 }
 
 function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {
@@ -254,7 +303,13 @@ function describeAmbiguity(
   return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${formatShellArgument(mount.name)}"`;
 }
 
-function adoptCopy(view: View, mount: ExpandedMount, copy: FoundVolume, context: WriteContext): Transaction[] {
+function adoptCopy(
+  view: View,
+  mount: ExpandedMount,
+  copy: FoundVolume,
+  isClaimed: boolean,
+  context: WriteContext,
+): Transaction[] {
   const node = view.get('node', copy.NodeID);
   if (node === undefined) return [];
   const writes = new RecordWrites(view, context);
@@ -263,9 +318,10 @@ function adoptCopy(view: View, mount: ExpandedMount, copy: FoundVolume, context:
     name: mount.name,
     stack: copy.Stack === mount.stack || isHostPath(mount.name) ? mount.stack : undefined,
   });
+  const claim = isClaimed && hasFeatureLevel(view, LEVEL_0_6) && { ClaimedBy: node.ID };
   const record =
     findVolumeRecord(view, node.ID, mount.name) ??
-    writes.create({ ...names, ...placeOf(node), State: 'unmarked', IsRequired: true });
+    writes.create({ ...names, ...placeOf(node), ...claim, State: 'unmarked', IsRequired: true });
   if (mount.stack === undefined) writes.update(record, { IsExternal: true });
   return writes.transactions();
 }

@@ -12,6 +12,7 @@ import {
   type Service,
   type ServiceSpec,
   usesHostNetwork,
+  type VolumeRecord,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { locateInStore } from '../../../placement/affinity/index.ts';
@@ -90,6 +91,14 @@ export class GroupBuilder {
     return [...new Set(group.flatMap((spec) => this.#dataHosts.get(spec) ?? []))];
   }
 
+  /** Returns the volume records that the replicas of a service will use. */
+  recordsOf(Spec: ServiceSpec): VolumeRecord[] {
+    const ID = this.#live.get(nameOfSpec(Spec))?.ID;
+    return checkedSlots(Spec)
+      .map((slot) => locateReplica(this.#view, { ID, Spec }, slot))
+      .flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
+  }
+
   /** Returns a clause that says why a deployment must not choose the node of a service, if there is a reason. */
   obstacleOf(spec: ServiceSpec): string | undefined {
     return this.#obstacleOfGroup(this.of(spec));
@@ -150,10 +159,7 @@ export class GroupBuilder {
     const view = this.#view;
     const ID = this.#live.get(nameOfSpec(Spec))?.ID;
     const used = ID === undefined ? [] : findVolumeLocations(view, ID);
-    const expected = checkedSlots(Spec)
-      .map((slot) => locateReplica(view, { ID, Spec }, slot))
-      .flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
-    const hostnames = [...used, ...expected].map((location) => hostnameOfData(view, location));
+    const hostnames = [...used, ...this.recordsOf(Spec)].map((location) => hostnameOfData(view, location));
     const declared = Spec.Labels?.['ruche.volume.nodes']?.split(',').map((name) => name.trim()) ?? [];
     return hostnames.length > 0 ? hostnames : declared;
   }

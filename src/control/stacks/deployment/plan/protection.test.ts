@@ -30,7 +30,7 @@ function plan(services: object, protection?: object, fields: StackRequest = {}) 
   const { proposed, findings } = planDeployment(
     world.view,
     { kind: 'deploy', accepted, sent },
-    { ...world.context, caller: unrestrictedCaller('alice') },
+    { ...world.context, caller: unrestrictedCaller('alice'), volumes: world.volumeInputs },
   );
   const specs = proposed.content.Services.map(({ Spec }) => Spec);
   const byKey = (describe: (labels: Readonly<Record<string, string>>) => string | undefined) =>
@@ -219,6 +219,24 @@ test('data on two nodes needs a move, and is protected separately until then', (
   expect(moves).toEqual([{ Service: 'shop_db', From: 'host1', To: 'host2' }]);
   expect(labels.db).toBe('10s 48h @daily');
   expect(warnings).toEqual([expect.stringContaining('the data is on host1 and host2')]);
+});
+
+test('recorded data does not follow the volumes that a worker has reported, in this release or in a later one', () => {
+  const deploy = (services: object) => {
+    const { Services = [], ...rest } = requestOf(services);
+    expect(world.deploy(Services, rest).State).toBe('succeeded');
+  };
+  deploy({ db });
+  const [{ Hostname: To } = expect.unreachable()] = world.view.list('volumeRecord');
+  const { ID: NodeID } = world.addNode();
+  const volumes = ['shop_files', 'shop_cache'].map((Name) => ({ NodeID, Name, Stack: 'shop' }));
+  world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
+
+  const services = { app, cache: service(['cache:/cache']), db };
+  expect(plan(services, { snapshots: '24h' })).toMatchObject({ moves: [], questions: { length: 2 } });
+  deploy(services);
+  const { moves = [] } = plan(services, { snapshots: '24h' });
+  expect(new Set(moves.map((move) => move.To))).toEqual(new Set([To]));
 });
 
 test.each([

@@ -17,9 +17,12 @@ import {
   rebuildsVolumes,
   type ServiceSpec,
   type StackProtection,
+  type VolumeRecord,
 } from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
 import { describeSeparateGroups, findProtectedGroups, findProtectedSpecs } from '../../../placement/groups/index.ts';
 import { type Finding, finding, warning } from '../../../runtime/write-context.ts';
+import { hostnameOfData, isOnClaimingNode } from '../../../volumes/records/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { predecessorsOf } from '../revisions/volume-handover.ts';
@@ -124,13 +127,18 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
   // The data stays where a label has asked for it, or where it already has a standby. Otherwise, few services should stop.
   const countOn = (host: string, isCounted: (spec: ServiceSpec) => boolean) =>
     placed.flatMap((each) => (each.host === host ? each.group : [])).filter(isCounted).length;
+  const claimingHosts = findClaimingHosts(
+    proposed.view,
+    movable.flatMap((spec) => groups.recordsOf(spec)),
+  );
   const criteria = [
-    (spec: ServiceSpec) => pinnedHostname(spec) !== undefined,
-    (spec: ServiceSpec) => hasStandby(groups.liveSpec(spec) ?? {}),
-    () => true,
+    (host: string) => countOn(host, (spec) => pinnedHostname(spec) !== undefined),
+    (host: string) => Number(!claimingHosts.has(host)),
+    (host: string) => countOn(host, (spec) => hasStandby(groups.liveSpec(spec) ?? {})),
+    (host: string) => countOn(host, () => true),
   ];
   const compareHosts = (a: string, b: string) =>
-    criteria.map((each) => countOn(b, each) - countOn(a, each)).find((order) => order !== 0) ?? compareText(a, b);
+    criteria.map((rank) => rank(b) - rank(a)).find((order) => order !== 0) ?? compareText(a, b);
   const [To] = placed.map(({ host }) => host).sort(compareHosts);
 
   return placed.flatMap(({ group, host: From }) => {
@@ -144,6 +152,18 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
       ? []
       : { Service: nameOfSpec(writer), From, To };
   });
+}
+
+/**
+ * Returns the hostnames of the workers from which a volume was adopted while there was other data already. A worker could
+ * otherwise attract that data, by creating volumes under the names that the next release will use.
+ */
+function findClaimingHosts(view: View, records: readonly VolumeRecord[]): Set<string> {
+  const createdAt = ({ CreatedAt }: VolumeRecord) => Date.parse(CreatedAt);
+  const isLatecomer = (record: VolumeRecord) =>
+    records.some((other) => other.NodeID !== record.NodeID && createdAt(other) <= createdAt(record));
+  const claimed = records.filter((record) => isOnClaimingNode(record) && isLatecomer(record));
+  return new Set(claimed.map((record) => hostnameOfData(view, record)));
 }
 
 /** Names the services that lack the protection of the others. It must run after all steps that add such labels. */

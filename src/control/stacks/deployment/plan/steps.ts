@@ -90,6 +90,6 @@ function adoptExistingVolumes(
   const others = inventory.volumes.filter(
     ({ Name, NodeID }) => !named.some((volume) => volume.Name === Name && volume.NodeID === NodeID),
   );
-  const context = { now, random, allowsEmptyVolumes: sent.AllowsEmptyVolumes === true };
+  const context = { now, random, allowsEmptyVolumes: sent.AllowsEmptyVolumes === true, anonymous: named };
   return withExistingVolumes(proposed, { ...inventory, volumes: [...named, ...others] }, context);
 }
