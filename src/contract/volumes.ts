@@ -87,6 +87,9 @@ const repositorySchema = Type.Object(
     MaintainedAt: Type.Optional(time('When the leader last tried to expire snapshots and to check the repository.')),
     MaintenanceError: Type.Optional(Type.String()),
     UnprunedSnapshots: Type.Optional(integer('The expired snapshots that an append-only repository has kept.')),
+    MissingBackups: Type.Optional(
+      Type.Array(Type.String(), { description: 'The backups whose last snapshot the last check did not find.' }),
+    ),
     PendingVerification: Type.Optional(text('The ID of a verification that has not ended.')),
     ServedVerification: Type.Optional(text('The ID of the verification, if the last check was one.')),
     Damage: Type.Optional(

@@ -15,6 +15,11 @@ export const volumeCliError = defineErrors({
     kind: 'internal',
     message: ({ advice }: { advice: string }) => `the repository is damaged, and new snapshots may be too; ${advice}`,
   },
+  'backups-missing': {
+    kind: 'internal',
+    message: ({ names }: { names: string }) =>
+      `the repository no longer has the last backup of ${names}, although its remaining data can be read; scheduled backups are repeated now, and for the others, run: ruche backup now`,
+  },
   'volume-operation-unsuccessful': {
     kind: 'internal',
     message: ({ noun, reason }: { noun: string; reason: string }) => `the ${noun} has failed: ${reason}`,

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatList } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type RepositoryInfo, v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
@@ -17,19 +18,21 @@ export interface VerifyFlags extends ConnectionOptions {
 
 type Damage = NonNullable<RepositoryInfo['Damage']>;
 
-/** Has the leader read the whole repository, and repair it if the user asks for that. It throws if damage remains. */
+/** Has the leader read the whole repository, and repair it if the user asks for that. It throws if damage remains or a backup is missing. */
 export async function verifyRepository(flags: VerifyFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
   if (flags.cancel) return printPlain(await cancel(daemon));
   printNote('Reading all data in the repository. Backups wait meanwhile.');
-  const damage = await verify(daemon, {});
+  const { Damage: damage, MissingBackups } = await verify(daemon, {});
+  if (damage === undefined && MissingBackups !== undefined)
+    throw volumeCliError('backups-missing', { names: printable(formatList(MissingBackups)) });
   if (damage === undefined) return printPlain('The repository is intact: all of its data can be read.');
   printDamage(damage);
   if (!flags.repair) throw volumeCliError('backup-repository-damaged', { advice: 'run: ruche backup verify --repair' });
 
   if (damage.Snapshots.length > 0 && !flags.yes) await confirm('Delete these snapshots, including their intact parts?');
   printNote('Repairing the repository, and reading it again.');
-  const remaining = await verify(daemon, { Repair: { Snapshots: damage.Snapshots.map(({ ID }) => ID) } });
+  const { Damage: remaining } = await verify(daemon, { Repair: { Snapshots: damage.Snapshots.map(({ ID }) => ID) } });
   if (remaining === undefined)
     return printPlain('The repository is repaired. To see which backups must be repeated, run: ruche backup ls');
   printDamage(remaining);
@@ -44,7 +47,7 @@ function printDamage({ Reason, Snapshots }: Damage): void {
   printTable(['DAMAGED SNAPSHOT', 'TIME', 'CONTENT'], rows);
 }
 
-async function verify(daemon: DaemonAddress, body: { Repair?: { Snapshots: string[] } }): Promise<Damage | undefined> {
+async function verify(daemon: DaemonAddress, body: { Repair?: { Snapshots: string[] } }): Promise<RepositoryInfo> {
   const started = await fetchApi(daemon, v1('POST /backup-repository/verification', { body }));
   // A verification that fails at once may have ended before the response.
   const id = started.PendingVerification ?? started.ServedVerification ?? '';
@@ -55,7 +58,7 @@ async function verify(daemon: DaemonAddress, body: { Repair?: { Snapshots: strin
   const reason =
     info.ServedVerification === id ? info.MaintenanceError : 'it was canceled, or the settings were changed';
   if (reason !== undefined) throw volumeCliError('backup-verification-failed', { reason: printable(reason) });
-  return info.Damage;
+  return info;
 }
 
 async function follow(daemon: DaemonAddress, id: string): Promise<RepositoryInfo> {

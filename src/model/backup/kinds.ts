@@ -69,6 +69,8 @@ export interface BackupRepository extends Meta {
       readonly RequestID?: string;
       /** The number of expired snapshots that remain because the repository is append-only. */
       readonly UnprunedSnapshots?: number;
+      /** The names of the services, or of the cluster state, whose last backup was no longer in the repository. */
+      readonly MissingBackups?: readonly string[];
     };
     /** The manager that may hold restic's exclusive lock. It is set before each maintenance, and cleared after a success. */
     readonly Maintainer?: {

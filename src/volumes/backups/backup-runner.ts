@@ -9,11 +9,13 @@ import {
   backupProgress,
   backupStateOf,
   currentImages,
+  findMissingBackups,
   imagesToReplicate,
   isLockAbandoned,
   type MaintenanceIo,
   type MaintenanceResult,
   maintainerUpdate,
+  missingSnapshotsUpdate,
   planBackup,
   type RepositoryAccess,
   repositoryAccess,
@@ -56,6 +58,8 @@ const PAUSED_STALL_MS = 2 * 60_000;
 const STALL_MS = 30 * 60_000;
 /** Limits the list of damaged snapshots in the store. If there are more, the repair has to be repeated. */
 const MAX_DAMAGED_SNAPSHOTS = 500;
+/** Limits the transactions that correct the records of missing backups. Each changes almost 200 records. */
+const MAX_CORRECTION_ROUNDS = 100;
 const IDLE_POLL_MS = 1_000;
 /** How long scheduled work waits for a lock in the repository. The lock of a dead process expires after 30 minutes. */
 const LOCK_WAIT_MS = 35 * 60_000;
@@ -144,9 +148,10 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   async #checkAndExpire(access: RepositoryAccess, signal: AbortSignal): Promise<MaintenanceResult> {
     const { manager, restic } = this.#options;
     const { Spec, Internal } = requireRepository(manager().view());
+    const missingBackups = await this.#correctRecords(access, signal);
     const Reason = await restic.check(access, Internal.Damage ? 'all' : (Internal.Checks ?? 0), signal);
     // Nothing expires in a damaged repository, because the old snapshots may be the only ones that can be read.
-    if (Reason !== undefined) return { damage: { Reason, Snapshots: [] } };
+    if (Reason !== undefined) return { missingBackups, damage: { Reason, Snapshots: [] } };
 
     const view = manager().view();
     const options = {
@@ -155,22 +160,37 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       usedImages: imagesToReplicate(view),
       now: manager().storeNow() + clockOffsetMs(view),
     };
-    return { unprunedSnapshots: await restic.expire(access, options, signal) };
+    return { missingBackups, unprunedSnapshots: await restic.expire(access, options, signal) };
+  }
+
+  /** Marks the backups whose snapshots are gone as failed, and returns their names. No backup may be running. */
+  async #correctRecords(access: RepositoryAccess, signal: AbortSignal): Promise<string[]> {
+    const { manager, restic } = this.#options;
+    const snapshots = await restic.listOrigins(access, manager().view().cluster()?.ID ?? '', signal);
+    const content = { Location: access.Location, snapshots };
+    const missing = findMissingBackups(manager().view(), content);
+    for (let round = 0; missingSnapshotsUpdate(manager().view(), content).changes.length > 0; round++) {
+      if (round === MAX_CORRECTION_ROUNDS) throw failed('the records of the missing backups could not be updated');
+      await manager().update((view) => missingSnapshotsUpdate(view, content), signal);
+    }
+    return missing;
   }
 
   verify({ Repair }: VerificationRequest, signal: AbortSignal): Promise<MaintenanceResult> {
     const { restic } = this.#options;
     return this.#exclusively(signal, async (access) => {
       if (Repair !== undefined) await restic.repair(access, Repair.Snapshots, signal);
+      // After a repair, the job marks the deleted snapshots as damaged.
+      const missingBackups = Repair === undefined ? await this.#correctRecords(access, signal) : [];
       const Reason = await restic.check(access, 'all', signal);
-      if (Reason === undefined) return {};
+      if (Reason === undefined) return { missingBackups };
       try {
         const damaged = await Array.fromAsync(restic.findDamaged(access, 'all', signal));
-        return { damage: { Reason, Snapshots: damaged.slice(0, MAX_DAMAGED_SNAPSHOTS) } };
+        return { missingBackups, damage: { Reason, Snapshots: damaged.slice(0, MAX_DAMAGED_SNAPSHOTS) } };
       } catch (error) {
         // With a damaged index, for example, no snapshot can be examined until a repair has rebuilt it.
         signal.throwIfAborted();
-        return { damage: { Reason: `${Reason}; ${storedError(error)}`, Snapshots: [] } };
+        return { missingBackups, damage: { Reason: `${Reason}; ${storedError(error)}`, Snapshots: [] } };
       }
     });
   }

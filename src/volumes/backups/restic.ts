@@ -307,7 +307,7 @@ export class Restic {
       await this.#run(access, ['forget', '--quiet', '--', ...ids.slice(start, start + MAX_IDS_PER_COMMAND)], signal, 0);
   }
 
-  /** Returns the snapshots of one cluster without their sizes, which is faster than `list` and includes damaged ones. */
+  /** Returns the snapshots of one cluster, oldest first. Without their sizes, that is faster than `list`, and includes damaged ones. */
   async listOrigins(
     access: RepositoryAccess,
     clusterId: string,
@@ -316,7 +316,8 @@ export class Restic {
     const snapshots = await this.#query<ResticSnapshot>(access, ['snapshots'], signal);
     return snapshots
       .flatMap((snapshot) => parseSnapshot(snapshot, 0) ?? [])
-      .filter(({ ClusterID }) => ClusterID === clusterId);
+      .filter(({ ClusterID }) => ClusterID === clusterId)
+      .sort((a, b) => a.Time.localeCompare(b.Time));
   }
 
   async #query<T>(access: RepositoryAccess, args: readonly string[], signal: AbortSignal): Promise<T[]> {

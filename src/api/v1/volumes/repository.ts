@@ -65,7 +65,7 @@ async function setRepository(ports: ApiPorts, exchange: Exchange, request: Repos
 
   const IsNew = await requireVolumes(ports).openRepository({ Location, Credentials }, signal);
   await commit(ports.swarm, signal, 'the backup repository', (latest, now) =>
-    repositoryUpdate(latest, { Spec, Credentials }, now),
+    repositoryUpdate(latest, { Spec, Credentials, isEmpty: IsNew }, now),
   );
   return json({ ...describeRepository(await consistentView(ports.swarm, signal)), IsNew } satisfies RepositoryInfo);
 }
@@ -106,6 +106,7 @@ function describeRepository(view: View): RepositoryInfo {
     ...(Maintenance?.Error !== undefined && { MaintenanceError: Maintenance.Error }),
     ...(Maintenance?.RequestID !== undefined && { ServedVerification: Maintenance.RequestID }),
     ...(Maintenance?.UnprunedSnapshots !== undefined && { UnprunedSnapshots: Maintenance.UnprunedSnapshots }),
+    ...(Maintenance?.MissingBackups && { MissingBackups: [...Maintenance.MissingBackups] }),
     ...(Verification && { PendingVerification: Verification.ID }),
     ...(Damage && { Damage: { ...Damage, Snapshots: [...Damage.Snapshots] } }),
   };

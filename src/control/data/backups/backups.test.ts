@@ -4,6 +4,7 @@ import { web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import {
   type BackupSnapshot,
+  CLUSTER_BACKUP,
   type ContainerId,
   DEFAULT_RETENTION,
   type Node,
@@ -27,9 +28,11 @@ import {
   backupJob,
   backupRequest,
   backupStateOf,
+  findMissingBackups,
   isLockAbandoned,
   maintainerUpdate,
   maintenanceJob,
+  missingSnapshotsUpdate,
   planBackup,
   repositoryUpdate,
   verificationUpdate,
@@ -237,6 +240,59 @@ describe('the status', () => {
     record(job, '', { kind: 'failed', error: new Error('the repository is append-only'), failures: 1 });
     expect(problems()).toContainEqual(expect.stringContaining('its snapshot was damaged'));
     expect(problems().join()).not.toContain('deleted');
+  });
+});
+
+describe('a repository that has lost snapshots', () => {
+  const Location = '/backups';
+
+  function begin() {
+    const context = start(database({ 'ruche.backup.schedule': '@daily' }));
+    const { world, ID, now, record, home, apply } = context;
+    const VolumeIDs = Array.from(world.view.list('volumeRecord'), (volume) => volume.ID);
+    const common = { ClusterID: '', NodeID: home.ID, Hostname: '', Path: '/file', SizeBytes: 1 };
+    const save = (id: string, Kind: 'files' | 'cluster' = 'files'): BackupSnapshot => {
+      world.run(120);
+      const data = Kind === 'files' ? { Volumes: ['data'], VolumeIDs } : { Volumes: [] };
+      const snapshot = { ID: id, Kind, NodeID: home.ID, SizeBytes: 1, At: now(), ...data };
+      const result = { startedAt: now(), snapshots: [snapshot], errors: [] };
+      record(backups, Kind === 'files' ? ID : CLUSTER_BACKUP, { kind: 'succeeded', result });
+      return { ...common, ...data, ID: `${id}0`, Kind, Time: new Date(now()).toISOString() };
+    };
+    const compare = (...snapshots: BackupSnapshot[]) => {
+      const missing = findMissingBackups(world.view, { Location, snapshots });
+      apply(missingSnapshotsUpdate(world.view, { Location, snapshots }));
+      expect(missingSnapshotsUpdate(world.view, { Location, snapshots }).changes).toEqual([]);
+      return missing;
+    };
+    const states = () => backupStatuses(world.view, now()).map(({ State }) => State);
+    return { ...context, save, compare, states, lastBackup: () => lastBackupOf(world.view, home.ID, 'data')?.Time };
+  }
+
+  test('fails and repeats the backups that are missing, and falls back to the newest one that remains', () => {
+    const { world, ID, now, save, compare, states, lastBackup } = begin();
+    const [older, newer, state] = [save('a'), save('b'), save('c', 'cluster')];
+    expect([compare(older, newer, state), states()]).toEqual([[], ['complete', 'complete']]);
+    expect([compare(older, state), states()]).toEqual([['db'], ['failed', 'complete']]);
+    expect(backups.dueAt(world.view, ID, undefined)).toBeLessThanOrEqual(now());
+    expect(Date.parse(lastBackup() ?? '')).toBe(Date.parse(older.Time));
+    expect([compare(), lastBackup()]).toEqual([['the cluster state'], undefined]);
+  });
+
+  test('repeats the backup of the cluster state if one of its images is missing', () => {
+    const { save, compare } = begin();
+    const state = { ...save('c', 'cluster'), NeededImages: ['0123456789ab'] };
+    const image = { ...state, ID: 'i', Kind: 'image', Image: 'sha256:0123456789abcdef' } as const;
+    expect([compare(state, image), compare(state)]).toEqual([[], ['the cluster state']]);
+  });
+
+  test('has no backups as soon as it is created again at the same location', () => {
+    const { world, now, apply, save, states, lastBackup } = begin();
+    save('a');
+    save('c', 'cluster');
+    const Spec = { Location, Retention: DEFAULT_RETENTION };
+    apply(repositoryUpdate(world.view, { Spec, Credentials: { Password: 'x' }, isEmpty: true }, now()));
+    expect([states(), lastBackup()]).toEqual([['failed', 'failed'], undefined]);
   });
 });
 

@@ -3,6 +3,7 @@ export { backupGroupOf } from './backup-group.ts';
 export { type BackupIo, type BackupResult, backupJob } from './backup-job.ts';
 export { type BackupTarget, planBackup } from './backup-plan.ts';
 export { storedError } from './errors.ts';
+export { findMissingBackups, lastBackupFrom, missingSnapshotsUpdate } from './lost-snapshots.ts';
 export { isLockAbandoned, maintainerUpdate } from './maintainer.ts';
 export { type MaintenanceIo, type MaintenanceResult, maintenanceJob, verificationUpdate } from './maintenance-job.ts';
 export {

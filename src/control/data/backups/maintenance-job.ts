@@ -1,31 +1,35 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   BACKUP_REPOSITORY_ID,
+  hasFeatureLevel,
   isRehearsal,
+  LEVEL_0_6,
   type RepositoryDamage,
-  type SavedSnapshot,
   type VerificationRequest,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { backupError, storedError } from './errors.ts';
+import { damagedSnapshotsUpdate } from './lost-snapshots.ts';
 import { findRepository, requireNoRehearsal, requireRepository } from './state.ts';
 
 const HOUR_MS = 3_600_000;
 const INTERVAL_MS = 24 * HOUR_MS;
-/** Limits the backup records that are updated after a repair, so that the changes fit into one transaction. */
-const MAX_CORRECTED_RECORDS = 190;
+/** Limits the names of missing backups that the repository's record lists. */
+const MAX_LISTED_BACKUPS = 20;
 
 export interface MaintenanceResult {
   readonly damage?: RepositoryDamage | undefined;
   /** The number of expired snapshots that an append-only repository has refused to delete. That is not a failure. */
   readonly unprunedSnapshots?: number;
+  /** See `findMissingBackups`. Their records are already corrected. */
+  readonly missingBackups?: readonly string[];
 }
 
 /**
  * The I/O that checks and prunes the repository. Both methods wait until no backup or restore uses it. They report
- * damage in their result, and reject only if they could not finish.
+ * damage in their result, and reject only if they could not finish. Both also compare the records with the snapshots.
  */
 export interface MaintenanceIo {
   /** Reads a share of the data, or all of it if damage is known. If it is intact, expires this cluster's snapshots. */
@@ -76,6 +80,8 @@ function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, n
   const hasFailed = outcome.kind === 'failed';
   const Damage = hasFailed ? known : outcome.result.damage;
   const UnprunedSnapshots = hasFailed ? 0 : (outcome.result.unprunedSnapshots ?? 0);
+  const canListMissing = !hasFailed && hasFeatureLevel(view, LEVEL_0_6);
+  const MissingBackups = canListMissing ? (outcome.result.missingBackups ?? []).slice(0, MAX_LISTED_BACKUPS) : [];
   const Internal = {
     ...kept,
     // After a failure, the repository may still have the lock of this manager or of a former leader.
@@ -85,32 +91,13 @@ function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, n
       ...(hasFailed && { Error: storedError(outcome.error) }),
       ...(Verification && { RequestID: Verification.ID }),
       ...(UnprunedSnapshots > 0 && { UnprunedSnapshots }),
+      ...(MissingBackups.length > 0 && { MissingBackups }),
     },
     Checks: hasFailed || Verification !== undefined ? Checks : Checks + 1,
     ...(Damage && { Damage }),
   };
-  const corrections = withoutSnapshots(view, Verification?.Repair?.Snapshots ?? []).slice(0, MAX_CORRECTED_RECORDS);
-  return allOf([putIfUnchanged('backupRepository', { ...repository, Internal }), ...corrections]);
-}
-
-/**
- * Returns the transactions that mark the backups with damaged snapshots as failed, so that they are retried. They also
- * apply after a repair that has failed or was refused, which may or may not have deleted those snapshots.
- */
-function withoutSnapshots(view: View, ids: readonly string[]): Transaction[] {
-  const isDeleted = ({ ID }: SavedSnapshot) => ids.some((id) => id.startsWith(ID));
-  const affected = [...view.list('backupRecord')].filter(({ Spec }) => Spec.Snapshots.some(isDeleted));
-  const backups = affected.flatMap((record) => {
-    const { SucceededAt: _succeeded, Attempt, Snapshots, ...kept } = record.Spec;
-    if (Attempt === undefined) return [];
-    const failed = { ...Attempt, Error: 'its snapshot was damaged', Failures: 1 };
-    const Spec = { ...kept, Attempt: failed, Snapshots: Snapshots.filter((snapshot) => !isDeleted(snapshot)) };
-    return putIfUnchanged('backupRecord', { ...record, Spec });
-  });
-  const deleted = affected.flatMap(({ Spec }) => Spec.Snapshots.filter(isDeleted));
-  const volumeIds = new Set(deleted.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
-  const volumes = [...volumeIds].flatMap((id) => view.get('volumeRecord', id) ?? []);
-  return [...backups, ...volumes.map(({ LastBackup: _deleted, ...volume }) => putIfUnchanged('volumeRecord', volume))];
+  const corrections = damagedSnapshotsUpdate(view, Verification?.Repair?.Snapshots ?? []);
+  return allOf([putIfUnchanged('backupRepository', { ...repository, Internal }), corrections]);
 }
 
 /**

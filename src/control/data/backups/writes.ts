@@ -12,21 +12,25 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
-import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
+import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { activeOperations } from '../../volumes/records/index.ts';
 import { backupError } from './errors.ts';
+import { missingSnapshotsUpdate } from './lost-snapshots.ts';
 import { backupStateOf, findRepository, requireNoRehearsal, requireRepository } from './state.ts';
+
+interface RepositorySettings {
+  readonly Spec: BackupRepository['Spec'];
+  readonly Credentials: RepositoryCredentials;
+  /** The repository was just created, so it has none of the backups that were once at its location. */
+  readonly isEmpty?: boolean;
+}
 
 /**
  * Returns the transaction that sets the repository, or that removes it if `settings` is undefined.
  *
  * @throws {RucheError} `backup-repository-busy` if a restore still needs the current one.
  */
-export function repositoryUpdate(
-  view: View,
-  settings: { readonly Spec: BackupRepository['Spec']; readonly Credentials: RepositoryCredentials } | undefined,
-  now: Instant,
-): Transaction {
+export function repositoryUpdate(view: View, settings: RepositorySettings | undefined, now: Instant): Transaction {
   const ID = BACKUP_REPOSITORY_ID;
   const stored = settings === undefined ? requireRepository(view) : findRepository(view);
   const reader = activeOperations(view).find(isReadingSnapshots);
@@ -35,8 +39,10 @@ export function repositoryUpdate(
   const preconditions = stored === undefined ? [] : [unchanged('backupRepository', stored)];
   if (settings === undefined)
     return { preconditions, changes: [{ kind: 'remove', table: 'backupRepository', id: ID }] };
-  // With the same location, it is still the same repository, with the same damage and the same locks.
-  const { Damage, Checks, Maintainer } = stored?.Spec.Location === settings.Spec.Location ? stored.Internal : {};
+  const { Location } = settings.Spec;
+  // The same repository still has the same damage and the same locks.
+  const previous = stored?.Spec.Location === Location && !settings.isEmpty ? stored : undefined;
+  const { Damage, Checks, Maintainer } = previous?.Internal ?? {};
   const findings = {
     ...(Damage && { Damage }),
     ...(Checks !== undefined && { Checks }),
@@ -44,7 +50,10 @@ export function repositoryUpdate(
   };
   const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now, ...findings };
   const object = { ...(stored ?? { ID, ...initialMeta(view, now) }), Spec: settings.Spec, Internal };
-  return { preconditions, changes: [{ kind: 'put', table: 'backupRepository', object, newVersion: true }] };
+  const change = { kind: 'put', table: 'backupRepository', object, newVersion: true } as const;
+  // The maintenance that follows compares the records with a repository that is not empty.
+  const corrections = settings.isEmpty ? [missingSnapshotsUpdate(view, { Location, snapshots: [] })] : [];
+  return allOf([{ preconditions, changes: [change] }, ...corrections]);
 }
 
 /** Returns the transaction that creates or replaces the backup record of a service or of the cluster state. */
