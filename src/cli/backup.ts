@@ -90,7 +90,6 @@ async function writeStateFile(file: string, options: PassphraseOption & Connecti
 export function offlineRestoreOptions(): Option[] {
   const option = (flags: string, description: string) => new Option(flags, `With --offline, ${description}`);
   return [
-    option(passphraseFile, "the file with the backup's passphrase or unlock key, or - for stdin"),
     option('--config <file>', 'the configuration file (default: /etc/ruche/ruche.json)'),
     option('--state <directory>', 'the state directory of the daemon'),
     option(

@@ -88,6 +88,10 @@ export function registerCluster(
     .action(create);
   const restoreCommand = withCredentials(cluster.command('restore <repository-or-file> [user@host...]'))
     .description('Bring a lost cluster back from its backup repository, on new machines or in a lab')
+    .option(
+      '--passphrase-file <file>',
+      "File with the password that the repository had when the state was saved, if it has changed since. With --offline, the file with the backup's passphrase or unlock key. Use - for stdin",
+    )
     .option('--rehearsal', 'Make a copy that cannot affect the original (default in a lab)')
     .option('--no-rehearsal', 'Replace the original, even in a lab')
     .option('--cluster <id>', 'Cluster to restore, if several use the repository')
@@ -292,8 +296,9 @@ interface RestoreFlags extends InstallFlags, ClusterRestoreFlags {
 function checkRestoreOptions(command: Command): void {
   const isOffline = command.opts<RestoreFlags>().offline === true;
   const offlineOnly = ['--offline', ...offlineRestoreOptions().map(({ long }) => long)];
+  const forBoth: Array<string | undefined> = ['--force', '--passphrase-file'];
   const passed = command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
-  const misplaced = passed.find(({ long }) => long !== '--force' && offlineOnly.includes(long) !== isOffline);
+  const misplaced = passed.find(({ long }) => !forBoth.includes(long) && offlineOnly.includes(long) !== isOffline);
   if (misplaced !== undefined)
     throw usageError(`${misplaced.long} ${isOffline ? 'does not work with' : 'needs'} --offline`);
 }

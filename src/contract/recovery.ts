@@ -15,6 +15,7 @@ const clusterRestoreRequestSchema = Type.Object(
     S3,
     Sftp,
     Rest,
+    Passphrase: Type.Optional(text("the repository's password when the state was saved, if it has changed since")),
     AdvertiseAddr: text('the address of this node, as for "ruche init"'),
     Cluster: Type.Optional(text('the ID of the cluster, or a prefix of it')),
     Before: Type.Optional(text('a time in RFC 3339 format, from which on snapshots are ignored')),
@@ -24,7 +25,7 @@ const clusterRestoreRequestSchema = Type.Object(
   },
   strict(
     'ClusterRestoreRequest',
-    'Location, Password, S3, Sftp, Rest, AdvertiseAddr, Cluster, Before, IsRehearsal, Force and DryRun',
+    'Location, Password, S3, Sftp, Rest, Passphrase, AdvertiseAddr, Cluster, Before, IsRehearsal, Force and DryRun',
   ),
 );
 export type ClusterRestoreRequest = Type.Static<typeof clusterRestoreRequestSchema>;

@@ -102,6 +102,7 @@ const repositorySchema = Type.Object(
       }),
     ),
     IsNew: Type.Optional(Type.Boolean({ description: 'Whether this request has created the repository.' })),
+    HasNewPassword: Type.Optional(Type.Boolean({ description: 'Whether this request has changed its password.' })),
   },
   { title: 'BackupRepository' },
 );

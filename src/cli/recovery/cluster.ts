@@ -6,7 +6,7 @@ import { parseBackupLocation } from '../../model/index.ts';
 import type { Report } from '../../provision/index.ts';
 import { formatUtcTime, printPlain } from '../output.ts';
 import { retryDuringOutage } from '../polling.ts';
-import { confirm } from '../prompt.ts';
+import { confirm, readSecret } from '../prompt.ts';
 import { usageError, volumeCliError } from '../volume/errors.ts';
 import { type CredentialFlags, readCredentials } from '../volume/repository.ts';
 import { describeMissing, followRecovery, printRecoveryPlan, warnIfDegraded } from './follow.ts';
@@ -34,6 +34,7 @@ export async function readRestoreRequest(Location: string, flags: ClusterRestore
   return {
     Location,
     ...(await readCredentials(Location, flags)),
+    ...(flags.passphraseFile !== undefined && { Passphrase: (await readSecret(flags.passphraseFile)).trim() }),
     IsRehearsal: flags.rehearsal ?? flags.lab !== undefined,
     Force: flags.force === true,
     ...(flags.cluster !== undefined && { Cluster: flags.cluster }),

@@ -13,6 +13,8 @@ const PERIODS = Object.keys(DEFAULT_RETENTION) as ReadonlyArray<keyof Retention>
 
 export interface CredentialFlags {
   readonly passwordFile?: string;
+  /** Only a restore has this option. */
+  readonly passphraseFile?: string;
   readonly accessKeyId?: string;
   readonly secretKeyFile?: string;
   readonly region?: string;
@@ -93,6 +95,7 @@ export async function readCredentials(
   const isRest = location.startsWith('rest:');
   const files = [
     passwordFile,
+    flags.passphraseFile,
     flags.secretKeyFile,
     flags.restPasswordFile,
     flags.sshKey,
@@ -125,6 +128,11 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
     ...describeSettings(info),
   );
   if (info.IsNew) printPlain("Keep the repository's password outside the cluster. Nothing can be restored without it.");
+  if (info.HasNewPassword)
+    printPlain(
+      'The password has changed, so the cluster state is saved again. To see when that is complete, run: ruche backup ls',
+      'Warning: keep the former password. To restore an earlier cluster state, give it to "ruche cluster restore" with --passphrase-file.',
+    );
   if (Location.startsWith('/'))
     printPlain('Any manager can become the leader, so each must mount the same storage on this directory.');
 }

@@ -96,8 +96,12 @@ async function restoreCluster(
   const saved = chooseState(candidates, request.Cluster);
   const snapshots = candidates.filter(({ ClusterID }) => ClusterID === saved.ClusterID);
   const state = await host
-    .readState(repository.readSnapshot(access, saved, signal), access.Credentials.Password)
+    .readState(repository.readSnapshot(access, saved, signal), request.Passphrase ?? access.Credentials.Password)
     .catch((error: unknown) => {
+      if (error instanceof RucheError && error.code === 'backup-key-wrong')
+        throw invalid(
+          `the cluster state of ${formatTimestamp(saved.Time)} is encrypted with the password that the repository had at that time; name a file with that password with --passphrase-file`,
+        );
       if (!(error instanceof RucheError && error.code === 'restic-damaged')) throw error;
       throw invalid(
         `snapshot ${saved.ID.slice(0, 8)} of the cluster state is damaged; to use earlier backups, add: --before ${saved.Time}`,

@@ -67,7 +67,10 @@ async function setRepository(ports: ApiPorts, exchange: Exchange, request: Repos
   await commit(ports.swarm, signal, 'the backup repository', (latest, now) =>
     repositoryUpdate(latest, { Spec, Credentials, isEmpty: IsNew }, now),
   );
-  return json({ ...describeRepository(await consistentView(ports.swarm, signal)), IsNew } satisfies RepositoryInfo);
+  const HasNewPassword =
+    !IsNew && current !== undefined && current.Internal.Credentials.Password !== Credentials.Password;
+  const info = describeRepository(await consistentView(ports.swarm, signal));
+  return json({ ...info, IsNew, ...(HasNewPassword && { HasNewPassword }) } satisfies RepositoryInfo);
 }
 
 export function requireLocation(text: string): BackupLocation {

@@ -243,7 +243,7 @@ describe('the status', () => {
   });
 });
 
-describe('a repository that has lost snapshots', () => {
+describe('a repository that has changed', () => {
   const Location = '/backups';
 
   function begin() {
@@ -284,6 +284,19 @@ describe('a repository that has lost snapshots', () => {
     const state = { ...save('c', 'cluster'), NeededImages: ['0123456789ab'] };
     const image = { ...state, ID: 'i', Kind: 'image', Image: 'sha256:0123456789abcdef' } as const;
     expect([compare(state, image), compare(state)]).toEqual([[], ['the cluster state']]);
+  });
+
+  test.each(['a new password', 'a removal'])('saves the cluster state again after %s', (event) => {
+    const { world, now, apply, save, states, setRepository } = begin();
+    save('a');
+    save('c', 'cluster');
+    setRepository(Location);
+    expect(states()).toEqual(['complete', 'complete']);
+    if (event === 'a removal') apply(repositoryUpdate(world.view, undefined, now()));
+    const Spec = { Location, Retention: DEFAULT_RETENTION };
+    apply(repositoryUpdate(world.view, { Spec, Credentials: { Password: 'new' } }, now()));
+    expect(states()).toEqual(['complete', 'none']);
+    expect(backups.dueAt(world.view, CLUSTER_BACKUP, undefined)).toBe(now());
   });
 
   test('has no backups as soon as it is created again at the same location', () => {

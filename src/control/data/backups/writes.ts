@@ -51,9 +51,24 @@ export function repositoryUpdate(view: View, settings: RepositorySettings | unde
   const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now, ...findings };
   const object = { ...(stored ?? { ID, ...initialMeta(view, now) }), Spec: settings.Spec, Internal };
   const change = { kind: 'put', table: 'backupRepository', object, newVersion: true } as const;
+  const update = { preconditions, changes: [change] };
   // The maintenance that follows compares the records with a repository that is not empty.
-  const corrections = settings.isEmpty ? [missingSnapshotsUpdate(view, { Location, snapshots: [] })] : [];
-  return allOf([{ preconditions, changes: [change] }, ...corrections]);
+  if (settings.isEmpty) return allOf([update, missingSnapshotsUpdate(view, { Location, snapshots: [] })]);
+  const hasSamePassword = previous?.Internal.Credentials.Password === settings.Credentials.Password;
+  return hasSamePassword ? update : allOf([update, ...stateBackupReset(view, Location)]);
+}
+
+/**
+ * Forgets the last backup of the cluster state, so that it is repeated at once. The state is encrypted a second time
+ * with the password of its day, and `restic key passwd` does not change that.
+ */
+function stateBackupReset(view: View, Location: string): Transaction[] {
+  const record = view.get('backupRecord', backupRecordId(CLUSTER_BACKUP));
+  if (record?.Spec.Location !== Location) return [];
+  // The last request becomes pending again, so the state is saved even if it has no schedule.
+  const { Subject, Request } = record.Spec;
+  const Spec = { Subject, Location, Snapshots: [], ...(Request && { Request }) };
+  return [putIfUnchanged('backupRecord', { ...record, Spec })];
 }
 
 /** Returns the transaction that creates or replaces the backup record of a service or of the cluster state. */
