@@ -154,7 +154,9 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     if (Reason !== undefined) return { missingBackups, damage: { Reason, Snapshots: [] } };
 
     const view = manager().view();
+    const recorded = [...view.list('backupRecord')].flatMap((record) => record.Spec.Snapshots);
     const options = {
+      shrunkIds: recorded.filter(({ FormerSizeBytes }) => FormerSizeBytes !== undefined).map(({ ID }) => ID),
       clusterId: view.cluster()?.ID ?? '',
       retention: Spec.Retention,
       usedImages: imagesToReplicate(view),

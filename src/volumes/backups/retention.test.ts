@@ -60,3 +60,13 @@ test('the default policy keeps the last backup of 7 days, 4 weeks and 6 months',
     ...days.slice(-7),
   ]);
 });
+
+test('no backup of a service expires while its last one has shrunk, even on its former node', () => {
+  const snapshots = [
+    ...['2030-01-01', '2030-01-02'].map((time) => stored(time, { ServiceID: 'db', NodeID: 'former' })),
+    ...['2030-01-03', '2030-01-04'].map((time) => stored(time, { ServiceID: 'db' })),
+    ...['2030-01-05', '2030-01-06'].map((time) => stored(time, { ServiceID: 'other' })),
+  ];
+  const options = { clusterId: 'own', retention: NOTHING, usedImages: new Set<string>(), now };
+  expect(findExpired(snapshots, { ...options, shrunkIds: ['2030-01-04'] })).toEqual(['2030-01-05']);
+});

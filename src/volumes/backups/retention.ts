@@ -1,5 +1,5 @@
 /** Decides which snapshots in the backup repository have expired. */
-import { type Retention, shortImageId } from '../../model/index.ts';
+import { type BackupSnapshot, type Retention, shortImageId } from '../../model/index.ts';
 import { parseSnapshot, type ResticSnapshot } from './snapshot-tags.ts';
 
 const HOUR_MS = 3_600_000;
@@ -25,6 +25,8 @@ export interface RetentionOptions {
   readonly retention: Retention;
   /** The IDs of the images that the cluster still uses. */
   readonly usedImages: ReadonlySet<string>;
+  /** The IDs, or their prefixes, of the backups that have shrunk without a user's consent. */
+  readonly shrunkIds?: readonly string[];
   /** The time of day, in milliseconds since the epoch. */
   readonly now: number;
 }
@@ -37,19 +39,24 @@ export interface RetentionOptions {
  * snapshot never expires, so a volume never loses its only backup. restic cannot select the snapshots itself, because it
  * groups them either by all of their tags or by none.
  *
+ * While a backup has shrunk, no snapshot of its service or its volume expires, on any node. Otherwise, the backups of
+ * an emptied volume would displace those that still have the data.
+ *
  * An image expires when neither the cluster nor a remaining backup of its state needs it.
  */
 export function findExpired(snapshots: readonly ResticSnapshot[], options: RetentionOptions): string[] {
-  const { clusterId, retention, usedImages, now } = options;
+  const { clusterId, retention, usedImages, shrunkIds = [], now } = options;
   const own = snapshots.flatMap((snapshot) => {
     const parsed = parseSnapshot(snapshot, 0);
     return parsed?.ClusterID === clusterId ? { ...parsed, series: seriesOf(snapshot) } : [];
   });
 
+  const shrunk = own.filter(({ ID }) => shrunkIds.some((id) => ID.startsWith(id)));
+  const isHeld = (snapshot: BackupSnapshot) => shrunk.some((other) => haveSameOwner(snapshot, other));
   // A snapshot that a wrong clock has dated in the future would count as the newest, and displace the real ones.
   const backups = own.filter(({ Kind, Time }) => Kind !== 'image' && Date.parse(Time) <= now);
   const allSeries = [...Map.groupBy(backups, ({ series }) => series).values()];
-  const expired = new Set(allSeries.flatMap((series) => applyPolicy(series, retention)));
+  const expired = new Set(allSeries.flatMap((series) => (series.some(isHeld) ? [] : applyPolicy(series, retention))));
 
   const remaining = own.filter((snapshot) => !expired.has(snapshot));
   const neededImages = new Set(remaining.flatMap(({ NeededImages = [] }) => NeededImages));
@@ -57,6 +64,11 @@ export function findExpired(snapshots: readonly ResticSnapshot[], options: Reten
     ({ Image }) => Image !== undefined && !usedImages.has(Image) && !neededImages.has(shortImageId(Image)),
   );
   return [...expired, ...unusedImages].map(({ ID }) => ID);
+}
+
+function haveSameOwner(a: BackupSnapshot, b: BackupSnapshot): boolean {
+  const isSameService = a.ServiceID !== undefined && a.ServiceID === b.ServiceID;
+  return isSameService || (a.VolumeIDs ?? []).some((id) => b.VolumeIDs?.includes(id));
 }
 
 function seriesOf({ hostname, paths, tags = [] }: ResticSnapshot): string {
