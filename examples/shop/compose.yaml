@@ -38,8 +38,8 @@ services:
     deploy:
       labels:
         ruche.backup.schedule: "@daily"
-        ruche.backup.command: pg_dump -U postgres --clean --if-exists
-        ruche.backup.restore-command: psql -U postgres -v ON_ERROR_STOP=1
+        ruche.backup.command: pg_dump -U $${POSTGRES_USER:-postgres} --clean --if-exists $$POSTGRES_DB
+        ruche.backup.restore-command: psql -U $${POSTGRES_USER:-postgres} -v ON_ERROR_STOP=1 $$POSTGRES_DB
 volumes:
   data:
 secrets:

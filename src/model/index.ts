@@ -42,6 +42,7 @@ export {
 } from './access/trust.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export { areOfOneBackup, describeSpread, matchOlderBackup } from './backup/common-instant.ts';
+export { archivedMounts, countDataPlaces, isImplausiblySmall, MIN_COMPARED_VOLUME_BYTES } from './backup/coverage.ts';
 export {
   BACKUP_REPOSITORY_ID,
   type BackupRecord,

@@ -8,6 +8,7 @@ import {
   findRepository,
   findVolumeRecord,
   listOperations,
+  planBackup,
   stackOf,
   untrackedDataWarnings,
   volumeRecordProblems,
@@ -18,11 +19,13 @@ import {
   clockOffsetMs,
   describeVolumes,
   hasOperationEnded,
+  isImplausiblySmall,
   labelValue,
   type NodeId,
   nameOf,
   nameOfOperation,
   type Permissions,
+  rebuildsVolumes,
   type SavedSnapshot,
   subjectOfOperation,
   targetsWithoutBackup,
@@ -51,17 +54,8 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const timeOf = (instant: Instant) => timestamp(Math.round(instant + clockOffsetMs(view)));
   const Stack = service && stackOf(service);
   const Name = service === undefined ? 'the cluster state' : nameOf('service', service);
-  const { shrinkage, omission, pipeline, mounts, coverage, loading, recovery } = doubtsAbout(Name, state);
-  const Warnings = [
-    shrinkage,
-    omission,
-    pipeline,
-    mounts,
-    coverage,
-    loading,
-    recovery,
-    findRepository(view)?.Internal.Damage && DAMAGE,
-  ].filter((text) => text !== undefined);
+  const doubts = Object.values(doubtsAbout(view, Name, state));
+  const Warnings = [...doubts, findRepository(view)?.Internal.Damage && DAMAGE].filter((text) => text !== undefined);
   const peers = service === undefined ? [] : backupGroupOf(view, service).filter(({ ID }) => ID !== service.ID);
   const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
   return {
@@ -92,9 +86,11 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
 export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBackup | undefined {
   const location = findRepository(view)?.Spec.Location;
   const volume = findVolumeRecord(view, nodeId, name);
+  // A dump names all volumes of its task, although it may cover only one of them.
   const isOfVolume = ({ NodeID, Volumes, VolumeIDs }: SavedSnapshot) =>
-    VolumeIDs?.includes(volume?.ID ?? '') ??
-    (NodeID === nodeId && Volumes.includes(name) && volume?.Replaces === undefined);
+    Volumes.length === 1 &&
+    (VolumeIDs?.includes(volume?.ID ?? '') ??
+      (NodeID === nodeId && Volumes.includes(name) && volume?.Replaces === undefined));
   const searchServices = () =>
     [...view.list('backupRecord')]
       .flatMap(({ Spec }) => (Spec.Location === location ? Spec.Snapshots.filter(isOfVolume) : []))
@@ -103,8 +99,19 @@ export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBack
   return newest && { Time: timestamp(Math.round(newest.At + clockOffsetMs(view))), Kind: newest.Kind };
 }
 
+/** Returns the volumes that the next backup of a service would save for the first time, although one has succeeded. */
+function findUnsavedVolumes(view: View, { service, record }: BackupState): string[] {
+  // The dump of one member counts for all, including those that are rebuilt later.
+  if (service === undefined || record?.SucceededAt === undefined || rebuildsVolumes(service.Spec)) return [];
+  const targets = planBackup(view, service, false).targets;
+  const unsaved = targets
+    .filter(({ dump, volumes }) => dump === undefined || volumes.length === 1)
+    .flatMap(({ node, volumes }) => volumes.filter(({ Name }) => lastBackupOf(view, node.ID, Name) === undefined));
+  return [...new Set(unsaved.map(({ Name }) => Name))];
+}
+
 /** Explains why a backup that has succeeded may still be incomplete. */
-function doubtsAbout(name: string, state: BackupState | undefined) {
+function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
   const snapshots = state?.record?.Snapshots ?? [];
   const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);
   const partial = snapshots.find(({ OmittedPath }) => OmittedPath !== undefined);
@@ -114,11 +121,23 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
   const service = state?.service;
   const isGlobal = service?.Spec.Mode?.Global !== undefined;
   const nodes = new Set(snapshots.filter(({ Volumes }) => Volumes.length > 0).map(({ NodeID }) => NodeID));
-  const needsManualRestore =
-    isGlobal && nodes.size > 0 && (nodes.size > 1 || dump !== undefined || stackOf(service) === undefined);
   const hasFiles = snapshots.some(({ Kind }) => Kind === 'files');
-  const omittedTargets = hasFiles ? targetsWithoutBackup(service?.Spec.TaskTemplate) : [];
+  // Without the files, a recovery depends on the dump.
+  const soleDump = hasFiles ? undefined : dump;
+  const needsManualRestore =
+    isGlobal && nodes.size > 0 && (nodes.size > 1 || soleDump !== undefined || stackOf(service) === undefined);
+  const hasDump = snapshots.some(({ Kind }) => Kind === 'dump');
+  const omittedTargets = hasFiles && !hasDump ? targetsWithoutBackup(service?.Spec.TaskTemplate) : [];
+  const small = snapshots.find(isImplausiblySmall);
+  const unsaved = state === undefined ? [] : findUnsavedVolumes(view, state);
   return {
+    unsaved:
+      unsaved.length > 0
+        ? `the last backup of ${name} does not include the ${describeVolumes(unsaved)}; run: ruche backup now ${name}`
+        : undefined,
+    smallDump:
+      small &&
+      `the dump of ${name} has only ${formatBytes(small.SizeBytes)}, although its volume has ${formatBytes(small.VolumeBytes ?? 0)}; check that ruche.backup.command saves the right database, and then run: ruche backup now ${name}`,
     mounts:
       omittedTargets.length > 0
         ? `the backup of ${name} does not include ${formatList(omittedTargets)}, because it copies only named local volumes; use ruche.backup.command for other data`
@@ -127,11 +146,11 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
       ? `a recovery does not restore the backups of the global service ${name}; make it a replicated service, or plan to restore them yourself`
       : undefined,
     coverage:
-      dump !== undefined && dump.Volumes.length > 1
-        ? `the backup of ${name} has only the output of its command, which may not cover all of the ${describeVolumes(dump.Volumes)}`
+      soleDump !== undefined && soleDump.Volumes.length > 1
+        ? `the backup of ${name} has only the output of its command, which may not cover all of the ${describeVolumes(soleDump.Volumes)}`
         : undefined,
     loading:
-      dump !== undefined && !hasRestoreCommand
+      soleDump !== undefined && !hasRestoreCommand
         ? `a recovery cannot load the dump of ${name} until it has the label ruche.backup.restore-command`
         : undefined,
     shrinkage:
@@ -148,10 +167,11 @@ function doubtsAbout(name: string, state: BackupState | undefined) {
 
 function healthOf(
   view: View,
-  { schedule, record, dueAt, overdueAt }: BackupState,
+  state: BackupState,
   now: Instant,
   timeOf: (instant: Instant) => string,
 ): Pick<BackupStatus, 'State' | 'Problem'> {
+  const { schedule, record, dueAt, overdueAt } = state;
   if (schedule !== undefined && findRepository(view) === undefined)
     return {
       State: 'no-repository',
@@ -160,7 +180,8 @@ function healthOf(
   if (record?.Attempt?.Error !== undefined) return { State: 'failed', Problem: record.Attempt.Error };
   if (dueAt !== undefined && overdueAt !== undefined && now > overdueAt)
     return { State: 'overdue', Problem: `it was due at ${timeOf(dueAt)} and has not ended` };
-  return { State: record?.SucceededAt === undefined ? 'none' : 'complete' };
+  const isComplete = record?.SucceededAt !== undefined && findUnsavedVolumes(view, state).length === 0;
+  return { State: isComplete ? 'complete' : 'none' };
 }
 
 const problemVerbs: Partial<Record<BackupStatus['State'], string>> = { failed: 'has failed', overdue: 'is overdue' };
@@ -175,21 +196,11 @@ export function backupWarnings(
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
   const problems = [...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions)];
   const notes: Warnings = [...untrackedDataWarnings(view, permissions)];
-  const statuses = backupStatuses(view, now, permissions);
-  for (const { ServiceID = 'cluster', Name, Stack, Schedule, State, Problem } of statuses) {
-    const { shrinkage, omission, pipeline } = doubtsAbout(Name, backupStateOf(view, ServiceID));
-    const stack = Stack && { Stack };
-    if (shrinkage) problems.push({ Key: `backup-size/${ServiceID}`, Message: shrinkage, ...stack });
-    if (omission) problems.push({ Key: `backup-omission/${ServiceID}`, Message: omission, ...stack });
-    if (pipeline) notes.push({ Message: pipeline, ...stack });
-    // Without a schedule, the user has asked for the backup and has seen its error.
-    if (Problem === undefined || Schedule === undefined) continue;
-    const verb = problemVerbs[State] ?? 'cannot run';
-    problems.push({
-      Key: `backup/${ServiceID}`,
-      Message: `the backup of ${Name} ${verb}: ${Problem}`,
-      ...stack,
-    });
+  for (const status of backupStatuses(view, now, permissions)) {
+    const findings = findingsOf(view, status);
+    const stack = status.Stack && { Stack: status.Stack };
+    problems.push(...findings.problems.map((problem) => ({ ...problem, ...stack })));
+    notes.push(...findings.notes.map((Message) => ({ Message, ...stack })));
   }
   if (permissions?.viewsAllStacks ?? true) problems.push(...repositoryProblems(view));
   for (const operation of listOperations(view).filter((each) => !isReportedAsFailover(each))) {
@@ -206,6 +217,26 @@ export function backupWarnings(
         ...stack,
       });
   }
+  return { problems, notes };
+}
+
+/** Returns the problems and the notes about the backups of one service, or of the cluster state. */
+function findingsOf(view: View, { ServiceID = 'cluster', Name, Schedule, State, Problem, Snapshots }: BackupStatus) {
+  const doubts = doubtsAbout(view, Name, backupStateOf(view, ServiceID));
+  const hasFiles = Snapshots.some(({ Kind }) => Kind === 'files');
+  // Without a schedule, the user has asked for the backup and has seen its result.
+  const isScheduled = Schedule !== undefined;
+  const messages = {
+    'backup-size': doubts.shrinkage,
+    'backup-omission': doubts.omission,
+    'backup-dump': !hasFiles && doubts.smallDump,
+    backup: isScheduled && Problem && `the backup of ${Name} ${problemVerbs[State] ?? 'cannot run'}: ${Problem}`,
+  };
+  const problems = Object.entries(messages).flatMap(([kind, Message]) =>
+    Message ? { Key: `${kind}/${ServiceID}`, Message } : [],
+  );
+  const ofSchedule = isScheduled ? [doubts.unsaved, doubts.coverage] : [];
+  const notes = [doubts.pipeline, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
   return { problems, notes };
 }
 

@@ -19,7 +19,10 @@ export const IS_CONSISTENT = `select count(distinct total) = 1 from (
 /** Like the official image, this initializes an empty volume, so a task on the wrong node starts without its data. */
 const ENTRYPOINT = `#!/bin/sh
 set -e
-[ -s "$PGDATA/PG_VERSION" ] || initdb --no-sync --no-locale --auth=trust $POSTGRES_INITDB_ARGS
+if [ ! -s "$PGDATA/PG_VERSION" ]; then
+  initdb --no-sync --no-locale --auth=trust --username="\${POSTGRES_USER:-postgres}" $POSTGRES_INITDB_ARGS
+  [ "\${POSTGRES_DB:-postgres}" = postgres ] || echo "create database $POSTGRES_DB" | postgres --single postgres
+fi
 exec postgres -c unix_socket_directories=/tmp -c shared_buffers=16MB -c jit=off
 `;
 

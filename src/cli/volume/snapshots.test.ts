@@ -44,6 +44,13 @@ test('"latest" follows the ID of a volume through a move, but not to an empty su
     expect(() => selectSnapshots([older, empty], 'latest', 'db')).toThrow('choose one by its ID');
 });
 
+test('"latest" takes the files of a volume whose service also has a dump of several volumes', () => {
+  const { Volume: _volume, ...common } = snapshot('d', '1', 'data');
+  const dump = { ...common, Kind: 'dump', Path: '/db.1.dump', VolumeIDs: ['data', 'uploads'] } as const;
+  const files = { ...snapshot('f', '1', 'uploads'), VolumeIDs: ['uploads'] };
+  expect(selectSnapshots([dump, files], 'latest', 'uploads')).toEqual([files]);
+});
+
 test('a prefix must match exactly one snapshot', () => {
   expect(selectSnapshots(series, 'a2', undefined)).toEqual([series[1]]);
   expect(() => selectSnapshots(series, 'a', undefined)).toThrow('several');

@@ -25,6 +25,9 @@ export interface SnapshotChoice {
   readonly snapshot?: readonly string[] | undefined;
   /** An RFC 3339 time. */
   readonly at?: string | undefined;
+  /** With these options, `latest` means the dump of a backup that also has the files. */
+  readonly volume?: readonly string[] | undefined;
+  readonly output?: string | undefined;
 }
 
 export async function listSnapshots(name: string | undefined, flags: ConnectionOptions & ListFlags): Promise<void> {
@@ -90,7 +93,7 @@ async function trySavedSnapshotsOf(daemon: DaemonAddress, name: string | undefin
 export async function chooseSnapshots(
   daemon: DaemonAddress,
   name: string | undefined,
-  { snapshot: ids = [], at }: SnapshotChoice,
+  { snapshot: ids = [], at, volume, output }: SnapshotChoice,
 ): Promise<BackupSnapshot[]> {
   if (at !== undefined) {
     if (name === undefined) throw usageError('--at needs the name of a volume or a service');
@@ -106,9 +109,28 @@ export async function chooseSnapshots(
   const chosen = ids.flatMap((id) =>
     selectSnapshots(isLocalSnapshotId(id) ? local : (saved?.matching ?? []), id, name, saved?.isReplicated),
   );
-  if (name !== undefined && ids.includes('latest'))
-    rejectFormerVolumes(name, await ofFormerVolumes(daemon, name, chosen));
+  if (name === undefined || !ids.includes('latest')) return chosen;
+
+  const former = await ofFormerVolumes(daemon, name, chosen);
+  // A dump also fits a new volume, as after an upgrade of the database.
+  const isService = chosen.every(({ Volume }) => Volume !== name);
+  const prefersDump =
+    volume !== undefined || (isService && output !== undefined) || former.backups.length === chosen.length;
+  const dump = prefersDump && ids.length === 1 ? findDumpBeside(chosen, saved?.matching ?? []) : undefined;
+  if (dump !== undefined) return [dump];
+  rejectFormerVolumes(name, former);
   return chosen;
+}
+
+/** Returns the dump that the same backup has saved together with some files. */
+function findDumpBeside(
+  [files]: readonly BackupSnapshot[],
+  all: readonly BackupSnapshot[],
+): BackupSnapshot | undefined {
+  return all.find(
+    ({ Kind, Time, ServiceID, Slot }) =>
+      Kind === 'dump' && Time === files?.Time && ServiceID === files.ServiceID && Slot === files.Slot,
+  );
 }
 
 interface FormerBackups {
@@ -284,7 +306,10 @@ export function selectSnapshots(
     older.VolumeIDs?.every((volumeId) => ids.has(volumeId)) ??
     (seriesOf(older) === seriesOf(newest) && !ofReplica.some(({ IsAfterReset }) => IsAfterReset));
   // A member that is rebuilt after a failover has a new volume. Only the size tells that from members that all started empty.
-  const others = snapshots.filter((older) => !hasSameData(older));
+  // A dump names all volumes of its task, and not only those that are being restored.
+  const isDumpOfSameData = ({ Kind, VolumeIDs = [] }: BackupSnapshot) =>
+    Kind === 'dump' && newest.Kind === 'files' && VolumeIDs.some((volumeId) => ids.has(volumeId));
+  const others = snapshots.filter((older) => !hasSameData(older) && !isDumpOfSameData(older));
   const formerBytes = others.findLast(({ Kind }) => Kind === 'dump')?.SizeBytes ?? 0;
   const isOfSameService = others.every(({ ServiceID }) => ServiceID === newest.ServiceID);
   if (isReplicated && newest.Kind === 'dump' && isOfSameService && newest.SizeBytes >= formerBytes / 2) return [newest];

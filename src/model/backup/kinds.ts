@@ -116,6 +116,10 @@ export interface SavedSnapshot {
   readonly SizeBytes: number;
   /** The size of an earlier snapshot of the same data, if that was much larger. */
   readonly FormerSizeBytes?: number;
+  /** For a small dump, the size of the volume that it was taken from. See `isImplausiblySmall`. */
+  readonly VolumeBytes?: number;
+  /** The size that the volume had when a user accepted so small a dump. */
+  readonly AcceptedVolumeBytes?: number;
   /** It is the output of a pipeline, and the image has no shell that notices a failure in the middle of one. */
   readonly HasUncheckedPipeline?: true;
   /** The start of a path that the archive lacks, because it is too long to be restored. There can be others. */

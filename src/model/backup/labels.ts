@@ -18,9 +18,9 @@ export const backupLabels = {
     type: commandType,
     level: LEVEL_0_5,
     privilege: 'none',
-    defaultText: 'the files of the volumes',
+    defaultText: 'only the files of the volumes',
     description:
-      'Backs up the output of this command, such as pg_dumpall, instead of the files. It runs with /bin/sh in each task. The snapshot is stored only if every part of the command succeeds.',
+      'Backs up the output of this command, such as pg_dumpall. It runs with /bin/sh -e in each task, and the snapshot is stored only if it succeeds. The files are saved too if the service has snapshots or several volumes, unless it replicates itself.',
   },
   'ruche.backup.restore-command': {
     scope: 'service',
@@ -37,6 +37,6 @@ export const backupLabels = {
     level: LEVEL_0_5,
     privilege: 'none',
     description:
-      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.backup.command or ruche.volume.snapshots, the task is paused during the copy.",
+      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.volume.snapshots, the task is paused while its files are copied.",
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

@@ -1,5 +1,5 @@
 import { hostname } from 'node:os';
-import { assert, type Clock, messageOf, RucheError, Semaphore, sleep } from '../../base/index.ts';
+import { assert, type Clock, messageOf, RucheError, Semaphore, sleep, withTimeout } from '../../base/index.ts';
 import {
   activeOperations,
   type BackupIo,
@@ -28,6 +28,7 @@ import {
   hasFeatureLevel,
   isReadingSnapshots,
   LEVEL_0_6,
+  MIN_COMPARED_VOLUME_BYTES,
   type NodeId,
   nameOf,
   type ReportedSnapshot,
@@ -60,6 +61,9 @@ const STALL_MS = 30 * 60_000;
 const MAX_DAMAGED_SNAPSHOTS = 500;
 /** Limits the transactions that correct the records of missing backups. Each changes almost 200 records. */
 const MAX_CORRECTION_ROUNDS = 100;
+/** Only a dump below this size is compared with its volume, because measuring the volumes of a node can be slow. */
+const MAX_COMPARED_DUMP_BYTES = 64 * 1_024;
+const MEASURE_TIMEOUT_MS = 60_000;
 const IDLE_POLL_MS = 1_000;
 /** How long scheduled work waits for a lock in the repository. The lock of a dead process expires after 30 minutes. */
 const LOCK_WAIT_MS = 35 * 60_000;
@@ -85,6 +89,8 @@ interface Run {
   readonly errors: string[];
   readonly onBytes: (bytes: number) => void;
   readonly signal: AbortSignal;
+  /** The backup includes a dump. Unchanged files are saved again then, because the dump must not be newer than they are. */
+  readonly hasDump?: boolean;
 }
 
 type Origin = Omit<SnapshotOrigin, keyof Run['origin']>;
@@ -328,9 +334,13 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       return { subject: member.ID, run, targets: targets.map((target) => ({ ...target, run })) };
     });
     const targets = members.flatMap((member) => member.targets);
+    const files = targets.filter(({ dump }) => dump === undefined);
+    const dumps = targets.filter(({ dump }) => dump !== undefined);
     // The replicas of a single service are saved in turn, so that they are not all paused at once.
-    const batches = Map.groupBy(targets, (target) => (members.length > 1 ? target.node.ID : target));
-    for (const batch of batches.values()) await this.#backUpTogether(batch, common);
+    const batches = Map.groupBy(files, (target) => (members.length > 1 ? target.node.ID : target));
+    for (const batch of batches.values()) await this.#backUpTogether(batch, { ...common, hasDump: dumps.length > 0 });
+    // The dumps come last, so that an interrupted backup leaves no dump that is newer than the files.
+    for (const dump of dumps) await this.#backUpTogether([dump], common);
 
     const peers = members
       .filter(({ run }) => run !== own)
@@ -373,7 +383,34 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     };
     const names = volumes.map(({ Name }) => Name);
     const saved = await this.#save(run, { ...originOf(part, owners ?? records), Kind: 'dump' }, names, source);
-    run.snapshots.push(isUnchecked ? { ...saved, HasUncheckedPipeline: true } : saved);
+    const VolumeBytes = saved.SizeBytes < MAX_COMPARED_DUMP_BYTES ? await this.#measureVolume(part) : undefined;
+    run.snapshots.push({
+      ...saved,
+      ...(isUnchecked ? { HasUncheckedPipeline: true } : {}),
+      ...(VolumeBytes !== undefined && { VolumeBytes }),
+    });
+  }
+
+  /** Returns the size of the smallest volume of a replica that could be a database, or `undefined` if that is unknown. */
+  async #measureVolume({ node, volumes, run }: Part): Promise<number | undefined> {
+    const { clock, manager, transport } = this.#options;
+    if (volumes.length === 0 || !hasFeatureLevel(manager().view(), LEVEL_0_6)) return undefined;
+    const smallestOf = (sizes: readonly number[]) =>
+      sizes.filter((bytes) => bytes >= MIN_COMPARED_VOLUME_BYTES).sort((a, b) => a - b)[0];
+    const isMounted = (name: string | undefined) => volumes.some(({ Name }) => Name === name);
+    const archives = run.snapshots.filter(
+      ({ Kind, NodeID, Volumes }) => Kind === 'files' && NodeID === node.ID && isMounted(Volumes[0]),
+    );
+    if (archives.length > 0) return smallestOf(archives.map(({ SizeBytes }) => SizeBytes));
+    try {
+      const deadline = { timeoutMs: MEASURE_TIMEOUT_MS, what: 'measuring the volumes', signal: run.signal };
+      const listed = await withTimeout(clock, deadline, (signal) => transport.list(node.ID, true, signal));
+      return smallestOf(listed.filter(({ Name }) => isMounted(Name)).map(({ SizeBytes = 0 }) => SizeBytes));
+    } catch {
+      // The dump is stored, and a node with too many files to measure must not make every backup fail.
+      run.signal.throwIfAborted();
+      return undefined;
+    }
   }
 
   /**
@@ -434,7 +471,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       );
 
     const local = plain.length === 0 ? await takeAndHold(common.signal) : await takeAndSavePlain();
-    if (plain.length === 0 && (await this.#reuseUnchanged(parts, local, common))) return;
+    if (plain.length === 0 && !common.hasDump && (await this.#reuseUnchanged(parts, local, common))) return;
     for (const part of parts)
       await collectingErrors([part], async () => {
         for (const { id, volume } of snapshotsOf(part, local)) {

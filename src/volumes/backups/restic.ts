@@ -26,7 +26,14 @@ import {
 import { volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import { findExpired, type RetentionOptions } from './retention.ts';
-import { backupOptions, parseSnapshot, type ResticSnapshot, RUCHE_TAG, type SnapshotOrigin } from './snapshot-tags.ts';
+import {
+  backupOptions,
+  compareSnapshots,
+  parseSnapshot,
+  type ResticSnapshot,
+  RUCHE_TAG,
+  type SnapshotOrigin,
+} from './snapshot-tags.ts';
 
 /** The deadline of short commands. Without one, restic would retry an unreachable server for many minutes. */
 const OPEN_TIMEOUT_MS = 60_000;
@@ -146,7 +153,7 @@ export class Restic {
   }
 
   /**
-   * Returns Ruche's snapshots of all clusters, oldest first.
+   * Returns Ruche's snapshots of all clusters, in the order of `compareSnapshots`.
    *
    * @param onUnreadable Called for each snapshot that is omitted because its size cannot be read.
    */
@@ -169,7 +176,7 @@ export class Restic {
         if (parsed !== undefined && size === undefined) onUnreadable?.(parsed);
         return (size !== undefined && parsed) || [];
       })
-      .sort((a, b) => a.Time.localeCompare(b.Time));
+      .sort(compareSnapshots);
   }
 
   /** Stores a stream as a snapshot, and returns its ID. If the stream throws, there is no snapshot, and the error is rethrown. */
@@ -317,7 +324,7 @@ export class Restic {
     return snapshots
       .flatMap((snapshot) => parseSnapshot(snapshot, 0) ?? [])
       .filter(({ ClusterID }) => ClusterID === clusterId)
-      .sort((a, b) => a.Time.localeCompare(b.Time));
+      .sort(compareSnapshots);
   }
 
   async #query<T>(access: RepositoryAccess, args: readonly string[], signal: AbortSignal): Promise<T[]> {

@@ -97,3 +97,11 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     SizeBytes,
   };
 }
+
+/**
+ * Sorts snapshots oldest first. The files of a backup come after its dump, so that every restore of the newest snapshot
+ * takes the files. They have all the data, need no command, and show the same instant as the rest of their group.
+ */
+export function compareSnapshots(a: BackupSnapshot, b: BackupSnapshot): number {
+  return a.Time.localeCompare(b.Time) || Number(a.Kind === 'files') - Number(b.Kind === 'files');
+}

@@ -25,7 +25,10 @@ const SCHEMA = `create table if not exists customers (id int primary key);
 create table if not exists orders (id int primary key, customer int, foreign key (customer) references customers (id));`;
 const ROWS = `insert into customers values (1); insert into orders values ${Array.from({ length: 1_000 }, (_, id) => `(${id}, 1)`)};`;
 const idle = { image: 'busybox', command: 'sleep 1d', stop_signal: 'SIGKILL' };
-const postgres = { settings: { image: 'postgres:15', stop_signal: 'SIGINT' }, client: 'psql -Atc' };
+const postgres = {
+  settings: { image: 'postgres:15', stop_signal: 'SIGINT', environment: { POSTGRES_USER: 'app', POSTGRES_DB: 'shop' } },
+  client: 'psql -U app shop -Atc',
+};
 
 describe('restores of dumps', {
   ...requiresRestic,
@@ -140,6 +143,18 @@ describe('restores of dumps', {
     const hasPipefail = (await run('dash', ['-o', 'pipefail', '-c', ':'])).status === 0;
     expect(stdout + stderr).toMatch(hasPipefail ? /exited with code 1/ : /has shrunk.*no shell that detects/s);
     await docker('service rm pipe_db sqlite_db');
+  });
+
+  test('a dump that is tiny for its volume makes the cluster degraded until it is accepted', async () => {
+    const labels = { 'ruche.backup.command': 'echo empty', 'ruche.backup.restore-command': 'cat' };
+    await deploy('tiny', { db: { ...idle, volumes: ['data:/data'], deploy: { labels } } });
+    await inTask('tiny_db', 'head -c 2000000 /dev/urandom > /data/table');
+    expect(await ruche('backup now tiny_db')).toContain('has only 6 bytes');
+    expect(await status()).toMatch(/degraded.*the dump of tiny_db has only 6 bytes/s);
+    expect(await ruche('volume restore tiny_db --snapshot latest --dry-run')).toContain('may lack the data');
+    await ruche('backup now tiny_db');
+    expect(await status()).not.toContain('the dump of tiny_db');
+    await ruche('stack rm --volumes --yes tiny');
   });
 
   describe.each([

@@ -210,7 +210,7 @@ describe('volumes with snapshots', skipUnless(existsSync('/usr/bin/btrfs'), 'btr
     };
     await deploy('v2', labels, '/anonymous', 'cache:/cache');
     expect(await ruche('backup now shop_app --files')).toMatch(/Saved volume shop_cache.*Saved volume shop_data/s);
-    const [, dump] = /as snapshot (\w+)/.exec(await ruche('backup now shop_app')) ?? [];
+    const [, dump] = /output from \S+ as snapshot (\w+)/.exec(await ruche('backup now shop_app')) ?? [];
     await inside('echo changed > /data/note');
     await ruche(`volume restore --snapshot ${dump} --volume shop_data --yes`);
     expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);

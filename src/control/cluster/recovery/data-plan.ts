@@ -3,6 +3,7 @@ import {
   type BackupSnapshot,
   describeSpread,
   describeVolumes,
+  isImplausiblySmall,
   isInHistory,
   type LostVolume,
   matchOlderBackup,
@@ -71,7 +72,11 @@ export function planRecoveries(
     groups.set(key, group);
     warnings.push(
       ...warningsAbout(Name, {
-        'backup-doubtful': [...sizeWarnings(Name, history), ...branchWarnings(record, Snapshot)],
+        'backup-doubtful': [
+          ...sizeWarnings(Name, history),
+          ...branchWarnings(record, Snapshot),
+          ...newerDumpWarnings(record, newest, snapshots),
+        ],
       }),
     );
     if (newest !== undefined && Snapshot !== newest) {
@@ -121,10 +126,23 @@ export function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly Back
     return Claims.some(({ ServiceID, Slot }) => ServiceID === snapshot.ServiceID && Slot === snapshot.Slot);
   };
   const all = snapshots.filter((snapshot) => snapshot.VolumeIDs?.includes(ID) ?? matchesByName(snapshot));
-  // A dump is tagged with all volumes of its task. One that another service saves as files, such as uploads, is not in it.
-  const isMerelyMounted = ({ Kind, VolumeIDs = [], Service }: BackupSnapshot) =>
-    Kind === 'dump' && VolumeIDs.length > 1 && all.some((other) => other.Kind === 'files' && other.Service !== Service);
-  return all.filter((snapshot) => !isMerelyMounted(snapshot));
+  // A dump is tagged with all volumes of its task, although it may cover only one. It is the last resort for a volume
+  // without files, and only if its service has never saved any. Otherwise, the dump may belong in one of those.
+  const archivers = new Set(snapshots.filter(({ Kind }) => Kind === 'files').map(({ ServiceID }) => ServiceID));
+  const hasFiles = all.some(({ Kind }) => Kind === 'files');
+  const isAmbiguous = ({ Kind, VolumeIDs = [], ServiceID }: BackupSnapshot) =>
+    Kind === 'dump' && VolumeIDs.length > 1 && (hasFiles || archivers.has(ServiceID));
+  return all.filter((snapshot) => !isAmbiguous(snapshot));
+}
+
+/** Names a dump that is newer than the files that are restored, because the user may know that it covers the volume. */
+function newerDumpWarnings(record: VolumeRecord, chosen: BackupSnapshot | undefined, all: readonly BackupSnapshot[]) {
+  const dump = all.findLast(({ Kind, VolumeIDs }) => Kind === 'dump' && VolumeIDs?.includes(record.ID));
+  if (chosen === undefined || dump === undefined) return [];
+  if (dump.ServiceID !== chosen.ServiceID || Date.parse(dump.Time) <= Date.parse(chosen.Time)) return [];
+  return [
+    `the dump of ${dump.Service} from ${formatTimestamp(dump.Time)} is newer than the backup of ${record.Name}, but it may not cover that volume; see: ruche volume snapshot ls ${formatShellArgument(record.Name)}`,
+  ];
 }
 
 /** A rebuilt member has a new record, so the service identifies the earlier dumps. The records identify those from before a rename. */
@@ -177,6 +195,11 @@ function branchWarnings(record: VolumeRecord, backup: BackupSnapshot | undefined
 
 function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[] {
   const [newest, previous] = history.filter(({ Kind }) => Kind === history.at(-1)?.Kind).reverse();
+  const VolumeBytes = history.findLast(({ Kind }) => Kind === 'files')?.SizeBytes ?? 0;
+  if (newest?.Kind === 'dump' && isImplausiblySmall({ ...newest, VolumeBytes }))
+    return [
+      `the dump for ${name} has only ${formatBytes(newest.SizeBytes)}, and an earlier backup of its files had ${formatBytes(VolumeBytes)}`,
+    ];
   if (newest === undefined || previous === undefined || newest.SizeBytes >= previous.SizeBytes / 2) return [];
   return [
     `the backup of ${name} has only ${formatBytes(newest.SizeBytes)}, and the one before it had ${formatBytes(previous.SizeBytes)}`,

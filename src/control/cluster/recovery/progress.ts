@@ -170,7 +170,7 @@ function obstacleToDump(
     ({ RecordID, Snapshot }) => Snapshot?.ID === dump.ID && lost.some(({ ID }) => ID === RecordID),
   );
   return isAmbiguous
-    ? `the dump of ${dump.Service} may belong in this volume or in ${names}; give up those that it does not cover with: ruche volume reset VOLUME`
+    ? `the dump of ${dump.Service} may belong in this volume or in ${names}; for those that it does not cover, supply the data with "ruche volume import --node", or give it up with: ruche volume reset VOLUME`
     : `its dump is loaded when the data in ${names} is back`;
 }
 

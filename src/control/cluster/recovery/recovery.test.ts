@@ -248,6 +248,26 @@ test('does not guess which of two volumes a dump covers', () => {
   expect(world.counts('db')).toEqual([1]);
 });
 
+test('restores the files of all volumes, and names a newer dump that may not cover them', () => {
+  const world = new RecoveryWorld([stateful('db', ['data', 'uploads'])]);
+  for (const name of ['data', 'uploads']) world.save('db', 'files', name);
+  world.run(10);
+  world.save('db', 'dump', 'data', 'uploads');
+  expect(world.restoreOn(1)).toContainEqual(expect.stringContaining('is newer than the backup of uploads'));
+  world.work();
+  expect(Array.from(listOperations(world.view), ({ Spec }) => Spec.Source.Kind)).toEqual(['snapshot', 'snapshot']);
+  expect(world.counts('db')).toEqual([1]);
+});
+
+test('does not load a dump into the one volume whose files have failed', () => {
+  const world = new RecoveryWorld([stateful('db', ['data', 'uploads'])]);
+  world.save('db', 'files', 'data');
+  world.save('db', 'dump', 'data', 'uploads');
+  world.restoreOn(1);
+  world.work();
+  expect(world.reasons).toEqual([expect.stringContaining('ruche volume reset uploads')]);
+});
+
 test('takes a volume from the service that saves its files, although a newer dump names it', () => {
   const world = new RecoveryWorld([stateful('db', ['data', 'uploads']), stateful('app', ['uploads'])]);
   world.save('app', 'files', 'uploads');

@@ -1,5 +1,5 @@
 /** Decides which services share their backups. See "Backups" in docs/design/snapshots.md. */
-import { isHostPath, labelValue, type Service, STACK_LABEL, type VolumeRecord } from '../../../model/index.ts';
+import { archivedMounts, isHostPath, type Service, STACK_LABEL, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findGroup } from '../../placement/groups/index.ts';
 import { canSnapshot } from '../../volumes/records/index.ts';
@@ -8,7 +8,7 @@ import { canSnapshot } from '../../volumes/records/index.ts';
  * Returns the services whose volumes are saved from the same snapshot as those of a service, including that service.
  * Every member has the same list, which is sorted by ID.
  *
- * They are the members of its group that have snapshots, no backup command, and the same stack and schedule. Without
+ * They are the members of its group whose files are saved from snapshots, with the same stack and schedule. Without
  * snapshots, a common instant would mean pausing each service until the volumes of all have been copied.
  */
 export function backupGroupOf(view: View, service: Service): readonly Service[] {
@@ -27,7 +27,7 @@ export function backupGroupOf(view: View, service: Service): readonly Service[] 
 
 /** Returns a volume that the backups of a service read from a snapshot, provided that all its data is on one node. */
 function findSnapshottedRecord(view: View, { ID, Spec }: Service): VolumeRecord | undefined {
-  if (labelValue(Spec, 'ruche.backup.command') !== undefined) return undefined;
+  if (archivedMounts(Spec).length === 0) return undefined;
   const records = [...view.find('volumeRecord', 'service', ID)].filter(({ Name }) => !isHostPath(Name));
   return new Set(records.map(({ NodeID }) => NodeID)).size === 1 ? records.find(canSnapshot) : undefined;
 }

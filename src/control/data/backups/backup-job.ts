@@ -1,9 +1,11 @@
 import type { Instant } from '../../../base/index.ts';
 import {
+  archivedMounts,
   backupRecordId,
   CLUSTER_BACKUP,
   CLUSTER_RESTORE_ID,
   isHostPath,
+  isImplausiblySmall,
   type SavedSnapshot,
   type Service,
   STACK_LABEL,
@@ -204,16 +206,29 @@ function updateOfRecord(
   const SucceededAt = hasFailed ? lastSuccess : startedAt;
   const saved = result.snapshots
     .map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }))
-    .map((one) => withFormerSize(one, earlier, isRequested));
-  const keyOf = ({ NodeID, Volumes }: SavedSnapshot) => `${NodeID}/${Volumes}`;
+    .map((one) => comparedWith(one, findPredecessor(one, earlier), isRequested));
+  const keyOf = ({ Kind, NodeID, Volumes }: SavedSnapshot) => `${Kind}/${NodeID}/${Volumes}`;
   const superseded = new Set(saved.map(keyOf));
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
   const Snapshots = [...saved, ...kept].slice(0, MAX_RECORDED_SNAPSHOTS);
   const optional = { ...(Request && { Request }), ...(SucceededAt !== undefined && { SucceededAt }) };
   return {
     update: recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now),
-    covering: saved.map((snapshot) => withVolumesOfMembers(view, service, snapshot)),
+    covering: saved
+      .filter((snapshot) => !isSupplement(service, snapshot, saved))
+      .map((snapshot) => withVolumesOfMembers(view, service, snapshot)),
   };
+}
+
+/**
+ * Reports whether a snapshot is a dump that a recovery would not use in place of the files. That holds even if those
+ * have failed, provided that the service has several volumes, because it is unknown which of them the dump covers.
+ */
+function isSupplement(service: Service | undefined, snapshot: SavedSnapshot, saved: readonly SavedSnapshot[]): boolean {
+  if (snapshot.Kind !== 'dump' || service === undefined || archivedMounts(service.Spec).length === 0) return false;
+  return (
+    snapshot.Volumes.length > 1 || saved.some(({ Kind, NodeID }) => Kind === 'files' && NodeID === snapshot.NodeID)
+  );
 }
 
 /** Attributes the dump of a service that replicates itself to the volumes of all its members, which have the same data. */
@@ -239,19 +254,33 @@ function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSn
   });
 }
 
+function findPredecessor(snapshot: SavedSnapshot, earlier: readonly SavedSnapshot[]): SavedSnapshot | undefined {
+  const alike = earlier.filter(({ Kind, Volumes }) => Kind === snapshot.Kind && `${Volumes}` === `${snapshot.Volumes}`);
+  return alike.length === 1 ? alike[0] : alike.find(({ NodeID }) => NodeID === snapshot.NodeID);
+}
+
+function comparedWith(
+  snapshot: SavedSnapshot,
+  previous: SavedSnapshot | undefined,
+  isRequested: boolean,
+): SavedSnapshot {
+  if (previous === undefined || snapshot.Kind === 'cluster') return snapshot;
+  return withAcceptedSize(withFormerSize(snapshot, previous, isRequested), previous, isRequested);
+}
+
+/** A user accepts a dump that was reported as too small by requesting another. That lasts until the volume has doubled. */
+function withAcceptedSize(snapshot: SavedSnapshot, previous: SavedSnapshot, isRequested: boolean): SavedSnapshot {
+  const isAccepting = isRequested && isImplausiblySmall(previous);
+  const AcceptedVolumeBytes = isAccepting ? snapshot.VolumeBytes : previous.AcceptedVolumeBytes;
+  return AcceptedVolumeBytes === undefined ? snapshot : { ...snapshot, AcceptedVolumeBytes };
+}
+
 /**
  * Sets `FormerSizeBytes` if a snapshot has less than half the size of the previous one, as after a database has started
  * empty. Scheduled backups keep comparing with that size until they reach half of it again. A requested backup compares
  * only with its predecessor, which is how a user accepts the new size.
  */
-function withFormerSize(
-  snapshot: SavedSnapshot,
-  earlier: readonly SavedSnapshot[],
-  isRequested: boolean,
-): SavedSnapshot {
-  const alike = earlier.filter(({ Kind, Volumes }) => Kind === snapshot.Kind && `${Volumes}` === `${snapshot.Volumes}`);
-  const previous = alike.length === 1 ? alike[0] : alike.find(({ NodeID }) => NodeID === snapshot.NodeID);
-  if (previous === undefined || snapshot.Kind === 'cluster') return snapshot;
+function withFormerSize(snapshot: SavedSnapshot, previous: SavedSnapshot, isRequested: boolean): SavedSnapshot {
   const FormerSizeBytes = isRequested ? previous.SizeBytes : (previous.FormerSizeBytes ?? previous.SizeBytes);
   const hasShrunk = FormerSizeBytes >= MIN_COMPARED_BYTES && snapshot.SizeBytes < FormerSizeBytes / 2;
   return hasShrunk ? { ...snapshot, FormerSizeBytes } : snapshot;

@@ -1,4 +1,5 @@
 import {
+  archivedMounts,
   labelValue,
   type Node,
   nameOf,
@@ -25,7 +26,7 @@ export interface BackupTarget {
   readonly volumes: readonly VolumeReference[];
   /** The names of the volumes into which a deployment has uploaded files that Git does not track. */
   readonly untracked?: readonly string[] | undefined;
-  /** The backup command and the container that runs it. If set, its output is saved instead of the volumes. */
+  /** The backup command and the container that runs it. If set, the target is that command's output, and not the files. */
   readonly dump?: { readonly containerId: string; readonly command: string };
   /** The volumes to which the dump belongs, if they are not those of the dumped task. */
   readonly owners?: readonly VolumeRecord[];
@@ -38,7 +39,7 @@ interface BackupPlan {
 
 /**
  * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
- * There is always a target or an error.
+ * There is always a target or an error. A replica with a dump can have a second target for its files.
  *
  * @param copiesFiles Ignores the label `ruche.backup.command`.
  */
@@ -50,17 +51,27 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean): 
   const planned = new Set<string>();
   const replicas = replicasOf(view, service).sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
   if (command !== undefined && needsPrimary(service)) return planPrimaryDump(view, service, replicas, command);
+  const archived = new Set(archivedMounts(service.Spec).map(({ Target }) => Target));
   for (const replica of replicas) {
-    const target = targetOf(view, replica, command);
-    if (typeof target === 'string') {
-      errors.push(`${nameOf('service', service)}.${replica.slot ?? replica.nodeId} ${target}`);
+    const addError = (phrase: string) =>
+      errors.push(`${nameOf('service', service)}.${replica.slot ?? replica.nodeId} ${phrase}`);
+    const files = targetOf(view, replica, undefined);
+    if (typeof files === 'string') {
+      addError(files);
       continue;
     }
-    const keyOf = ({ Name }: VolumeReference) => `${target.node.ID}/${Name}`;
-    const volumes = target.volumes.filter((volume) => !planned.has(keyOf(volume)));
+    const mounts = dataMountsOn(replica, files.node).filter(({ Target }) => copiesFiles || archived.has(Target));
+    const keyOf = ({ Name }: VolumeReference) => `${files.node.ID}/${Name}`;
+    const volumes = files.volumes.filter(
+      (volume) => mounts.some(({ Source }) => Source === volume.Name) && !planned.has(keyOf(volume)),
+    );
     for (const volume of volumes) planned.add(keyOf(volume));
-    if (target.dump !== undefined) targets.push(target);
-    else if (volumes.length > 0) targets.push({ ...target, volumes });
+    if (volumes.length > 0) targets.push({ ...files, volumes });
+
+    if (command === undefined) continue;
+    const dump = targetOf(view, replica, command);
+    if (typeof dump === 'string') addError(dump);
+    else targets.push(dump);
   }
   if (replicas.length === 0) errors.push('the service has no task, and it has left no data on a node');
   else if (targets.length + errors.length === 0)

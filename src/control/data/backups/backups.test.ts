@@ -7,6 +7,7 @@ import {
   CLUSTER_BACKUP,
   type ContainerId,
   DEFAULT_RETENTION,
+  type Mount,
   type Node,
   type NodeId,
   type ServiceSpec,
@@ -162,8 +163,9 @@ describe('the status', () => {
     const { world, ID, now, record, home } = context;
     const VolumeIDs = Array.from(world.view.list('volumeRecord'), (volume) => volume.ID);
     const problems = () => backupWarnings(world.view, now(), undefined).problems.map(({ Message }) => Message);
-    const save = (SizeBytes: number) => {
+    const saveDump = (SizeBytes: number, measured: { VolumeBytes?: number }) => {
       const snapshot = {
+        ...measured,
         ID: 'a',
         Kind: 'dump',
         NodeID: home.ID,
@@ -175,7 +177,7 @@ describe('the status', () => {
       record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots: [snapshot], errors: [] } });
       return problems().length;
     };
-    return { ...context, problems, save };
+    return { ...context, problems, saveDump, save: (SizeBytes: number) => saveDump(SizeBytes, {}) };
   }
 
   test('reports a backup that has shrunk until it recovers, or until a user repeats it', () => {
@@ -184,6 +186,31 @@ describe('the status', () => {
     expect(problems()).toEqual([expect.stringContaining('has shrunk')]);
     apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
     expect(save(700)).toBe(0);
+  });
+
+  test('reports a dump that is tiny for its volume until a user repeats it, and again when the volume grows', () => {
+    const { world, ID, now, apply, saveDump, problems } = begin();
+    const save = (megabytes: number) => saveDump(693, { VolumeBytes: megabytes * 2 ** 20 });
+    const request = (id: string) =>
+      apply(backupRequest(world.view, world.service(ID), { ID: id, CopiesFiles: false }, now()));
+    request('first');
+    expect([save(45), save(45)]).toEqual([1, 1]);
+    expect(problems()).toEqual([expect.stringContaining('has only 693 bytes, although its volume has 45 MiB')]);
+    request('second');
+    expect([save(45), save(80), save(100)]).toEqual([0, 0, 1]);
+    expect(saveDump(5_000, { VolumeBytes: 100 * 2 ** 20 })).toBe(0);
+  });
+
+  test('does not call a backup complete after the service has got another volume', () => {
+    const { world, ID, now, save } = begin();
+    save(1);
+    expect(backupStatuses(world.view, now())[0]?.State).toBe('complete');
+    world.updateService(ID, () => database({ 'ruche.backup.schedule': '@hourly' }, 1, 'new'));
+    world.run(60);
+    expect(backupStatuses(world.view, now())[0]?.State).toBe('none');
+    expect(backupWarnings(world.view, now(), undefined).notes.map(({ Message }) => Message)).toContainEqual(
+      expect.stringContaining('does not include the volume new'),
+    );
   });
 
   test('warns that a recovery leaves out the backups of a global service on several nodes', () => {
@@ -358,6 +385,25 @@ describe('the plan of a backup', () => {
   test('has the volume of each slot, and a shared volume once for each node', () => {
     expect(volumesOf(start(database({}, 3, 'data-{{.Task.Slot}}')))).toEqual(['data-1', 'data-2', 'data-3']);
     expect(volumesOf(start(database({}, 4)))).toEqual(['data', 'data']);
+  });
+
+  const uploads = { Type: 'volume', Source: 'uploads', Target: '/uploads' } as const;
+  const device = { DriverConfig: { Name: 'local', Options: { o: 'bind', type: 'none', device: '/srv' } } };
+  test.each<[string, Record<string, string>, Mount[], string[]]>([
+    ['one volume', {}, [], []],
+    ['snapshots', { 'ruche.volume.snapshots': '24h' }, [], ['data']],
+    ['a second volume', {}, [uploads], ['data', 'uploads']],
+    ['an ignored volume', { 'ruche.volume.ignore': '/uploads' }, [uploads], ['data', 'uploads']],
+    ['a host path', {}, [{ Type: 'bind', Source: '/srv/db', Target: '/db' }], ['data']],
+    ['a volume that cannot be copied', {}, [{ ...uploads, VolumeOptions: device }], ['data']],
+    ['a read-only volume', {}, [{ ...uploads, ReadOnly: true }], []],
+    ['replicas that rebuild their volumes', { 'ruche.volume.rebuild': 'true' }, [uploads], []],
+  ])('beside the dump of a service with %s, has the files that it must', (_case, labels, mounts, expected) => {
+    const Mounts: Mount[] = [{ Type: 'volume', Source: 'data', Target: '/data' }, ...mounts];
+    const spec = database({ 'ruche.backup.command': 'dump', ...labels });
+    const { world, ID } = start({ ...spec, TaskTemplate: { ContainerSpec: { Image: 'web:1', Mounts } } });
+    const files = planBackup(world.view, world.service(ID), false).targets.filter(({ dump }) => dump === undefined);
+    expect(files.flatMap(({ volumes }) => volumes.map(({ Name }) => Name))).toEqual(expected);
   });
 
   test('has the volume of a service that is scaled to zero', () => {

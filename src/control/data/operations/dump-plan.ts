@@ -1,11 +1,13 @@
 /** The parts of a restore's plan that only a dump needs. The functions throw `volume-operation-impossible`. */
-import { formatList } from '../../../base/index.ts';
+import { formatBytes, formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  backupRecordId,
   type DumpSource,
   dataMounts,
   dataNameOf,
   desiredReplicas,
+  isImplausiblySmall,
   isJob,
   labelValue,
   type Node,
@@ -117,7 +119,22 @@ export function chooseEmptiedVolumes(replica: Replica, node: Node, chosen: reado
   );
 }
 
-export function dumpWarnings(replica: Replica): string[] {
+export function dumpWarnings(view: View, replica: Replica, dump: BackupSnapshot): string[] {
+  return [...sizeWarnings(view, dump), ...replicaWarnings(replica)];
+}
+
+/** Only the last backup of a service records the size of its volume. */
+function sizeWarnings(view: View, { ID, ServiceID = '', SizeBytes }: BackupSnapshot): string[] {
+  const saved = view
+    .get('backupRecord', backupRecordId(ServiceID))
+    ?.Spec.Snapshots.find((one) => ID.startsWith(one.ID));
+  if (saved === undefined || !isImplausiblySmall(saved)) return [];
+  return [
+    `the dump has only ${formatBytes(SizeBytes)}, although its volume had ${formatBytes(saved.VolumeBytes ?? 0)}, so it may lack the data`,
+  ];
+}
+
+function replicaWarnings(replica: Replica): string[] {
   const { Spec } = replica.service;
   if (desiredReplicas(Spec) <= 1) return [];
   return rebuildsVolumes(Spec)

@@ -294,7 +294,7 @@ function planDump(
     services: [...new Set([replica.service, ...plan.services, ...ofStack])],
     warnings: [
       ...plan.warnings,
-      ...warningsAbout(nameOf('service', replica.service), { 'data-at-risk': dumpWarnings(replica) }),
+      ...warningsAbout(nameOf('service', replica.service), { 'data-at-risk': dumpWarnings(view, replica, dump) }),
     ],
   };
 }

@@ -385,11 +385,11 @@ describe('the backups of a group', () => {
   });
 
   test.each([
-    { 'ruche.backup.schedule': '@hourly' },
-    { 'ruche.backup.command': 'dump' },
-  ])('leave a member with %o to its own schedule', (labels) => {
+    [{ 'ruche.backup.schedule': '@hourly' }, 1],
+    [{ 'ruche.backup.command': 'dump' }, 2],
+  ])('with a member that has %o, include %i of the services', (labels, size) => {
     const { world, first, second } = start(labels);
-    for (const id of [first, second]) expect(backupGroupOf(world.view, world.service(id))).toHaveLength(1);
+    for (const id of [first, second]) expect(backupGroupOf(world.view, world.service(id))).toHaveLength(size);
   });
 
   const [MONDAY, TUESDAY, WEDNESDAY] = ['2030-01-07T00:00:00Z', '2030-01-08T00:00:00Z', '2030-01-09T00:00:00Z'];

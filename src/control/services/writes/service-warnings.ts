@@ -1,6 +1,8 @@
 import { formatBytes, formatList } from '../../../base/index.ts';
 import {
+  archivedMounts,
   classifyContainerLabels,
+  countDataPlaces,
   dataNameOf,
   describeVolumes,
   desiredReplicas,
@@ -14,7 +16,6 @@ import {
   isPredefinedNetwork,
   labelsKeepTasks,
   limits,
-  localVolumeMounts,
   potentialDataMounts,
   recordedMounts,
   reservations,
@@ -170,15 +171,18 @@ function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly st
 
 /** Announces that scheduled backups pause the tasks for as long as they read a volume without snapshots. */
 function pauseWarnings(spec: ServiceSpec): readonly string[] {
-  const { Labels = {}, TaskTemplate } = spec;
-  if (!hasBackupSchedule({ Labels }) || Labels['ruche.backup.command'] !== undefined) return [];
+  if (!hasBackupSchedule(spec)) return [];
   const pooled = snapshotMounts(spec);
-  const plain = localVolumeMounts(TaskTemplate).filter((mount) => !pooled.includes(mount));
+  const plain = archivedMounts(spec).filter((mount) => !pooled.includes(mount));
   if (plain.length === 0) return [];
   const pause = `each backup pauses the tasks while it copies ${formatList(plain.map(({ Target = '' }) => Target))}`;
   if (hasSnapshots(spec)) return [`${pause}, because ruche.volume.ignore excludes that from the snapshots`];
-  const label = spec.Mode?.Global === undefined ? 'ruche.volume.snapshots=24h' : 'ruche.backup.command';
-  return [`${pause}: to avoid that, add the label ${label}`];
+  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
+  const reason = hasDump ? ', because the dump may not cover all of the data' : '';
+  if (spec.Mode?.Global === undefined)
+    return [`${pause}${reason}: to avoid that, add the label ruche.volume.snapshots=24h`];
+  const canUseDump = !hasDump && countDataPlaces(spec) === 1;
+  return [canUseDump ? `${pause}: to avoid that, add the label ruche.backup.command` : `${pause}${reason}`];
 }
 
 /** Names the data that the snapshots of a service leave out. */

@@ -6,6 +6,7 @@
  */
 import { formatList, formatShellArgument } from '../../../../base/index.ts';
 import {
+  archivedMounts,
   dataMounts,
   dataNameOf,
   describeVolumes,
@@ -313,7 +314,7 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
   });
 }
 
-/** Returns one line for the mounts of a service that are backed up, and one for the others. */
+/** Returns one line for each kind of backup that the mounts of a service have. */
 function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof plannedRecords>): string[] {
   const hasSchedule = hasBackupSchedule(spec);
   const isScheduled = hasSchedule && view.count('backupRepository') > 0;
@@ -330,9 +331,13 @@ function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof 
     mount.Type === 'volume' &&
     !projectDirectories(spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source) &&
     !implicitMounts(spec).includes(mount);
-  const byBackup = Map.groupBy(dataMounts(spec), ({ Type }) => isScheduled && (Type === 'volume' || hasDump));
-  return Array.from(byBackup, ([isBackedUp, mounts]) => {
-    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${isBackedUp ? 'with' : 'without'} scheduled backups${cause}`;
+  const archived = archivedMounts(spec);
+  const describeBackups = (mount: Mount) => {
+    if (isScheduled && archived.includes(mount)) return 'with scheduled backups';
+    return isScheduled && hasDump ? 'with scheduled backups of only its dump' : `without scheduled backups${cause}`;
+  };
+  return Array.from(Map.groupBy(dataMounts(spec), describeBackups), ([backups, mounts]) => {
+    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${backups}`;
     if (mounts.every(isDeclaredVolume)) return line;
     return `${line}; a mount ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
   });

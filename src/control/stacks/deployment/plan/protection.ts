@@ -1,6 +1,7 @@
 /** Applies `x-ruche` to the services of a stack. See "The whole application" in docs/design/standby.md. */
 import { compareText, formatList } from '../../../../base/index.ts';
 import {
+  archivedMounts,
   canBackUp,
   dataNameOf,
   declinesGroup,
@@ -203,7 +204,7 @@ function describeSeparateBackups(
   if (!isSet(protection?.Backup) || protection.Snapshots === OFF) return undefined;
   const saved = specs.filter((spec) => hasBackupSchedule(spec) && !declinesGroup(spec));
   const obstacles = findGroupObstacles(specs);
-  const members = saved.filter((spec) => !obstacles.has(spec) && spec.Labels?.['ruche.backup.command'] === undefined);
+  const members = saved.filter((spec) => !obstacles.has(spec) && archivedMounts(spec).length > 0);
   const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
   if (dataSets.size < 2 || members.every(hasSnapshots)) return undefined;
   const names = formatList(members.map(nameOfSpec).sort());
