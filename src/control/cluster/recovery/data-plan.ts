@@ -3,6 +3,7 @@ import {
   type BackupSnapshot,
   describeSpread,
   describeVolumes,
+  isHostPath,
   isImplausiblySmall,
   isInHistory,
   type LostVolume,
@@ -19,8 +20,10 @@ import { type Warning, warning, warningsAbout } from '../../runtime/write-contex
 import {
   findVolumeLocations,
   isLeftBehind,
+  recordsOfSlot,
   replicatingService,
   servicesOfRecord,
+  slotOfClaim,
   writersOfRecord,
 } from '../../volumes/records/index.ts';
 
@@ -50,7 +53,8 @@ export function planRecoveries(
     const replicating = replicatingService(view, record);
     const history = replicating ? dumpsOfMembers(view, replicating, snapshots) : snapshotsOfRecord(record, snapshots);
     const newest = history.at(-1);
-    const Snapshot = newest && matchPeers(view, record, newest, records, snapshots);
+    const inherited = newest === undefined ? findDumpOfFormerVolume(view, record, snapshots) : undefined;
+    const Snapshot = inherited ?? (newest && matchPeers(view, record, newest, records, snapshots));
     const reason = replicating
       ? reasonToRebuild(view, replicating, record, records, Snapshot)
       : reasonToSkip(record, Snapshot);
@@ -79,6 +83,10 @@ export function planRecoveries(
         ],
       }),
     );
+    if (inherited !== undefined) {
+      const message = `${Name} has no backup of its own, so it gets the dump of ${inherited.Service} from ${formatTimestamp(inherited.Time)}, when that service had another volume`;
+      warnings.push(warning('backup-doubtful', Name, message));
+    }
     if (newest !== undefined && Snapshot !== newest) {
       const message = `the backup of ${Name} from ${formatTimestamp(newest.Time)} is not used, because it lacks other volumes of its group`;
       warnings.push(warning('backup-doubtful', Name, message));
@@ -87,6 +95,24 @@ export function planRecoveries(
   const recoveries = [...groups.values()];
   const ofStacks = recoveries.flatMap((recovery) => [...spreadWarnings(recovery), ...laterJobWarnings(view, recovery)]);
   return { recoveries, warnings: [...warnings, ...ofStacks] };
+}
+
+/**
+ * Returns the newest dump of the replica whose only volume this is. A major upgrade of a database loads such a dump
+ * into a new volume, which has no backup until the next scheduled time. After a reset, the user has given that data up.
+ */
+function findDumpOfFormerVolume(
+  view: View,
+  record: VolumeRecord,
+  snapshots: readonly BackupSnapshot[],
+): BackupSnapshot | undefined {
+  const [claim, other] = record.Claims;
+  if (claim?.Slot === undefined || other !== undefined || record.Replaces !== undefined) return undefined;
+  if (isHostPath(record.Name) || recordsOfSlot(view, slotOfClaim(record, claim)).length > 1) return undefined;
+  return snapshots.findLast(
+    ({ Kind, ServiceID, Slot, VolumeIDs = [] }) =>
+      Kind === 'dump' && ServiceID === claim.ServiceID && Slot === claim.Slot && VolumeIDs.length === 1,
+  );
 }
 
 /**

@@ -268,6 +268,24 @@ test('does not load a dump into the one volume whose files have failed', () => {
   expect(world.reasons).toEqual([expect.stringContaining('ruche volume reset uploads')]);
 });
 
+test('loads the dump of a service that has got a new volume since, and says so', () => {
+  const world = new RecoveryWorld([stateful('db', ['v15'])]);
+  world.save('db', 'dump', 'v15');
+  expect(world.deploy([stateful('db', ['v17'])]).State).toBe('succeeded');
+  world.run(30);
+  expect(world.restoreOn(1)).toContainEqual(expect.stringContaining('v17 has no backup of its own'));
+  world.work();
+  expect(world.counts('db')).toEqual([1]);
+});
+
+test('records the restored snapshot as the last backup of its volume', () => {
+  const world = new RecoveryWorld([stateful('db', ['data'])]);
+  world.save('db', 'files', 'data');
+  world.restoreOn(1, true);
+  world.work();
+  expect([...world.view.list('volumeRecord')]).toMatchObject([{ LastBackup: { Location: '/backups', Kind: 'files' } }]);
+});
+
 test('takes a volume from the service that saves its files, although a newer dump names it', () => {
   const world = new RecoveryWorld([stateful('db', ['data', 'uploads']), stateful('app', ['uploads'])]);
   world.save('app', 'files', 'uploads');

@@ -11,7 +11,7 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { Transaction, View, WritableTable } from '../../../store/index.ts';
-import { findRepository, repositoryUpdate } from '../../data/backups/index.ts';
+import { findRepository, lastBackupFrom, repositoryUpdate } from '../../data/backups/index.ts';
 import { completionsOf } from '../../replicas/state/index.ts';
 import { createTask, isReplicated } from '../../replicas/tasks/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
@@ -63,6 +63,12 @@ export function* restoredStateChanges(
   // The repository may have been copied to another place, or have new keys.
   const Spec = { Retention: DEFAULT_RETENTION, ...findRepository(view)?.Spec, Location: spec.Location };
   yield repositoryUpdate(view, { Spec, Credentials }, now);
+  // The state may be older than the backups of its volumes, or name another location.
+  for (const { RecordID, Snapshot } of recoveries.flatMap(({ Volumes }) => Volumes)) {
+    const record = view.get('volumeRecord', RecordID);
+    if (record === undefined || !Snapshot?.VolumeIDs?.includes(RecordID)) continue;
+    yield putIfUnchanged('volumeRecord', { ...record, LastBackup: lastBackupFrom(view, spec.Location, Snapshot) });
+  }
   for (const recovery of recoveries) yield recoveryCreation(view, recovery, 'stack', context);
   const object = {
     ID: CLUSTER_RESTORE_ID,
