@@ -51,6 +51,7 @@ export {
   backupRecordId,
   CLUSTER_BACKUP,
   DEFAULT_RETENTION,
+  isDatedInFuture,
   isInHistory,
   type RepositoryCredentials,
   type RepositoryDamage,

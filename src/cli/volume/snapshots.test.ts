@@ -51,6 +51,11 @@ test('"latest" takes the files of a volume whose service also has a dump of seve
   expect(selectSnapshots([dump, files], 'latest', 'uploads')).toEqual([files]);
 });
 
+test('"latest" does not trust a snapshot that is dated in the future', () => {
+  const future = snapshot('c1', '2999-01-01T00:00:00Z', 'data');
+  expect(() => selectSnapshots([...series, future], 'latest', 'db')).toThrow('dated in the future');
+});
+
 test('a prefix must match exactly one snapshot', () => {
   expect(selectSnapshots(series, 'a2', undefined)).toEqual([series[1]]);
   expect(() => selectSnapshots(series, 'a', undefined)).toThrow('several');

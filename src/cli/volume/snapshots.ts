@@ -4,6 +4,7 @@ import { describeSnapshot, type ResponseOf, usersOf, type VolumeRecordInfo, v1 }
 import {
   type BackupSnapshot,
   copiesWithId,
+  isDatedInFuture,
   isHostPath,
   isInHistory,
   isLocalSnapshotId,
@@ -296,6 +297,10 @@ export function selectSnapshots(
   if (name === undefined) throw usageError('"latest" needs the name of a volume or a service');
   const newest = snapshots.at(-1);
   if (newest === undefined) throw usageError(`there is no snapshot${scope}`);
+  if (isDatedInFuture(newest, Date.now()))
+    throw usageError(
+      `${describeSnapshot(newest)} is dated in the future, so it may not be the newest; choose one by its ID: ruche volume snapshot ls ${formatShellArgument(name)}`,
+    );
   // After the loss of a node or the removal of a service, the newest snapshot is often that of an empty replacement.
   const seriesOf = ({ NodeID, ServiceID, Slot }: BackupSnapshot) => `${NodeID}/${ServiceID}/${Slot}`;
   const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);

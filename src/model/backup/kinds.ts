@@ -226,3 +226,15 @@ export function isInHistory(
   const state = { Time, ...(Local?.Generation !== undefined && { Generation: Local.Generation }) };
   return owners.every(({ Branches = [] }) => isAncestorAt(Branches, state, time));
 }
+
+/** Clocks that differ by less than this do not make a snapshot suspicious. */
+const MAX_CLOCK_SKEW_MS = 3_600_000;
+
+/**
+ * Reports whether a wrong clock has dated a snapshot, so that it counts as the newest although later ones may exist.
+ *
+ * @param nowMs The time of day, in milliseconds since the epoch.
+ */
+export function isDatedInFuture({ Time }: Pick<BackupSnapshot, 'Time'>, nowMs: number): boolean {
+  return Date.parse(Time) > nowMs + MAX_CLOCK_SKEW_MS;
+}

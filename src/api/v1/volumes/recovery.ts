@@ -30,6 +30,7 @@ import {
   type ClusterRestore,
   clockOffsetMs,
   copyHolderOf,
+  isDatedInFuture,
   isRehearsal,
   type Node,
   type NodeId,
@@ -121,6 +122,7 @@ async function restoreCluster(
     ...images.map(({ Name, Snapshot }) => ({ Kind: 'image' as const, Name, Snapshot: summaryOf(Snapshot) })),
     ...volumeItems(state, plan),
   ];
+  warnings.push(...futureWarnings(Items, wall.now()));
   if (request.DryRun) warnings.push(...(await projectFileWarnings(ports, state, plan, access, signal)));
   else {
     const context = { now: wall.now() - clockOffsetMs(state), random };
@@ -147,6 +149,16 @@ async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal
     );
   });
   return { all, warnings };
+}
+
+/** A snapshot that a wrong clock has dated in the future is chosen although later ones may exist. */
+function futureWarnings(items: RecoveryPlan['Items'], nowMs: number): Warning[] {
+  return items.flatMap(({ Kind, Name, Snapshot }) => {
+    if (Kind === 'image' || Snapshot === undefined || !isDatedInFuture(Snapshot, nowMs)) return [];
+    const subject = Kind === 'state' ? 'the cluster state' : Name;
+    const message = `the backup of ${subject} is dated in the future, at ${formatTimestamp(Snapshot.Time)}, so it may not be the newest`;
+    return warning('backup-doubtful', subject, message);
+  });
 }
 
 /** Names the snapshots to which the later releases of a project cannot be applied. Only a plan needs this, and it reads the repository. */
@@ -285,7 +297,8 @@ async function recoverNode(
     ...affectedServices(view, node, plannedAt, plan.promotions),
     CanBackUp: hasRepository && !isRehearsal(view),
   };
-  const warnings = [...(listing?.warnings ?? []), ...plan.warnings];
+  const ofClock = futureWarnings(description.Items, plannedAt + clockOffsetMs(view));
+  const warnings = [...(listing?.warnings ?? []), ...plan.warnings, ...ofClock];
   if (DryRun) warnings.push(...(await newerCopyWarnings(ports, exchange, view, replacedByBackups(view, plan))));
   if (!DryRun)
     await commit(swarm, signal, 'the node', (latest, now) =>
