@@ -14,6 +14,7 @@ import {
   volumeRecordProblems,
 } from '../control/index.ts';
 import {
+  archivedMounts,
   type ClusterProblem,
   changesNode,
   clockOffsetMs,
@@ -27,6 +28,7 @@ import {
   type Permissions,
   rebuildsVolumes,
   type SavedSnapshot,
+  snapshotMounts,
   subjectOfOperation,
   targetsWithoutBackup,
   timestamp,
@@ -197,7 +199,7 @@ export function backupWarnings(
   const problems = [...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions)];
   const notes: Warnings = [...untrackedDataWarnings(view, permissions)];
   for (const status of backupStatuses(view, now, permissions)) {
-    const findings = findingsOf(view, status);
+    const findings = findingsOf(view, status, now);
     const stack = status.Stack && { Stack: status.Stack };
     problems.push(...findings.problems.map((problem) => ({ ...problem, ...stack })));
     notes.push(...findings.notes.map((Message) => ({ Message, ...stack })));
@@ -221,8 +223,10 @@ export function backupWarnings(
 }
 
 /** Returns the problems and the notes about the backups of one service, or of the cluster state. */
-function findingsOf(view: View, { ServiceID = 'cluster', Name, Schedule, State, Problem, Snapshots }: BackupStatus) {
-  const doubts = doubtsAbout(view, Name, backupStateOf(view, ServiceID));
+function findingsOf(view: View, status: BackupStatus, now: Instant) {
+  const { ServiceID = 'cluster', Name, Schedule, State, Problem, Snapshots } = status;
+  const state = backupStateOf(view, ServiceID);
+  const doubts = doubtsAbout(view, Name, state);
   const hasFiles = Snapshots.some(({ Kind }) => Kind === 'files');
   // Without a schedule, the user has asked for the backup and has seen its result.
   const isScheduled = Schedule !== undefined;
@@ -236,8 +240,20 @@ function findingsOf(view: View, { ServiceID = 'cluster', Name, Schedule, State, 
     Message ? { Key: `${kind}/${ServiceID}`, Message } : [],
   );
   const ofSchedule = isScheduled ? [doubts.unsaved, doubts.coverage] : [];
-  const notes = [doubts.pipeline, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
+  const pause =
+    state &&
+    mayBePaused(state, now) &&
+    `a backup of ${Name} is in progress, and its tasks do not respond while their files are copied`;
+  const notes = [pause, doubts.pipeline, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
   return { problems, notes };
+}
+
+/** Reports whether a backup is running or about to start that reads a volume without a snapshot. A paused task still counts as running. */
+function mayBePaused({ service, pendingRequest, dueAt }: BackupState, now: Instant): boolean {
+  const isInProgress = pendingRequest !== undefined || (dueAt !== undefined && dueAt <= now);
+  if (service === undefined || !isInProgress) return false;
+  const pooled = snapshotMounts(service.Spec);
+  return archivedMounts(service.Spec).some((mount) => !pooled.includes(mount));
 }
 
 /** A restore that has begun to replace the data waits for its node without a limit, and a failover waits for the restore. */

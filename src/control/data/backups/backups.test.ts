@@ -213,6 +213,15 @@ describe('the status', () => {
     );
   });
 
+  test('names a backup in progress that pauses the tasks', () => {
+    const { world, ID, now, apply, save } = begin();
+    const notes = () => backupWarnings(world.view, now(), undefined).notes.map(({ Message }) => Message);
+    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
+    expect(notes()).toEqual([expect.stringContaining('a backup of db is in progress')]);
+    save(1);
+    expect(notes()).toEqual([]);
+  });
+
   test('warns that a recovery leaves out the backups of a global service on several nodes', () => {
     const { world, now, record, home, other } = begin();
     const spec = database({ 'com.docker.stack.namespace': 'shop' }, 1, 'cache', 'agent');
