@@ -6,7 +6,7 @@ import { requireRecent } from './restore.ts';
 import { chooseSnapshots } from './snapshots.ts';
 import { chooseStackState, describeState, findGroupInstant, findStackData, mergeSteps } from './stack-restore.ts';
 
-const time = (clock: string) => `2030-01-31T${clock}:00.000Z`;
+const time = (clock: string) => `2020-01-31T${clock}:00.000Z`;
 const record = (Name: string, service: string): VolumeRecordInfo => ({
   ...{ ID: Name, Name, NodeID: 'node1', Hostname: 'node1', Stack: 'shop', Replicas: [`${service}.1`] },
   ...{ CreatedAt: time('00:00'), Generation: 1, IsRequired: true },
@@ -99,9 +99,9 @@ test('refuses a state that is much older than requested, and says how to accept 
   expect(() => requireRecent([local('rows', '01:00', '11:50')], time('12:00'))).not.toThrow();
   const nightly = [
     backup('files', 'app', '01:00'),
-    { ...backup('rows', 'db', '01:02'), Time: '2030-01-31T01:02:03.400Z' },
+    { ...backup('rows', 'db', '01:02'), Time: '2020-01-31T01:02:03.400Z' },
   ];
-  expect(() => requireRecent(nightly, time('12:00'))).toThrow('use --at 2030-01-31T01:02:04Z');
+  expect(() => requireRecent(nightly, time('12:00'))).toThrow('use --at 2020-01-31T01:02:04Z');
   expect(() => requireRecent([...nightly, local('cache', '11:55')], time('12:00'))).toThrow('name it with --snapshot');
 });
 

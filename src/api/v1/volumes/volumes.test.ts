@@ -294,6 +294,7 @@ describe('a move', () => {
     const { ID } = (await move('shop_db', { Confirmed: true })).body;
     expect(findOperation(view(), ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
     expect(backupWarnings(view(), 0, undefined).notes).toEqual([
+      { Stack: 'shop', Message: expect.stringContaining('a backup of shop_db is in progress') },
       { Stack: 'shop', Message: `move ${ID} of shop_db.1 to other is staging` },
     ]);
     const stranger = await api.user('mallory', { Role: 'operator', Stack: 'blog' });
@@ -348,7 +349,7 @@ describe('a dead node with required data', () => {
     ['without-list', [expect.stringContaining("the project's files in ./site return to their state of")]],
   ])('has a plan that warns only if the snapshot %s brings back old files', async (ID, Warnings) => {
     const [own = expect.unreachable()] = snapshots;
-    snapshots.push({ ...own, ID, Time: '2030-01-01T00:00:00Z', NodeID: 'dead', Volume: 'shop_files' });
+    snapshots.push({ ...own, ID, Time: '1970-01-01T00:00:00Z', NodeID: 'dead', Volume: 'shop_files' });
     expect(await recover({ DryRun: true })).toMatchObject({ Items: [{ Snapshot: { ID } }], Warnings });
   });
 });
