@@ -243,7 +243,7 @@ function findingsOf(view: View, status: BackupStatus, now: Instant) {
   const pause =
     state &&
     mayBePaused(state, now) &&
-    `a backup of ${Name} is in progress, and its tasks do not respond while their files are copied`;
+    `a backup of ${Name} is due or in progress, and pauses its tasks while it copies their files`;
   const notes = [pause, doubts.pipeline, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
   return { problems, notes };
 }

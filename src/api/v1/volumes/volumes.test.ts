@@ -294,7 +294,7 @@ describe('a move', () => {
     const { ID } = (await move('shop_db', { Confirmed: true })).body;
     expect(findOperation(view(), ID)?.Spec.Volumes[0]?.Volume.Labels).toHaveProperty([VOLUME_CLAIM_LABEL]);
     expect(backupWarnings(view(), 0, undefined).notes).toEqual([
-      { Stack: 'shop', Message: expect.stringContaining('a backup of shop_db is in progress') },
+      { Stack: 'shop', Message: expect.stringContaining('a backup of shop_db is due or in progress') },
       { Stack: 'shop', Message: `move ${ID} of shop_db.1 to other is staging` },
     ]);
     const stranger = await api.user('mallory', { Role: 'operator', Stack: 'blog' });

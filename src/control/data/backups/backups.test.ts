@@ -217,7 +217,7 @@ describe('the status', () => {
     const { world, ID, now, apply, save } = begin();
     const notes = () => backupWarnings(world.view, now(), undefined).notes.map(({ Message }) => Message);
     apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
-    expect(notes()).toEqual([expect.stringContaining('a backup of db is in progress')]);
+    expect(notes()).toEqual([expect.stringContaining('a backup of db is due or in progress')]);
     save(1);
     expect(notes()).toEqual([]);
   });
