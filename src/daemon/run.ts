@@ -115,6 +115,7 @@ async function start(
     projectMounts: volumes.projectMounts,
     checkVolume: volumes.checkVolume,
     copies: volumes.copies,
+    takesPartInStandby: () => volumes.takesPartInStandby(),
     pool,
     space,
     metrics: collector,

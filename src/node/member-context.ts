@@ -24,6 +24,8 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
     NodeCopies,
     'hasTrashedVolumes' | 'trashedVolumes' | 'purge' | 'earlyDeletion' | 'freeDiskSpace' | 'deletePreviewVolume'
   >;
+  /** Reports whether this node is the primary or the standby of a volume. */
+  readonly takesPartInStandby?: () => boolean;
   /** Undefined for a simulated engine, which stores nothing. */
   readonly space?: SpaceRequests;
   /** Terminates the process. */

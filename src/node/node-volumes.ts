@@ -6,7 +6,7 @@ import type { VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
 import { isStandbyHolder, type Node, VOLUME_NAME } from '../model/index.ts';
 import type { ReclaimSpace } from '../os/index.ts';
-import { isHostRunning } from '../rpc/index.ts';
+import { type HostState, PROBE_PORT, probeTasks } from '../rpc/index.ts';
 import {
   BackupRunner,
   exportVolume,
@@ -38,6 +38,7 @@ import {
   VolumePool,
   VolumeTransport,
 } from '../volumes/index.ts';
+import { withPort } from './address.ts';
 import { backupPort } from './backup/backup.ts';
 import type { EngineContext, NodeEnvironment } from './context.ts';
 import { nodeError } from './errors.ts';
@@ -210,7 +211,7 @@ export async function openNodeVolumes(
       backups,
       operations: {
         ...operationRunner(options),
-        ...standbySteps({ ...options, runner, isHostRunning: isNodeHostRunning }),
+        ...standbySteps({ ...options, runner, probeHost }),
       },
       checks: transport,
       standby: runner,
@@ -233,8 +234,6 @@ export async function openNodeVolumes(
   };
 }
 
-/** A running host refuses a connection to any closed port. Firewalls are most likely to admit that of the managers. */
-async function isNodeHostRunning({ Status: { Addr: host } }: Node): Promise<boolean> {
-  if (!host) return false;
-  return await isHostRunning(host.includes(':') ? `[${host}]:2377` : `${host}:2377`);
+async function probeHost({ ID, Status: { Addr: host } }: Node): Promise<HostState> {
+  return host ? await probeTasks(withPort(host, PROBE_PORT), ID) : 'silent';
 }

@@ -96,3 +96,10 @@ export type { CertificateReader, TlsCredentials } from './transport/tls/credenti
 export { isHostRunning } from './transport/tls/host-probe.ts';
 export { listenTls, type TlsListener } from './transport/tls/listen.ts';
 export { tlsNetwork } from './transport/tls/network.ts';
+export {
+  type HostState,
+  PROBE_PORT,
+  probeTasks,
+  respondToTaskProbes,
+  type TaskProbeResponder,
+} from './transport/tls/task-probe.ts';

@@ -107,7 +107,7 @@ export function* assessCluster(
   const protection = { view, now: manager.storeNow(), responses: standbyResponses, permissions };
   const Failovers = Quorum.Available ? expectedFailovers(protection).map(({ progress }) => progress) : [];
   const failingOver = new Set(Failovers.map(({ NodeID }) => NodeID));
-  const nodes = Array.from(view.list('node'), (node) => summarizeNode(withOwnHealth(node, own)));
+  const nodes = Array.from(view.list('node'), (node) => summarizeNode(view, withOwnHealth(node, own)));
   const Attention = nodes.filter(
     (node) => node.State !== 'ready' || node.Availability !== 'active' || node.Conditions.length > 0,
   );
@@ -176,7 +176,9 @@ export function* assessCluster(
   // The diagnosis quotes a problem, so it must not use the warnings that the API withholds from this user.
   const readable = report.Warnings.filter(({ Stack }) => permissions?.views(Stack) ?? true);
   const readableProblems = statusProblems(view, { ...report, Warnings: readable });
-  const Diagnosis = Quorum.Available ? diagnose(view, Services.Unconverged, readableProblems, Failovers) : undefined;
+  const Diagnosis = Quorum.Available
+    ? diagnose(view, Services.Unconverged, readableProblems, Failovers, permissions)
+    : undefined;
   return {
     ClusterID: view.cluster()?.ID ?? '',
     Health: Quorum.Available ? healthOf(problems) : 'unavailable',

@@ -1,6 +1,6 @@
 import { trueFirst } from '../base/index.ts';
 import { type ClusterStatus, commandOf, type FailoverProgress } from '../contract/index.ts';
-import { isPreview, outageOf } from '../control/index.ts';
+import { describeRejoinedData, findRejoinedNode, isPreview, outageOf } from '../control/index.ts';
 import {
   type ClusterProblem,
   conditionsOf,
@@ -10,12 +10,13 @@ import {
   isTerminal,
   type Node,
   nameOf,
+  type Permissions,
   type ServiceId,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { describeProgress } from './failover-progress.ts';
 import { describeAuthOutage, hasLostOnlyDaemon } from './outages.ts';
-import { remediesOfProblem } from './remedies.ts';
+import { locksAtStart, remediesOfProblem } from './remedies.ts';
 import { serviceProblem } from './status-problems.ts';
 
 type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
@@ -32,6 +33,7 @@ export function diagnose(
   unconverged: readonly Unconverged[],
   problems: readonly ClusterProblem[],
   failovers: readonly FailoverProgress[],
+  permissions: Permissions | undefined,
 ): Diagnosis | undefined {
   const outage = problems.find(isOutage);
   const failover = failovers.find(({ Stack }) => outage?.Stack === undefined || outage.Stack === Stack);
@@ -44,11 +46,11 @@ export function diagnose(
     .filter((entry) => isStopped(entry) && isRelated(entry) && !isPreview(view, entry.Service.Stack))
     .sort((a, b) => trueFirst(!isOwn(a), !isOwn(b)));
   const [lostNode] = stopped.flatMap(({ Service }) => lostNodesOf(view, Service.ID as ServiceId));
-  if (lostNode !== undefined) return diagnoseLostNode(view, lostNode);
+  if (lostNode !== undefined) return diagnoseLostNode(view, lostNode, permissions);
   const [culprit] = stopped;
   const canary = problems.find(({ Key }) => Key === outage?.Key.replace('outage/', 'canary/'));
   const problem = culprit === undefined ? (canary ?? outage ?? problems[0]) : serviceProblem(culprit);
-  return problem && diagnoseProblem(view, problem);
+  return problem && diagnoseProblem(view, problem, permissions);
 }
 
 function isStopped({ Service: { Mode, RunningTasks, UnreadyTasks = 0 } }: Unconverged): boolean {
@@ -71,30 +73,61 @@ function lostNodesOf(view: View, id: ServiceId): Node[] {
 
 function diagnoseFailover(view: View, failover: FailoverProgress): Diagnosis {
   const { NodeID, Hostname } = failover;
-  const hasDeadPool = outageOf(view.get('node', NodeID))?.cause === 'pool';
-  const Cause = hasDeadPool ? `the disk of node ${Hostname} has failed` : `node ${Hostname} does not respond`;
+  const node = view.get('node', NodeID);
+  const loss = node === undefined ? `node ${Hostname} was removed` : describeLoss(view, node);
+  const Cause = outageOf(node)?.cause === 'pool' ? `the disk of node ${Hostname} has failed` : loss;
   return { Cause, Remedy: `wait for the automatic failover: ${describeProgress(failover)}` };
 }
 
-function diagnoseLostNode(view: View, node: Node): Diagnosis {
+function diagnoseLostNode(view: View, node: Node, permissions: Permissions | undefined): Diagnosis {
   const name = nameOf('node', node);
-  if (node.Internal.HasLeft)
-    return { Cause: `node ${name} has left the cluster`, Remedy: `run: ruche node rm ${node.ID}` };
-  if (hasLostOnlyDaemon(view, node))
-    return { Cause: `the daemon on node ${name} has stopped`, Remedy: `run on ${name}: systemctl start ruche` };
-  return { Cause: `node ${name} does not respond`, Remedy: `check the power and the network of ${name}` };
+  const Cause = describeLoss(view, node);
+  const hasRejoined = findRejoinedNode(view, node) !== undefined;
+  if (node.Internal.HasLeft || hasRejoined) {
+    const records = [...view.find('volumeRecord', 'node', node.ID)];
+    const hasData = records.some(
+      ({ IsRequired, Claims }) => IsRequired && Claims.some(({ Slot }) => Slot !== undefined),
+    );
+    if (!hasData) return { Cause, Remedy: `run: ruche node rm ${node.ID}` };
+    if (!hasRejoined)
+      return { Cause, Remedy: `to keep its data, join ${name} again; otherwise, run: ruche node replace ${node.ID}` };
+    const rejoined = describeRejoinedData(
+      view,
+      records.filter(({ Stack }) => permissions?.views(Stack) ?? true),
+    );
+    return { Cause, ...(rejoined && { Remedy: rejoined.remedy }) };
+  }
+  const isLockable = locksAtStart(view, node);
+  if (hasLostOnlyDaemon(view, node)) {
+    const command = `systemctl start ruche${isLockable ? ' && docker swarm unlock' : ''}`;
+    const Remedy = `run on ${name}: ${command}`;
+    return { Cause: `the daemon on node ${name} has stopped${isLockable ? ' or is locked' : ''}`, Remedy };
+  }
+  const check = `check the power and the network of ${name}`;
+  const unlock = `if ${name} has restarted, it is locked, so run there: docker swarm unlock`;
+  return { Cause, Remedy: isLockable ? `${unlock}; otherwise, ${check}` : check };
+}
+
+function describeLoss(view: View, node: Node): string {
+  const subject = `node ${nameOf('node', node)}`;
+  if (findRejoinedNode(view, node) !== undefined) return `${subject} has joined the cluster again as a new node`;
+  return node.Internal.HasLeft ? `${subject} has left the cluster` : `${subject} does not respond`;
 }
 
 /** The first parts of the keys whose messages have no advice of their own. */
 const SERVICE_PROBLEMS = ['service', 'rollout', 'outage', 'canary'];
 
-function diagnoseProblem(view: View, { Key, Message: Cause }: ClusterProblem): Diagnosis {
+function diagnoseProblem(
+  view: View,
+  { Key, Message: Cause }: ClusterProblem,
+  permissions: Permissions | undefined,
+): Diagnosis {
   const [remedy] = remediesOfProblem(view, Key);
   const withCommand = { Cause, ...(remedy && { Remedy: `run: ${commandOf(remedy)}` }) };
   if (Key === 'outage/ingress') return withCommand;
   const [kind = '', id = ''] = Key.split('/');
   const node = kind === 'node' ? view.get('node', id) : undefined;
-  if (node?.Status.State === 'down') return diagnoseLostNode(view, node);
+  if (node?.Status.State === 'down') return diagnoseLostNode(view, node, permissions);
   const [condition] = node === undefined ? [] : conditionsOf(node);
   if (condition !== undefined) return { Cause, Remedy: conditionTraits[condition.Type].fix };
   const service = view.get('service', id);

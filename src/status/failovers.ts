@@ -3,6 +3,7 @@ import { formatList, formatMs, formatShellArgument, type Instant } from '../base
 import type { Problem } from '../contract/index.ts';
 import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import {
+  describeRejoinedData,
   describeReturn,
   type FailoverGroup,
   failoverGroupsOn,
@@ -10,6 +11,7 @@ import {
   findFailoverObstacle,
   findLockHolder,
   findOperation,
+  findRejoinedNode,
   findStandbyGroup,
   hostnameOfData,
   isPrimaryLost,
@@ -32,9 +34,11 @@ import {
   copyHolderOf,
   describeVolumes,
   hasOperationEnded,
+  type Node,
   nameOf,
   type Task,
   type Timestamp,
+  type VolumeOperation,
   type VolumeRecord,
   volumeLock,
   volumesOfOperation,
@@ -42,8 +46,14 @@ import {
 import type { View } from '../store/index.ts';
 import { describeProgress, type ExpectedFailover, expectedFailovers } from './failover-progress.ts';
 import type { ProtectionSource } from './protection-source.ts';
+import { locksAtStart } from './remedies.ts';
 
 type Finding = ClusterStatus['Warnings'][number];
+
+interface Advice {
+  readonly advice: string;
+  readonly Remedies: Remedy[];
+}
 
 /**
  * Describes the groups that are down because their standby has not taken over, the jobs that a failover may have undone, and the failovers
@@ -75,13 +85,36 @@ export function pastFailovers(view: View): Array<ClusterProblem & { readonly At:
     if (Source.Kind !== 'standby' || PromotedAt === undefined || CopiedAt === undefined) return [];
     const volumes = describeVolumes(volumesOfOperation(operation));
     const summary = `${Source.Replica} has failed over from ${Source.Hostname} to ${Target.Hostname}, and the writes to ${volumes} after ${timeOfDay(view, CopiedAt)} are missing`;
-    const [kept] = OldCopies;
-    const advice =
-      kept &&
-      `; when ${kept.Hostname} is back, it keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${formatShellArgument(kept.Name)}`;
-    const Message = summary + (advice ?? '');
+    const Message = summary + describeKeptWrites(view, view.get('node', Source.NodeID), OldCopies);
     return { Key: `failover/${operation.ID}`, Message, ...(Stack && { Stack }), At: timeOfDay(view, PromotedAt) };
   });
+}
+
+/** Says where the writes are that a failover has lost. Returns the end of a message, or an empty string if they are gone. */
+function describeKeptWrites(
+  view: View,
+  former: Node | undefined,
+  copies: VolumeOperation['Status']['OldCopies'] & {},
+): string {
+  const [first, ...others] = copies;
+  if (former === undefined || first === undefined) return '';
+  const host = nameOf('node', former);
+  const volume = others.length === 0 ? formatShellArgument(first.Name) : 'VOLUME';
+  // Only the former node itself turns its volumes into snapshots, and it never returns from these states.
+  const rejoined = findRejoinedNode(view, former);
+  if (rejoined !== undefined)
+    return `; if ${host} has kept its disk, export them with: ruche volume export ${volume} FILE --node ${rejoined.ID}`;
+  if (former.Internal.HasLeft) return `; ${host} has left the cluster, and they are still on its disk`;
+  const when = former.Status.State === 'ready' ? host : `when ${host} is back, it`;
+  return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${volume}`;
+}
+
+/** Says how to get back the data of a lost primary. */
+function describeRepair(view: View, primary: Node): string {
+  const host = nameOf('node', primary);
+  if (outageOf(primary)?.cause === 'pool') return `repair the disk of ${host}`;
+  if (primary.Internal.HasLeft) return `join ${host} again`;
+  return locksAtStart(view, primary) ? `bring ${host} back and run "docker swarm unlock" there` : `bring ${host} back`;
 }
 
 /**
@@ -154,24 +187,32 @@ function describeGroup(
   if (state === undefined) return undefined;
   if (state.kind === 'waiting')
     return { ...subject, Message: `the failover of ${names} from ${host} is waiting: ${state.reason}` };
-  const { NodeID, FormerNodeID } = record.Standby ?? {};
-  const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
-  const repair = outageOf(primary)?.cause === 'pool' ? `repair the disk of ${host}` : `bring ${host} back`;
-  // A removed node cannot bring its data back.
-  const alternative = primary === undefined ? 'to continue,' : `to lose nothing, ${repair}, or else`;
-  const refusal = `${names} did not fail over from ${host}: ${state.reason}; ${alternative}`;
+  const { advice, Remedies } = adviseOnRefusal(view, group, record);
+  const Message = `${names} did not fail over from ${host}: ${state.reason}; ${advice}`;
+  return { ...subject, Message, ...(Remedies.length > 0 && { Remedies }) };
+}
+
+/** Lists the ways to continue after a refused failover, beginning with the one that loses the least. */
+function adviseOnRefusal(view: View, group: StandbyGroup, { Standby }: VolumeRecord): Advice {
+  const holder = view.get('node', Standby?.FormerNodeID ?? Standby?.NodeID ?? '');
   const toFormerPrimary = describeReturn(view, group);
-  if (toFormerPrimary !== undefined) {
-    const { advice, command } = toFormerPrimary;
-    return { ...subject, Message: `${refusal} ${advice}`, Remedies: [{ Kind: 'command', Command: command }] };
+  let fallback: Advice = { advice: 'restore a backup', Remedies: [] };
+  if (toFormerPrimary !== undefined)
+    fallback = { advice: toFormerPrimary.advice, Remedies: [{ Kind: 'command', Command: toFormerPrimary.command }] };
+  else if (holder !== undefined) {
+    const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
+    fallback = { advice: `run: ${commandOf(remedy)}`, Remedies: [remedy] };
   }
-  if (holder === undefined) return { ...subject, Message: `${refusal} restore a backup` };
-  const remedy: Remedy = {
-    Kind: 'switch-to-standby',
-    Replica: nameOfGroup(group),
-    Node: nameOf('node', holder),
-  };
-  return { ...subject, Message: `${refusal} run: ${commandOf(remedy)}`, Remedies: [remedy] };
+
+  const rejoined = describeRejoinedData(view, group.records);
+  if (rejoined !== undefined) {
+    const Remedies: Remedy[] = [{ Kind: 'command', Command: rejoined.command }, ...fallback.Remedies];
+    return { advice: `${rejoined.advice}; otherwise, ${fallback.advice}`, Remedies };
+  }
+  // A removed node cannot bring its data back.
+  const primary = view.get('node', group.nodeId);
+  const lead = primary === undefined ? 'to continue,' : `to lose nothing, ${describeRepair(view, primary)}, or else`;
+  return { ...fallback, advice: `${lead} ${fallback.advice}` };
 }
 
 /** Names the copy of lost volumes whose service or label was removed. Only a user promotes that copy. */
@@ -184,8 +225,9 @@ function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeR
   const volumes = describeVolumes(group.records.map(({ Name }) => Name));
   const host = hostnameOfData(view, record);
   const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
-  const isDown = view.get('node', record.NodeID)?.Status.State === 'down';
-  const advice = isDown ? `to lose nothing, bring ${host} back, or else` : 'to continue with it,';
+  const primary = view.get('node', record.NodeID);
+  const isDown = primary?.Status.State === 'down';
+  const advice = isDown ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue with it,';
   const Message = `the data of ${volumes} on ${host} is not available, and the standby ${remedy.Node} has a copy; ${advice} run: ${commandOf(remedy)}`;
   return { Key: `failover/${ID}`, Message, Remedies: [remedy], ...(Stack && { Stack }) };
 }

@@ -1,6 +1,13 @@
 import { formatBytes, formatShellArgument, formatTimestamp, unreachable } from '../base/index.ts';
 import type { ClusterStatus, RecoveryProgress } from '../contract/index.ts';
-import { activeOperations, canRebuild, findRepository, type MissingVolume, missingVolumes } from '../control/index.ts';
+import {
+  activeOperations,
+  canRebuild,
+  describeRejoinedData,
+  findRepository,
+  type MissingVolume,
+  missingVolumes,
+} from '../control/index.ts';
 import { CLUSTER_RESTORE_ID, type ClusterProblem, describeVolumes, nameOf, type Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -69,9 +76,14 @@ export function recoveryNotes(
   for (const node of view.list('node')) {
     if (node.Status.State !== 'down' || failingOver.has(node.ID)) continue;
     const records = [...view.find('volumeRecord', 'node', node.ID)];
-    const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
     // A standby has newer data than a backup, and `failoverFindings` has the advice for it.
     const withoutCopy = records.filter(({ Standby }) => !Standby?.HasCopy);
+    const rejoined = describeRejoinedData(view, withoutCopy);
+    if (rejoined !== undefined) {
+      notes.push({ Message: rejoined.advice });
+      continue;
+    }
+    const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
     const hasBackup = findRepository(view) !== undefined && withoutCopy.some(({ LastBackup }) => LastBackup);
     if (!isReplicated && !hasBackup) continue;
     const name = nameOf('node', node);

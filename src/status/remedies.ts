@@ -1,7 +1,14 @@
 /** What a user can do about each kind of problem. The dashboard shows remedies as buttons, and the diagnosis prints their commands. */
 import { formatShellArgument as quote } from '../base/index.ts';
 import type { Remedy } from '../contract/index.ts';
-import { canRebuild, findRepository, hostnameOfData, isLeftBehind, missingVolumes } from '../control/index.ts';
+import {
+  canRebuild,
+  describeRejoinedData,
+  findRepository,
+  hostnameOfData,
+  isLeftBehind,
+  missingVolumes,
+} from '../control/index.ts';
 import {
   conditionsOf,
   copyHolderOf,
@@ -128,20 +135,28 @@ export function remediesOfProblem(view: View, key: string): Remedy[] {
   return rule?.(view, id) ?? [];
 }
 
-export function remediesOfNode(node: Node): Remedy[] {
+export function remediesOfNode(view: View, node: Node): Remedy[] {
   const { State } = node.Status;
-  if (State === 'down') return remediesOfDownNode(node);
+  if (State === 'down') return remediesOfDownNode(view, node);
   if (State !== 'ready' || conditionsOf(node).length > 0) return [commandOnNode(node, 'ruche doctor')];
   const { Availability = 'active' } = node.Spec;
   return Availability === 'active' ? [] : [{ Kind: 'activate-node', NodeID: node.ID }];
 }
 
-function remediesOfDownNode(node: Node): Remedy[] {
+/** Reports whether a node's daemon waits for the unlock key after each start. The managers cannot see that it does. */
+export function locksAtStart(view: View, { Internal }: Node): boolean {
+  const hasAutolock = view.cluster()?.Spec.EncryptionConfig?.AutoLockManagers === true;
+  return hasAutolock && Internal.Role === 'manager' && !Internal.HasLeft;
+}
+
+function remediesOfDownNode(view: View, node: Node): Remedy[] {
+  // A replacement would go back to the backups, although the host has the current data. Its services have the remedy.
+  if (describeRejoinedData(view, [...view.find('volumeRecord', 'node', node.ID)]) !== undefined) return [];
   const { MarkedDown, HasLeft } = node.Internal;
   const replacement: Remedy = { Kind: 'replace-node', NodeID: node.ID };
-  return MarkedDown?.HasLostDaemon && !HasLeft
-    ? [commandOnNode(node, 'systemctl start ruche'), replacement]
-    : [replacement];
+  const start = MarkedDown?.HasLostDaemon && !HasLeft ? [commandOnNode(node, 'systemctl start ruche')] : [];
+  const unlock = locksAtStart(view, node) ? [commandOnNode(node, 'docker swarm unlock')] : [];
+  return [...start, ...unlock, replacement];
 }
 
 /** Removes the advice to replace certain nodes. That would interfere with their failovers, which need no help. */
@@ -157,11 +172,17 @@ export function withoutReplacement<Entry extends { readonly Remedies?: Remedy[] 
 /** Returns the remedies for a service that is missing tasks, including those for its data on a node that is down. */
 export function remediesOfService(view: View, id: ServiceId): Remedy[] {
   const general = remediesOfProblem(view, `service/${id}`);
-  for (const record of view.find('volumeRecord', 'service', id)) {
+  const records = [...view.find('volumeRecord', 'service', id)];
+  for (const record of records) {
     const node = view.get('node', record.NodeID);
     // A standby loses less than a backup, and the warning about its failover has that remedy.
     if (node?.Status.State !== 'down' || record.Standby?.HasCopy) continue;
-    const ofNode = remediesOfNode(node);
+    const rejoined = describeRejoinedData(
+      view,
+      records.filter(({ NodeID }) => NodeID === node.ID),
+    );
+    if (rejoined !== undefined) return [command(rejoined.command), ...general];
+    const ofNode = remediesOfNode(view, node);
     if (canRebuild(view, record)) return [...ofNode, ...general];
     if (record.LastBackup !== undefined) return [...ofNode, remedyOfVolume('list-snapshots', record), ...general];
     // The node has the only copy, so replacing it would not bring the service back.

@@ -45,7 +45,7 @@ import { serviceStatus } from './services/task-counts.ts';
 export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | undefined {
   if (Kind === 'node') {
     const node = view.get(Kind, ID);
-    return node && summarizeNode(node);
+    return node && summarizeNode(view, node);
   }
   if (Kind === 'service') {
     const service = view.get(Kind, ID);
@@ -61,10 +61,10 @@ export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | 
   return { Kind, ID, Name: nameOf(Kind, object), ...(Stack && { Stack }), Version: object.Version.Index };
 }
 
-export function summarizeNode(node: Node): NodeSummary {
+export function summarizeNode(view: View, node: Node): NodeSummary {
   const { NanoCPUs = 0, MemoryBytes = 0 } = node.Description?.Resources ?? {};
   const RuntimeWarning = runcWarning(node.Description?.Internal?.Runc);
-  const Remedies = remediesOfNode(node);
+  const Remedies = remediesOfNode(view, node);
   return {
     Kind: 'node',
     ID: node.ID,

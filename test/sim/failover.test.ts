@@ -110,6 +110,42 @@ test('only a user promotes the copy of a service without a lease', async () => {
   await expectFailovers(afterSetUp([lossOfPrimary('partition'), promoteAfter(70_000)], false), { manual: 1 });
 });
 
+describe('a host that responds although its node is down', () => {
+  const lock = faultAfter(0, { kind: 'lock', node: 'worker1', forMs: 90_000 });
+  const rejoin = (after: 'leave' | 'wipe' | 'reboot', forMs: number) =>
+    faultAfter(0, { kind: 'rejoin', node: 'worker1', after, forMs });
+
+  test.each([8_000, 25_000])('fails over if it is locked after a power loss of %i ms', async (forMs) => {
+    await expectFailovers(afterSetUp([lock, lossOfPrimary('powerLoss', 0, forMs)]), { automatic: 1 });
+  });
+
+  test('does not fail over if it is locked while its tasks run', async () => {
+    await expectFailovers(
+      afterSetUp([lock, lossOfPrimary('partition', 0, 8_000), lossOfPrimary('crash', 1_000, 1_000)]),
+      {},
+    );
+  });
+
+  test.each([
+    ['leave', 5_000],
+    ['leave', 90_000],
+    ['reboot', 5_000],
+    ['reboot', 22_000],
+  ] as const)('fails over after a %s, if it joins again after %i ms', async (after, forMs) => {
+    await expectFailovers(afterSetUp([rejoin(after, forMs)]), { automatic: 1 });
+  });
+
+  test('does not fail over if it has joined again while its old tasks run', async () => {
+    const { failure, counts } = await runScenario({
+      scenario: generateScenario(afterSetUp([rejoin('wipe', 5_000)]), 1),
+    });
+    expect(counts.has('branch operation from standby failed')).toBe(true);
+    expect(counts.has('branch automatic failover')).toBe(false);
+    // Only a user can stop the old task.
+    expect(failure?.invariant).toBe('no-stuck-task');
+  });
+});
+
 describe('a failure that is not a dead machine', () => {
   /** Runs a plan under all invariants, and expects that it reaches a branch once. */
   async function expectBranch(plan: Plan, branch: string): Promise<void> {

@@ -5,12 +5,16 @@ import { nodeError } from '../errors.ts';
 import type { MemberContext } from '../member-context.ts';
 import { ActiveMember, type ActiveMemberOptions, type MemberHooks } from './active-member.ts';
 import { refreshMember } from './address-change.ts';
+import { IdleResponder } from './idle-responder.ts';
 import { type MemberFile, MemberFileWriter, readMember, writeMember } from './member-file.ts';
 import type { NewMember } from './new-member.ts';
 import type { OperationLock } from './operation-lock.ts';
 import { retryCondition, StartRetry } from './start-retry.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
-import { tearDown } from './teardown.ts';
+import { readStoredMember, tearDown } from './teardown.ts';
+
+/** How long a node that has left responds to the leader's probes. That covers a failover, and then frees the port. */
+const RESPOND_AFTER_LEAVE_MS = 2 * 60_000;
 
 /** The node's relationship to a swarm. */
 export type NodeState =
@@ -37,6 +41,7 @@ export class MemberSupervisor {
   readonly #directory: SwarmDirectory;
   readonly #memberFile: MemberFileWriter;
   readonly #retry: StartRetry;
+  readonly #idle: IdleResponder;
   #state: NodeState = { kind: 'inactive' };
 
   constructor(context: MemberContext, operations: OperationLock, events: MemberEvents) {
@@ -46,6 +51,7 @@ export class MemberSupervisor {
     this.#directory = new SwarmDirectory(context.configuration.stateDirectory);
     this.#memberFile = new MemberFileWriter(this.#directory.memberFile);
     this.#retry = new StartRetry(context.clock);
+    this.#idle = new IdleResponder(context);
   }
 
   get state(): NodeState {
@@ -70,6 +76,7 @@ export class MemberSupervisor {
   /** Starts the member that the member file describes. Rejects only for a wrong unlock key; any other failure becomes the node's state. */
   async resume(unlockKey?: string): Promise<void> {
     let member: MemberFile | undefined;
+    await this.#idle.stop();
     try {
       member = await readMember(this.#directory.memberFile);
       if (member !== undefined) {
@@ -80,6 +87,7 @@ export class MemberSupervisor {
       this.#context.node.onNoSwarm?.();
       this.#state = { kind: 'inactive' };
     } catch (error) {
+      if (member !== undefined) await this.#idle.start(member);
       const code = error instanceof RucheError ? error.code : undefined;
       if (code === 'unlock-key-wrong' || code === 'unlock-key-malformed') throw error;
       if (code === 'swarm-locked') {
@@ -99,6 +107,7 @@ export class MemberSupervisor {
     if (this.#state.kind !== 'inactive') throw apiError('already-in-swarm');
     const directory = this.#directory;
     try {
+      await this.#idle.stop();
       await directory.create();
       await directory.checkDiskSpace();
       const { member, keys, bootstrap } = await prepare();
@@ -162,6 +171,7 @@ export class MemberSupervisor {
   /** Stops the member for a daemon shutdown. Tasks keep running. It does not wait for a leave, which the next daemon resumes. */
   async stop(): Promise<void> {
     this.#retry.close();
+    await this.#idle.close();
     const { current, settled } = this.#operations;
     if (current === 'start' || current === 'unlock' || current === 'force-new-cluster') await settled;
     await this.#detach()?.stop();
@@ -217,9 +227,11 @@ export class MemberSupervisor {
   async #finishLeaving(): Promise<void> {
     try {
       const member = this.#detach();
+      const former = member?.member ?? (await readStoredMember(this.#directory));
       if (member !== undefined) await member.leave();
       else await tearDown(this.#context, this.#directory);
       await this.#directory.remove(this.#context.clock.now());
+      if (former !== undefined) await this.#idle.start(former, RESPOND_AFTER_LEAVE_MS);
       this.#state = { kind: 'inactive' };
     } catch (error) {
       const reason = `failed to leave the swarm: ${messageOf(error)}. Run "ruche leave --force" again`;

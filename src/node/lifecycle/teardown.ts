@@ -119,7 +119,7 @@ async function resignFromStoredState(context: MemberContext, directory: SwarmDir
 }
 
 /** Reads the member from whichever of its files is still readable. */
-async function readStoredMember(directory: SwarmDirectory): Promise<MemberFile | undefined> {
+export async function readStoredMember(directory: SwarmDirectory): Promise<MemberFile | undefined> {
   for (const file of [directory.leavingFile, directory.memberFile]) {
     const member = await readMember(file).catch(() => undefined);
     if (member !== undefined) return member;

@@ -2,9 +2,11 @@
  * Does the leader's I/O for failovers, and for moves to a standby. Each stages a clone of the standby's copy, which a
  * later step swaps into the place of the volume.
  */
-import { assert, RucheError, withTimeout } from '../../base/index.ts';
+import { assert, RucheError, sleep, withTimeout } from '../../base/index.ts';
 import {
   chooseCopy,
+  hasRejoinedWithoutTasks,
+  nodeFencedAt,
   planRetirement,
   planSyncOfMove,
   type StepInput,
@@ -13,6 +15,7 @@ import {
   type VolumeOperationIo,
 } from '../../control/index.ts';
 import { type Node, sourceAs, volumesOfOperation } from '../../model/index.ts';
+import type { HostState } from '../../rpc/index.ts';
 import { failed } from '../errors.ts';
 import type { StandbyRunner, StandbyRunnerOptions } from './runner.ts';
 
@@ -24,11 +27,13 @@ const CLONE_TIMEOUT_MS = 5 * 60_000;
  * is the one reported.
  */
 const PREPARE_TIMEOUT_MS = 70 * 60_000;
+/** The pause between two probes of a host that responds. */
+const PROBE_INTERVAL_MS = 1_000;
 
 export interface StandbyStepOptions extends StandbyRunnerOptions {
   readonly runner: StandbyRunner;
-  /** Reports whether the kernel of a node's host responds, even if its daemon does not. */
-  readonly isHostRunning: (node: Node) => Promise<boolean>;
+  /** Asks the host of a node that is down about its tasks. */
+  readonly probeHost: (node: Node) => Promise<HostState>;
 }
 
 /** Returns the steps of volume operations that use a standby's copy. The simulator runs them too. See docs/design/standby.md. */
@@ -37,7 +42,7 @@ export function standbySteps({
   manager,
   transport,
   runner,
-  isHostRunning,
+  probeHost,
 }: StandbyStepOptions): Pick<VolumeOperationIo, 'promote' | 'catchUp' | 'sendLast'> {
   /**
    * Stages a clone of each of the standby's snapshots. If a sync replaces the copy meanwhile, a clone fails, and the
@@ -53,6 +58,25 @@ export function standbySteps({
         transport.cloneSnapshot(NodeID, id, { operationId, volume }, inner),
       );
     });
+  }
+
+  /**
+   * Reports whether the tasks of a node that is down may outlive their leases. The managers cannot tell a hanging daemon
+   * from a dead host, and a hanging daemon stops no task. So a host that responds must show that its tasks have stopped.
+   *
+   * A host that is booting or joining can show that a moment later, so it has until the end of the fencing delay. Silence
+   * no longer counts then, because a single lost packet would look the same.
+   */
+  async function mayStillWrite(primary: Node, signal: AbortSignal): Promise<boolean> {
+    let state = await probeHost(primary);
+    if (state === 'silent') return false;
+    while (state !== 'idle' && !hasRejoinedWithoutTasks(manager().view(), primary)) {
+      if (manager().storeNow() >= (nodeFencedAt(primary) ?? 0)) return true;
+      await sleep(clock, PROBE_INTERVAL_MS, signal);
+      signal.throwIfAborted();
+      state = await probeHost(primary);
+    }
+    return false;
   }
 
   function requireSync(move: StepInput) {
@@ -85,9 +109,7 @@ export function standbySteps({
       const { Target, Volumes } = failover.Spec;
       const { NodeID, Hostname, DownSince } = sourceAs('standby', failover);
       const primary = manager().view().get('node', NodeID);
-      // Do not fail over from a host that still runs. The managers cannot tell a hanging daemon from a dead host, and a
-      // hanging daemon does not stop its tasks when their leases expire, so there would be two writers.
-      if (DownSince !== undefined && primary?.Status.State === 'down' && (await isHostRunning(primary)))
+      if (DownSince !== undefined && primary?.Status.State === 'down' && (await mayStillWrite(primary, signal)))
         return { refusal: `the host of ${Hostname} still responds, so its tasks may still run` };
 
       const recordIds = Volumes.map(({ RecordID = '' }) => RecordID);

@@ -340,7 +340,7 @@ export const dataBugs: readonly Bug[] = [
     symptom: 'has not failed over',
   },
   {
-    ...dataBug('failover-of-live-host', 'a host whose daemon hangs counts as dead', { hostProbe: () => false }),
+    ...dataBug('failover-of-live-host', 'a host whose daemon hangs counts as dead', { hostProbe: () => 'silent' }),
     plan: afterSetUp([lossOfPrimary('pause')]),
     seed: 3,
     symptom: 'while its task still runs',

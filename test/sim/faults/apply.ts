@@ -9,7 +9,7 @@ import { describeHardware } from '../world/hardware.ts';
 import type { Host } from '../world/host.ts';
 import { UNREADY_DURATION } from '../world/prober.ts';
 import type { World } from '../world/world.ts';
-import { isRoutine, leaveSwarm, restartDaemon } from './lifecycle.ts';
+import { isRoutine, leaveSwarm, rejoinWithVolumes, restartDaemon } from './lifecycle.ts';
 import { forceNewCluster, takeBackup } from './recovery.ts';
 
 /** A lost message stalls its connection. Both ends can take this long to detect the stall. */
@@ -74,6 +74,14 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
       return undefined;
     case 'leave':
       return leaveSwarm(world, host);
+    case 'lock':
+      host.isLocked = true;
+      return () => {
+        host.isLocked = false;
+        world.start(host);
+      };
+    case 'rejoin':
+      return rejoinWithVolumes(world, host, fault.after);
     case 'shutdown':
       return shutDownHost(world, host, duration);
     case 'powerLoss':

@@ -1,4 +1,5 @@
 import { messageOf } from '../../../src/base/index.ts';
+import { nodeRemoval } from '../../../src/control/index.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Host } from '../world/host.ts';
@@ -10,6 +11,9 @@ const MAX_ROUTINE_RESTART_MS = 8_000;
 
 /** An operator who restarts one daemon at a time waits this long after each one. */
 const RESTART_RECOVERY_TIME: Micros = ms(10_000);
+
+/** An operator removes the former node of a rejoined host after this time, if its data has failed over. */
+const CLEANUP_DELAY: Micros = ms(60_000);
 
 const POLL_INTERVAL: Micros = ms(1_000);
 
@@ -62,4 +66,45 @@ export function leaveSwarm(world: World, host: Host): undefined {
     world.timeline.after(POLL_INTERVAL, removeAndRejoin);
   };
   removeAndRejoin();
+}
+
+/** Takes a worker out of the swarm. Returns the function that joins it again as a new node. */
+export function rejoinWithVolumes(
+  world: World,
+  host: Host,
+  after: 'leave' | 'wipe' | 'reboot',
+): (() => void) | undefined {
+  const daemon = world.daemon(host);
+  if (daemon === undefined || host.isManager) return undefined;
+  const { nodeId: formerId } = host;
+  const removeFormerNode = () => {
+    const view = world.view();
+    const former = view?.get('node', formerId);
+    const leader = [...world.managers()].find((running) => running.host === world.leader());
+    const hasData = [...(view?.find('volumeRecord', 'node', formerId) ?? [])].length > 0;
+    if (former === undefined || leader === undefined || hasData) return;
+    void leader.process.receive(leader.manager.update((latest, now) => nodeRemoval(latest, former, false, now)));
+  };
+  const join = () => {
+    host.isLocked = false;
+    world.joinAsNewNode(host);
+    host.markBusyUntil(world.timeline.now + CLEANUP_DELAY);
+    world.timeline.after(CLEANUP_DELAY, removeFormerNode);
+  };
+  if (after !== 'leave') {
+    world.kill(host, { resetsConnections: false });
+    if (after === 'wipe') return join;
+    host.losePower();
+    host.powerOn();
+    // The new node ignores the stopped containers of the former one, so the operator removes them.
+    for (const { id } of host.engine.containers()) void host.engine.removeContainer(id, new AbortController().signal);
+    return join;
+  }
+
+  const left = daemon.process.receive(daemon.leave()).then(() => {
+    world.kill(host, { resetsConnections: true });
+    host.isLocked = true;
+  });
+  left.catch((error: unknown) => world.fail('stops-cleanly', `${host.name}: ${messageOf(error)}`));
+  return () => void left.then(join);
 }

@@ -74,7 +74,7 @@ function judgeVolume(
     return;
   }
 
-  const primary = [...world.hosts.values()].find(({ nodeId }) => nodeId === Source.NodeID);
+  const primary = world.host(Source.Hostname);
   if (primary !== undefined && isInUse(primary, volume))
     world.fail(name, `${volume} has failed over while its task still runs on ${primary.name}`);
   if (discarded.get(volume)?.some((entry) => promoted.has(entry)))

@@ -26,6 +26,13 @@ export const faultSchema = Type.Union([
   fault('renew', { count: Type.Integer({ minimum: 1 }) }),
   /** Runs `swarm leave` on a worker. An operator then removes its node, and the host joins again. */
   fault('leave', {}),
+  /** Keeps the next daemon of the host from starting its member until `forMs` have passed, as autolock does. */
+  fault('lock', { forMs }),
+  /**
+   * Joins a worker as a new node after `forMs`, with its volumes. Before that, it leaves, or it loses the state of its
+   * daemon, with or without a reboot.
+   */
+  fault('rejoin', { forMs, after: Type.Enum(['leave', 'wipe', 'reboot']) }),
   /** Shuts the host down cleanly, which lets its standbys take over, and boots it `forMs` after the power is off. */
   fault('shutdown', { forMs }),
   /** Cuts the power and reboots the host after `forMs`. Unsynced sectors are lost or torn, and all containers stop. */

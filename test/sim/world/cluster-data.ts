@@ -26,6 +26,7 @@ import {
   TRASH_MS,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
+import type { HostState } from '../../../src/rpc/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import {
   type CopyTransport,
@@ -79,12 +80,12 @@ export class ClusterData {
   readonly ioOfManager = new WeakMap<Manager, VolumeIo>();
   /** Returns the host of a node if its daemon runs and can be reached. */
   readonly reach: (nodeId: NodeId) => Host | undefined;
-  readonly #isHostRunning: (nodeId: NodeId) => boolean;
+  readonly #probeHost: (node: Node) => HostState;
 
-  /** @param isHostRunning Reports whether a node's host has power and can be reached. */
-  constructor(reach: ClusterData['reach'], isHostRunning: (nodeId: NodeId) => boolean) {
+  /** @param probeHost Returns what the host at a node's address says about that node's tasks. */
+  constructor(reach: ClusterData['reach'], probeHost: (node: Node) => HostState) {
     this.reach = reach;
-    this.#isHostRunning = isHostRunning;
+    this.#probeHost = probeHost;
   }
 
   leaderIo(
@@ -174,9 +175,9 @@ export class ClusterData {
     );
     const standbyOptions = { clock, manager, transport: standbyTransport(syncs) };
     const standby = new StandbyRunner(standbyOptions);
-    const isHostRunning = async ({ ID }: Node) => hostProbe(this.#isHostRunning(ID));
+    const probeHost = async (node: Node) => hostProbe(this.#probeHost(node));
     const operations: VolumeOperationIo = {
-      ...standbySteps({ ...standbyOptions, runner: standby, isHostRunning }),
+      ...standbySteps({ ...standbyOptions, runner: standby, probeHost }),
       copy: (move, signal) => call(sourceOf(move), signal, () => ({ TotalBytes: 1 })),
       finish: (move, signal) =>
         stage(move, signal, async (name) => {

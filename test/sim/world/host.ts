@@ -1,7 +1,7 @@
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
 import type { EndpointRecord, NodeId, NodeRole, RucheVersion, TaskId } from '../../../src/model/index.ts';
-import type { RemoteManager } from '../../../src/rpc/index.ts';
+import type { HostState, RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
 import { SimulatedEngine } from '../../support/engine/simulated/index.ts';
@@ -84,6 +84,8 @@ export class Host {
   otherFaultsUntil: Micros = 0;
   /** True from `swarm leave` until the host's node has been removed. */
   isLeaving = false;
+  /** True while the daemon runs without a member, as it does when it is locked, has failed to start or has left. */
+  isLocked = false;
   readonly #timeline: Timeline;
   readonly #random: Random;
   readonly #skipSync: SyncPoint | undefined;
@@ -178,13 +180,25 @@ export class Host {
     this.losePower();
     this.deleteRaftLog();
     this.engine = this.#newEngine();
-    this.agentFile = new AgentFile();
     this.data = new HostVolumes(this.wall);
+    this.forgetIdentity(nodeId);
+    this.powerOn();
+  }
+
+  /** Deletes the agent's state, and gives the host a new node identity. */
+  forgetIdentity(nodeId: NodeId): void {
+    this.agentFile = new AgentFile();
     this.endpointRecords = new Map();
     this.nodeId = nodeId;
     this.isManager = this.rejoinRole === 'manager';
     this.certificate = { role: this.role, fingerprint: nodeId };
-    this.powerOn();
+  }
+
+  /** Stands in for the kernel and for `IdleResponder`. */
+  respondToProbe(nodeId: NodeId): HostState {
+    if (!this.hasPower || this.link.partitionedUntil > this.#timeline.now) return 'silent';
+    const hasTasks = this.engine.containers().some((container) => container.inspect().State.Running);
+    return this.isLocked && this.nodeId === nodeId && !hasTasks ? 'idle' : 'unknown';
   }
 
   powerOn(): void {

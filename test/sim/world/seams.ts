@@ -4,7 +4,7 @@ import type { LeaderJob, Loop, PlanStep } from '../../../src/control/index.ts';
 import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { VolumeCheck } from '../../../src/model/index.ts';
-import type { AgentMessage, ManagerMessage } from '../../../src/rpc/index.ts';
+import type { AgentMessage, HostState, ManagerMessage } from '../../../src/rpc/index.ts';
 import type { SnapshotStorage, StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -37,7 +37,7 @@ export interface Seams {
   /** Wraps the calls with which the leader updates a standby. */
   readonly standbyTransport: (transport: StandbyTransport) => StandbyTransport;
   /** Intercepts whether the host of a lost primary responds. */
-  readonly hostProbe: (isRunning: boolean) => boolean;
+  readonly hostProbe: (state: HostState) => HostState;
   /** Intercepts a message before it is encoded. Returning `undefined` drops it silently. */
   readonly toAgent: (message: ManagerMessage) => ManagerMessage | undefined;
   readonly toManager: (message: AgentMessage) => AgentMessage | undefined;

@@ -63,10 +63,7 @@ export class World {
       [...this.#daemons.keys()].find(
         (host) => host.nodeId === nodeId && host.link.partitionedUntil <= this.timeline.now,
       ),
-    (nodeId) =>
-      [...this.hosts.values()].some(
-        (host) => host.nodeId === nodeId && host.hasPower && host.link.partitionedUntil <= this.timeline.now,
-      ),
+    ({ ID, Description }) => this.hosts.get(Description?.Hostname ?? '')?.respondToProbe(ID) ?? 'silent',
   );
   /** Coverage counters for faults, requests, responses, log events and rare branches. */
   readonly counts = new Map<string, number>();
@@ -227,7 +224,7 @@ export class World {
 
   /** Starts the host's daemon. Like systemd, it keeps retrying while the disk is full. */
   start(host: Host): void {
-    if (this.#daemons.has(host) || !host.hasPower || host.isJoining || host.isLeaving) return;
+    if (this.#daemons.has(host) || !host.hasPower || host.isJoining || host.isLeaving || host.isLocked) return;
     const { seed } = this.scenario;
     const daemon = new Daemon({
       host,
@@ -370,6 +367,12 @@ export class World {
   rejoin(host: Host): void {
     this.kill(host, { resetsConnections: true });
     host.reprovision(newId(this.#idRandom) as NodeId);
+    this.#registrar.scheduleJoin(host);
+  }
+
+  /** Joins a host with a new identity and without the state of its daemon. Its volumes and its containers stay. */
+  joinAsNewNode(host: Host): void {
+    host.forgetIdentity(newId(this.#idRandom) as NodeId);
     this.#registrar.scheduleJoin(host);
   }
 

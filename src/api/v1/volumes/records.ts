@@ -5,6 +5,7 @@ import {
   canRebuild,
   describeRecordProblem,
   describeVolumeRecord,
+  findRejoinedNode,
   findVolumeRecord,
   hostnameOfData,
   isDataUnreachable,
@@ -167,9 +168,12 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   decide(view, view.storeTime);
 
   const what = describeVolumeRecord(view, record);
+  const isSameHost = target !== undefined && findRejoinedNode(view, home)?.ID === target.ID;
   const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'checking the volume', signal };
   const steps = [
-    `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
+    isSameHost
+      ? `Look for ${what}, which has joined again as a new node. No files are deleted, and its backups stay.`
+      : `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
     await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
     ...describeStandbyLoss(view, record),
     ...(isDataUnreachable(view, record) ? await describeNewerCopies(ports, exchange, view, record) : []),

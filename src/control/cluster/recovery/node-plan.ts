@@ -7,6 +7,7 @@ import { type Warning, type WriteContext, warning } from '../../runtime/write-co
 import { allOf } from '../../runtime/writes.ts';
 import {
   allTrashedStacks,
+  describeRejoinedData,
   isOfGlobalService,
   servicesOfRecord,
   trashedRecordsOf,
@@ -37,8 +38,21 @@ export function planNodeRecovery(
   return {
     promotions,
     recoveries,
-    warnings: [...standbyWarnings, ...warnings, ...outages, ...trashWarnings(view, node)],
+    warnings: [
+      ...rejoinWarnings(view, node),
+      ...standbyWarnings,
+      ...warnings,
+      ...outages,
+      ...trashWarnings(view, node),
+    ],
   };
+}
+
+/** Warns if the host is back with data that is newer than any standby or backup. */
+function rejoinWarnings(view: View, node: Node): Warning[] {
+  const rejoined = describeRejoinedData(view, [...view.find('volumeRecord', 'node', node.ID)]);
+  if (rejoined === undefined) return [];
+  return [warning('data-at-risk', nameOf('node', node), `this may give up newer data, because ${rejoined.advice}`)];
 }
 
 /** Warns about the volumes of removed stacks that are lost with the trash of a node. */

@@ -30,6 +30,7 @@ import { allOf } from '../../runtime/writes.ts';
 import { namedAfter } from './mounts.ts';
 import { requireUnlocked } from './operations.ts';
 import { describeVolumeRecord, findVolumeRecord, placeOf, RecordWrites, tasksOfRecord } from './records.ts';
+import { findRejoinedNode } from './rejoined.ts';
 import { recordTrashing } from './removed-records.ts';
 
 const refused = (reason: string) => controlError('volume-refused', { reason });
@@ -83,7 +84,10 @@ export function volumeReset(
   const isAbandoned = target === undefined && view.get('node', NodeID) === undefined;
   if (!staysOnNode && !isAbandoned && Claims.some(({ Slot }) => Slot === undefined))
     throw refused(`a global service uses ${describeVolumeRecord(view, record)}, so it can be reset only on that node`);
-  if (!staysOnNode) writes.update(record, { Claims: [], Released: { Reason: 'left-behind' } });
+  // A host that has joined again has one volume of this name, so nothing stays behind.
+  const isSameHost = target !== undefined && findRejoinedNode(view, view.get('node', NodeID))?.ID === target.ID;
+  if (isSameHost) writes.remove(record);
+  else if (!staysOnNode) writes.update(record, { Claims: [], Released: { Reason: 'left-behind' } });
   if (target !== undefined) {
     const existing = staysOnNode ? undefined : findVolumeRecord(view, target.ID, Name);
     if (existing !== undefined && existing.Claims.length > 0)

@@ -83,6 +83,7 @@ export {
   recordsOfSlot,
   slotOfClaim,
 } from './records.ts';
+export { describeRejoinedData, findRejoinedNode, hasRejoinedWithoutTasks } from './rejoined.ts';
 export { dataRelocation, oldCopyOf, type RelocatedVolume } from './relocation.ts';
 export {
   dataMountsOn,

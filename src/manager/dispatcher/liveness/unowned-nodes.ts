@@ -301,7 +301,9 @@ export class UnownedNodes {
     const missingNodes = this.#expired.get(node.ID);
     if (missingNodes !== undefined) {
       const message = State === 'unknown' ? UNKNOWN_HEARTBEAT_FAILURE : HEARTBEAT_FAILURE;
-      const hasLostDaemon = this.#runningHosts.has(node.ID) || lossOf(node) === 'daemon';
+      // A host that has left keeps running, and its daemon stops the tasks.
+      const isRunningWithoutDaemon = this.#runningHosts.has(node.ID) && !node.Internal.HasLeft;
+      const hasLostDaemon = isRunningWithoutDaemon || lossOf(node) === 'daemon';
       const cause = { By: this.#options.nodeId, LostCount: missingNodes };
       return markedDown(
         node,
