@@ -227,3 +227,11 @@ test('the crashes on a failed disk no longer count once the service runs on its 
   crashTwice();
   expect(crashLoop()?.Message).toContain('failing repeatedly');
 });
+
+test('a drained standby is named as such, with both ways out', () => {
+  const world = new StandbyWorld();
+  world.setAvailability(world.standby, 'drain');
+  world.run(20);
+  expect(assess(world.withCopy(1_000)).FailoverObstacle).toMatch(/is drained; .* --availability active /);
+  expect(assess(world.withCopy(1_000)).warnings[0]?.Message).toContain('another node becomes the standby');
+});

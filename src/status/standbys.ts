@@ -80,7 +80,10 @@ export function standbyWarnings(view: View, standbys: readonly AssessedStandby[]
     if (Standby.Problem !== undefined)
       return [{ Key, Message: `there is no working standby for ${names}: ${Standby.Problem}`, ...owner }];
     if (Standby.FailoverObstacle === undefined) return [];
-    const Message = `${names} would not fail over from ${Hostname}: ${Standby.FailoverObstacle}`;
+    const { UnfitSince } = group.records[0]?.Standby ?? {};
+    const outlook =
+      UnfitSince === undefined ? '' : ' (after five minutes, another node becomes the standby if one fits)';
+    const Message = `${names} would not fail over from ${Hostname}: ${Standby.FailoverObstacle}${outlook}`;
     const isProblem = obstacleKind === 'final' || obstacleKind === 'blocked';
     return [{ ...(isProblem && { Key }), Message, ...owner }];
   });

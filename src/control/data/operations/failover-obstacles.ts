@@ -27,8 +27,8 @@ import { findHold } from '../../volumes/holds/index.ts';
 import { localMountsOn } from '../../volumes/records/index.ts';
 import {
   declinesFailover,
+  describeMisfit,
   type FailoverGroup,
-  fitsOnStandby,
   hasManagersForLeases,
   mainWriterOf,
   outageOf,
@@ -168,8 +168,8 @@ export function findStartObstacle(view: View, group: FailoverGroup, standby: Nod
   // A group can require the node of a global service that reads its volumes. While the failover itself keeps that task
   // stopped, the rule is not met, but it will be again after the promotion.
   const hasHeldOccupant = findOccupants(view, group, standby).some(({ task }) => findHold(view, slotKeyOf(task)));
-  if (!fitsOnStandby(view, group, standby, hasHeldOccupant ? ['affinity'] : []))
-    return `the standby ${name} is not active, lacks the resources, or has other data under the name of a volume`;
+  const misfit = describeMisfit(view, group, standby, hasHeldOccupant ? ['affinity'] : []);
+  if (misfit !== undefined) return `the standby ${name} ${misfit}`;
   const { NodeID, StartError } = group.records[0]?.Standby ?? {};
   return NodeID === standby.ID && StartError !== undefined ? `on the standby ${name}, ${StartError}` : undefined;
 }

@@ -20,7 +20,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { describeSnapshots, findGroup, type Group } from '../../placement/groups/index.ts';
-import { canSnapshot, writersOfRecord } from '../../volumes/records/index.ts';
+import { canSnapshot, satisfiesConstraints, writersOfRecord } from '../../volumes/records/index.ts';
 import { poolHealthOf } from './outage.ts';
 
 /** The members of a group whose volumes are promoted together. */
@@ -135,6 +135,14 @@ export function standbyNodeOf({ records }: FailoverGroup): NodeId | undefined {
 }
 
 /**
+ * Reports whether the constraints of all services of a group admit a node. Users keep data away from less trusted nodes
+ * in this way, so a standby that they exclude gets no further sync.
+ */
+export function admitsNode(view: View, { services }: FailoverGroup, NodeID: NodeId): boolean {
+  return services.every(({ Spec }) => satisfiesConstraints(view, Spec, { NodeID }));
+}
+
+/**
  * Returns what a sync would copy now, or `undefined` if the group has no usable standby, or its primary is not known to
  * have the data. A running volume operation does not prevent the plan, so that a move can send its final sync.
  */
@@ -142,6 +150,7 @@ export function planSync(view: View, group: StandbyGroup): SyncPlan | undefined 
   const { nodeId: from, records } = group;
   const to = standbyNodeOf(group);
   if (to === undefined || [from, to].some((id) => view.get('node', id)?.Status.State !== 'ready')) return undefined;
+  if (!admitsNode(view, group, to)) return undefined;
   // A sync of an idle volume writes nothing, so it would succeed even on a dead pool, and confirm a copy that is unusable.
   if (poolHealthOf(view.get('node', to)) === 'dead') return undefined;
   const isReady = (record: VolumeRecord) =>

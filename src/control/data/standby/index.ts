@@ -18,7 +18,7 @@ export {
 } from './group.ts';
 export { type ComparisonPlan, type StandbyIo, standbyComparisonJob, standbyImageJob, standbySyncJob } from './jobs.ts';
 export { declinesFailover, hasManagersForLeases, leaseLoop } from './lease-loop.ts';
-export { currentStandbyObstacle, fitsOnStandby, standbyLoop } from './loop.ts';
+export { currentStandbyObstacle, describeMisfit, standbyLoop } from './loop.ts';
 export { type Outage, outageOf, poolHealthOf } from './outage.ts';
 export { type StandbyReport, standbyReport } from './report.ts';
 export { planRetirement, type Retirement, retirementJob } from './retirement.ts';

@@ -4,6 +4,7 @@
  * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
  * cluster's store that tracks which node has the current data of a volume.
  */
+import { formatShellArgument } from '../../../base/index.ts';
 import {
   copyHolderOf,
   hasSnapshots,
@@ -23,7 +24,7 @@ import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { findVolumeRecord, hasVolumeHost, isLeftBehind, RecordWrites } from '../../volumes/records/index.ts';
-import { type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
+import { admitsNode, type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
 import { outageOf, poolHealthOf } from './outage.ts';
 
 /**
@@ -45,7 +46,7 @@ const BROKEN_POOL_DELAY_MS = 30_000;
 const MAX_REJECTED_NODES = 3;
 
 const NO_NODE =
-  'no other node could run all its services; a standby needs a second node with btrfs and the embedded engine';
+  'no other node could run all its services; a standby needs a second node that meets their constraints, with btrfs and the embedded engine';
 
 /**
  * The loop examines only records that are in the btrfs pool or have a standby. Other records get their assignment from
@@ -122,9 +123,11 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
   const Obstacle = findObstacle(group);
   if (Obstacle !== undefined) return { ...current, Obstacle };
 
-  const node = view.get('node', current.NodeID ?? '');
+  // A standby that the constraints exclude gets no syncs, so it is given up at once, even without a successor.
+  const node = current.NodeID && admitsNode(view, group, current.NodeID) ? view.get('node', current.NodeID) : undefined;
   const tasks = tasksOf(view, group);
-  const isUsable = (candidate: Node) => poolHealthOf(candidate) === undefined && fits(view, group, tasks, candidate);
+  const isUsable = (candidate: Node) =>
+    poolHealthOf(candidate) === undefined && findMisfit(view, group, tasks, candidate) === undefined;
   const isFit = node !== undefined && isUsable(node);
   if (isFit && current.StartError === undefined && !current.IsAtFault) return current;
 
@@ -197,22 +200,28 @@ function tasksOf(view: View, { nodeId, services }: FailoverGroup): Service[] {
 }
 
 /**
- * Reports whether all tasks of a group could start on another node now.
+ * Returns why the tasks of a group could not all start on another node now, as a phrase that follows the node's name.
  *
  * @param ignored The filters of the scheduler that do not count.
  */
-export function fitsOnStandby(view: View, group: FailoverGroup, node: Node, ignored: readonly FilterName[]): boolean {
-  return fits(view, group, tasksOf(view, group), node, ignored);
+export function describeMisfit(
+  view: View,
+  group: FailoverGroup,
+  node: Node,
+  ignored: readonly FilterName[],
+): string | undefined {
+  return findMisfit(view, group, tasksOf(view, group), node, ignored);
 }
 
-function fits(
+function findMisfit(
   view: View,
   { nodeId, records }: FailoverGroup,
   tasks: readonly Service[],
   node: Node,
   ignored: readonly FilterName[] = [],
-): boolean {
-  if (node.ID === nodeId || !hasVolumeHost(node)) return false;
+): string | undefined {
+  if (node.ID === nodeId) return 'has the data already';
+  if (!hasVolumeHost(node)) return 'cannot store volumes';
   // A node has one volume of each name, so the group could not start where other data has or may get that name.
   const isNameTaken = ({ ID, Name }: VolumeRecord) => {
     const occupant = findVolumeRecord(view, node.ID, Name);
@@ -221,7 +230,16 @@ function fits(
       (other) => other.ID !== ID && other.Standby?.NodeID === node.ID,
     );
   };
-  return !records.some(isNameTaken) && findRejection(view, node, tasks, { ignored }) === undefined;
+  const taken = records.find(isNameTaken);
+  if (taken !== undefined) return `has other data under the name of volume ${taken.Name}`;
+  const rejection = findRejection(view, node, tasks, { ignored });
+  if (rejection === undefined) return undefined;
+
+  const { Availability = 'active' } = node.Spec;
+  if (Availability === 'active')
+    return `cannot run ${nameOf('service', rejection.service)}: ${rejection.reasons.map(({ text }) => text).join('; ')}`;
+  const command = `ruche node update --availability active ${formatShellArgument(nameOf('node', node))}`;
+  return `is ${Availability === 'drain' ? 'drained' : 'paused'}; to activate it, run: ${command}`;
 }
 
 /**

@@ -480,3 +480,25 @@ test('compares a copy at once and then daily, but not while its primary is down'
   world.setState(primary, 'down');
   expect(job.input(world.view, ID)).toBeUndefined();
 });
+
+test('a standby that the constraints exclude gets no further sync, and is given up at once', () => {
+  const { world, record, addNode, finishSync, plan } = start(
+    specOf('db', STANDBY, [volume('data')], ['node.labels.disk==ssd']),
+  );
+  const exclude = (id: NodeId) => world.changeNode(id, (node) => ({ ...node, Spec: { ...node.Spec, Labels: {} } }));
+  const first = addNode();
+  finishSync();
+  const second = addNode();
+  expect(plan()?.to).toBe(first);
+
+  exclude(first);
+  expect(plan()).toBeUndefined();
+  world.run(20);
+  expect(record().Standby).toEqual({ NodeID: second, FormerNodeID: first });
+  finishSync();
+
+  exclude(second);
+  world.run(20);
+  expect(record().Standby).toEqual({ Obstacle: expect.stringContaining('meets their constraints') });
+  expect(templatesOfStandby(world.view, second)).toEqual([]);
+});
