@@ -150,8 +150,9 @@ function drainEffects({ services, relocations }: PredictionWithStandbys): readon
 function drainReason(replica: ReplicaOutcome | undefined, relocations: readonly Relocation[]): string {
   const obstacle = relocations.find((relocation) => relocation.obstacle !== undefined)?.obstacle;
   if (replica?.usesStandby) return 'its standby takes over, with all data';
+  if (obstacle !== undefined && (replica?.kind === 'pending' || replica?.lostData !== undefined))
+    return `its standby cannot take over: ${obstacle}`;
   if (replica?.lostData === undefined) return replica?.reason ?? 'another node can take it';
-  if (obstacle !== undefined) return `its standby cannot take over: ${obstacle}`;
   return replica.reason ?? 'the volumes stay on this node';
 }
 

@@ -67,3 +67,9 @@ test('a service with a lease stops with the quorum, although its node is up', as
     Risks: [{ Kind: 'quorum' }, { Kind: 'down', Fix: 'Keep the quorum.' }],
   });
 });
+
+test('a drain does not count on a standby that fails to store its copy', async () => {
+  const world = new StandbyWorld();
+  world.changeRecord({ Standby: { NodeID: world.standby, PassError: 'the volume pool is full', IsAtFault: true } });
+  expect(await predict(world, { drain: [world.primary] })).toMatchObject(goesDown('the volume pool is full'));
+});

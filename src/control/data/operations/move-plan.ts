@@ -332,6 +332,9 @@ export function planDeparture(view: View, group: StandbyGroup): MovePlan | undef
 
 /** Returns why a group cannot move to its standby now. */
 export function findDepartureObstacle(view: View, group: StandbyGroup): string | undefined {
+  // The move is still tried, but it needs the same space and the same disk as the syncs.
+  const { IsAtFault, PassError } = group.records[0]?.Standby ?? {};
+  if (IsAtFault && PassError !== undefined) return `its copy cannot be updated: ${PassError}`;
   try {
     return planDeparture(view, group)?.rejection;
   } catch (error) {
