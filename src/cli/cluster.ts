@@ -1,10 +1,13 @@
 import { type Command, Option } from 'commander';
 import { messageOf } from '../base/index.ts';
+import type { DaemonAddress } from '../client/index.ts';
 import type { DataReplica } from '../contract/index.ts';
+import type { Node } from '../model/index.ts';
 import {
   addNodes,
   checkNewMachine,
   createCluster,
+  listNodes as fetchNodes,
   getNode,
   type NodeSettings,
   planReboot,
@@ -25,7 +28,7 @@ import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
 import { registerNodeUpdate } from './node-update.ts';
 import { collect, collectLabel, parseTime, quietOption } from './options.ts';
-import { printable, printPlain, writeError } from './output.ts';
+import { printable, printNote, printPlain, writeError } from './output.ts';
 import { noteNewerRelease, openPackages, type PackageFlags } from './packages.ts';
 import { confirm } from './prompt.ts';
 import { printProtection } from './protection.ts';
@@ -256,10 +259,21 @@ async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlag
     moveReplica(daemon, { Service: ServiceID, Slot, Node: target }, { yes });
   await withSession(async (session) => {
     const node = await getNode(daemon, name);
-    const confirmRemoval = () => confirmSnapshotLoss(daemon, node, { yes });
+    const confirmRemoval = async () => {
+      await warnAboutTwoManagers(daemon, node);
+      await confirmSnapshotLoss(daemon, node, { yes });
+    };
     await removeNode(session, daemon, node.ID, { force: force === true, moveTo, moveData, confirmRemoval });
     await withdrawManager(daemon, node);
   });
+}
+
+async function warnAboutTwoManagers(daemon: DaemonAddress, removed: Node): Promise<void> {
+  const remaining = (await fetchNodes(daemon)).filter(({ ID, Spec }) => Spec.Role === 'manager' && ID !== removed.ID);
+  if (removed.Spec.Role !== 'manager' || remaining.length !== 2) return;
+  printNote(
+    'Warning: two managers remain, so the cluster survives the loss of neither, and nothing fails over; for a third one, run: ruche node update --role manager NODE',
+  );
 }
 
 async function create(targets: string[], { managers, ingress, ...flags }: CreateFlags): Promise<void> {

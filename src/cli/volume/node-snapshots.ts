@@ -25,7 +25,7 @@ export async function confirmSnapshotLoss(
     : describeSnapshotLoss(name, onNode);
   if (warnings.length === 0) return;
   for (const warning of warnings) printNote(`Warning: ${warning}.`);
-  if (!yes && process.stdin.isTTY) await confirm(`Remove ${name}?`);
+  if (!yes) await confirm(`Remove ${name}?`);
 }
 
 /** @param snapshots Those of one node, oldest first. */

@@ -150,7 +150,7 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
     await lose('node2');
     await database.waitForCopies(['node1', 'node3']);
     await addOrder();
-    await ruche('node rm node2');
+    await ruche('node rm --yes node2');
     await replace('node2');
     await expectOrders(1003);
   });
