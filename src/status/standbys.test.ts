@@ -235,3 +235,8 @@ test('a drained standby is named as such, with both ways out', () => {
   expect(assess(world.withCopy(1_000)).FailoverObstacle).toMatch(/is drained; .* --availability active /);
   expect(assess(world.withCopy(1_000)).warnings[0]?.Message).toContain('another node becomes the standby');
 });
+
+test('a copy that would be too old by the time of a failover is a problem', () => {
+  const { isDegraded, FailoverObstacle } = assess(new StandbyWorld().withCopy(45_000));
+  expect([isDegraded, FailoverObstacle]).toEqual([true, expect.stringContaining('too much lag')]);
+});

@@ -116,7 +116,7 @@ function findCopyObstacle(
 
   const kind = outage === undefined ? 'pending' : 'final';
   if (report.state === 'behind') {
-    if (outage === undefined) return { kind, reason: `the copy on ${host} has too much lag` };
+    if (outage === undefined) return { kind: 'blocked', reason: `the copy on ${host} has too much lag` };
     // Without a quorum, the managers notice a lost node much later, and the service may have stopped long before.
     const lag = `${formatMs(report.ageMs)} when the managers found the node lost`;
     return { kind, reason: `the copy on ${host} had a lag of ${lag}` };

@@ -254,7 +254,7 @@ describe('something in the way on the standby', () => {
 test('no failover is promised for a copy that would be too old once the failure is noticed', () => {
   const world = new FailoverWorld();
   expect(world.obstacle(world.inventory(39_000))).toBeUndefined();
-  expect(world.obstacle(world.inventory(41_000))?.kind).toBe('pending');
+  expect(world.obstacle(world.inventory(41_000))?.kind).toBe('blocked');
 });
 
 describe('the leases of a group', () => {
