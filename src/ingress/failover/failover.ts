@@ -18,7 +18,8 @@ const SHUTDOWN_NOTICE_MS = 10_000;
 const RELEASE_TIMEOUT_MS = 4_500;
 const RELEASE_POLL_MS = 100;
 
-const ISOLATED = 'its health URL fails, because no other node responds: run "ruche network doctor" on it';
+const ISOLATED =
+  'its health URL fails, because no other node responds: run "ruche network doctor" on it, or remove the nodes that will not return';
 
 export interface FailoverOptions {
   /** The result of `proxyDirectory`. */
