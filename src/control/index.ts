@@ -36,6 +36,7 @@ export {
   demotionPreconditions,
   type MemberChange,
   type MembershipView,
+  nodeDeparture,
   nodeRemoval,
   planMembers,
   rejectAbandonedData,

@@ -46,6 +46,7 @@ export {
   nodeAncestry,
   nodeDuplicate,
   nodeHandover,
+  nodeLeave,
   nodeRole,
   previewBudgets,
   previewEvict,

@@ -54,7 +54,7 @@ import { MemberImages } from './member-images.ts';
 import { MemberMonitors } from './member-monitors.ts';
 import { applyConfiguration, dataPathOf, withInternal, withLastResult } from './node-description.ts';
 import { RoleReconciler } from './role-reconciler.ts';
-import { resign, resignViaPeers } from './role-requests.ts';
+import { announceLeave, resign, resignViaPeers } from './role-requests.ts';
 import { registerManagerHandlers } from './rpc-handlers.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 import { remoteTaskLogs } from './task-logs.ts';
@@ -531,9 +531,19 @@ export class ActiveMember {
     // The agent's session may be with the local manager, which cannot write after it has resigned.
     await this.#agent?.withdraw();
     await this.#resign();
+    const announced = this.#announceLeave();
     await this.#stopControlPlane();
     if (this.#agent !== undefined) await stopAllTasks(this.#agent, this.#options.context);
+    await announced;
     await this.#disconnect();
+  }
+
+  /** Only a failover depends on the announcement, so other nodes do not wait for managers that may be gone. */
+  async #announceLeave(): Promise<void> {
+    const { context } = this.#options;
+    const { peers, knownManagers } = this.#connections;
+    if (this.#isRemoved || !knownManagers.hasOthers || context.takesPartInStandby?.() !== true) return;
+    await announceLeave(peers, knownManagers.others, context);
   }
 
   async #resign(): Promise<void> {

@@ -1,13 +1,18 @@
-import { baseError, type Clock, messageOf, type RucheError, waitUntil, withTimeout } from '../../base/index.ts';
+import { baseError, type Clock, messageOf, type RucheError, sleep, waitUntil, withTimeout } from '../../base/index.ts';
+import { allOf, nodeDeparture } from '../../control/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
-import { managerResign, nodeRole, type Peers, rpcError } from '../../rpc/index.ts';
+import { managerResign, nodeLeave, nodeRole, type Peers, rpcError } from '../../rpc/index.ts';
+import { storeError } from '../../store/index.ts';
 import type { MemberContext } from '../member-context.ts';
 
 /** How long the other managers may take to remove a leaving manager from Raft. */
 const RESIGN_TIMEOUT_MS = 5_000;
 /** The timeout for a request to one manager. It is shorter, to leave time to try the next. */
 const REQUEST_TIMEOUT_MS = 3_000;
+/** How often a leave is announced, and the pause between the attempts. Together, they cover an election. */
+const LEAVE_ATTEMPTS = 8;
+const LEAVE_RETRY_MS = 500;
 
 type Context = Pick<MemberContext, 'clock' | 'log'>;
 
@@ -40,6 +45,39 @@ export async function handleResign(manager: Manager, nodeId: NodeId, clock: Cloc
     watch: (check) => manager.watch(check),
   });
   if (outcome !== 'satisfied') throw resignTimeoutError();
+}
+
+/**
+ * Tells the other managers that this node leaves. Its agent has tried that too, but it may have had no session, or one
+ * with a local manager that was just demoted. The cluster would then take the node for one whose daemon has died, and
+ * whose tasks may still run. Never rejects.
+ */
+export async function announceLeave(
+  peers: Pick<Peers, 'call'>,
+  managers: readonly NodeId[],
+  { clock, log }: Context,
+): Promise<void> {
+  const announce = async (signal: AbortSignal) => {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await tryManagers(managers, signal, (manager) => peers.call(manager, nodeLeave, undefined, { signal }));
+      } catch (error) {
+        if (attempt === LEAVE_ATTEMPTS || signal.aborted) throw error;
+        await sleep(clock, LEAVE_RETRY_MS, signal);
+      }
+    }
+  };
+  await withTimeout(clock, { timeoutMs: RESIGN_TIMEOUT_MS, what: 'announcing the leave' }, announce).catch(
+    (error: unknown) => log.warn({ error: messageOf(error) }, 'failed to tell the managers that this node leaves'),
+  );
+}
+
+/** Handles the request from `announceLeave`. */
+export async function handleLeave(manager: Manager, nodeId: NodeId, signal: AbortSignal): Promise<void> {
+  await manager.readBarrier(signal);
+  if (nodeDeparture(manager.view(), nodeId).length === 0) return;
+  await manager.update((view) => allOf(nodeDeparture(view, nodeId)), signal);
+  if (nodeDeparture(manager.view(), nodeId).length > 0) throw storeError('concurrent-update', { object: 'the node' });
 }
 
 /** Runs `work` with the resign timeout and logs any failure. Never rejects. */

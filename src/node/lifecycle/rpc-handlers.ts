@@ -12,6 +12,7 @@ import {
   networksSync,
   nodeAncestry,
   nodeHandover,
+  nodeLeave,
   nodeRole,
   type Peers,
   serveAgentStreams,
@@ -20,7 +21,7 @@ import { storeError } from '../../store/index.ts';
 import type { MemberContext } from '../member-context.ts';
 import { serveAncestryProof } from './ancestry.ts';
 import { readHandover } from './handover.ts';
-import { handleResign, isManagerNow } from './role-requests.ts';
+import { handleLeave, handleResign, isManagerNow } from './role-requests.ts';
 import { serveTaskLogs } from './task-logs.ts';
 
 /** Registers the RPC handlers for other nodes and joining hosts. They reject requests until the manager runs. */
@@ -97,6 +98,10 @@ export function registerManagerHandlers(
   peers.handleCall(nodeAncestry, (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);
     return serveAncestryProof(local, leaderIo?.volumes, nodeId, signal);
+  });
+  peers.handleCall(nodeLeave, async (_request, { from, signal }) => {
+    const { local, nodeId } = requireManager(from.nodeId);
+    await handleLeave(local, nodeId, signal);
   });
   peers.handleCall(managerResign, async (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);

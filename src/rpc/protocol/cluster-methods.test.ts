@@ -16,6 +16,7 @@ test('each method has the expected channel and allowed callers', () => {
     'node.role control: manager worker expired',
     'node.handover control: manager worker',
     'node.ancestry control: manager worker',
+    'node.leave control: manager worker',
     'node.duplicate control: manager',
     'usage.query control: manager',
     'networks.sync control: manager',

@@ -296,6 +296,17 @@ export const managerResign = callMethod({
   timeoutMs: 10_000,
 });
 
+/** Records that the caller leaves the swarm and stops its tasks, as the message `leaving` does within a session. */
+export const nodeLeave = callMethod({
+  name: 'node.leave',
+  callers: ['manager', 'worker'],
+  channel: 'control',
+  maxConcurrent: 1,
+  request: nothing,
+  response: nothing,
+  timeoutMs: 3_000,
+});
+
 /** Returns whether the caller is a manager. It is linearizable, so stale data never causes a log to be deleted. */
 export const nodeRole = callMethod({
   name: 'node.role',
@@ -436,6 +447,7 @@ export const clusterMethods: readonly Method[] = [
   nodeRole,
   nodeHandover,
   nodeAncestry,
+  nodeLeave,
   nodeDuplicate,
   usageQuery,
   networksSync,

@@ -9,7 +9,9 @@ import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { injectors } from '../../support/game-day/faults.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
-import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
+
+/** It covers the detection of a loss, and the fencing delay. */
+const WAIT = { timeout: 150_000 };
 
 describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }, () => {
   let swarm: LabSwarm;
@@ -17,7 +19,7 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
   const on = (host: string) => commandsOn(() => swarm.socketOf(host));
   const { ruche, tryRuche, docker, runningTask } = on('node1');
   const status = async () => (await tryRuche('status')).stdout;
-  const expectStatus = (pattern: RegExp) => expect.poll(status, { timeout: OPERATION_TIMEOUT_MS }).toMatch(pattern);
+  const expectStatus = (pattern: RegExp) => expect.poll(status, WAIT).toMatch(pattern);
   const create = (name: string, options: string) =>
     docker(
       `service create -d --no-resolve-image --name ${name} --stop-signal KILL --mount src=${name}_data,dst=/data`,
@@ -29,11 +31,11 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
   }
   async function waitUntilProtected(): Promise<void> {
     await expectStatus(/app +node\d -> node\d \(\d s old\)/);
-    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS }).not.toContain('would not fail over');
+    await expect.poll(status, WAIT).not.toContain('would not fail over');
   }
   async function waitUntilOn(service: string, host: string): Promise<void> {
     const listContainers = () => on(host).docker(`ps -q --filter name=${service}`);
-    await expect.poll(listContainers, { timeout: OPERATION_TIMEOUT_MS }).not.toBe('');
+    await expect.poll(listContainers, WAIT).not.toBe('');
   }
 
   beforeAll(async () => {
@@ -98,5 +100,15 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
     await expectStatus(new RegExp(`Remedy: +run: ruche node rm ${formerId}`));
     console.log(await status());
     await docker(`node rm ${formerId}`);
+  });
+
+  test('fails over after it has left for good, to the host that has joined again', async () => {
+    await docker('node update --label-add data=yes node3');
+    await inTask('app', 'echo second > /data/marker');
+    await waitUntilProtected();
+    await on('node2').docker('swarm leave --force');
+    await waitUntilOn('app', 'node3');
+    expect(await inTask('app', 'cat /data/marker')).toBe('second');
+    await expectStatus(/node2 has left the cluster, and they are still on its disk/);
   });
 });

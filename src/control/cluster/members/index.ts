@@ -3,4 +3,4 @@
 export { demoteNode, demotionPreconditions } from './demotion.ts';
 export { affectsMembership, type MemberChange, type MembershipView, planMembers } from './plan.ts';
 export { checkPromotion } from './promotion.ts';
-export { nodeRemoval, rejectAbandonedData, rejectUnstoppedWriter } from './removal.ts';
+export { nodeDeparture, nodeRemoval, rejectAbandonedData, rejectUnstoppedWriter } from './removal.ts';

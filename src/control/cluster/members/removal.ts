@@ -1,5 +1,5 @@
 import { formatList, formatMs, type Instant } from '../../../base/index.ts';
-import { clockOffsetMs, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
+import { clockOffsetMs, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { cooldownWrites } from '../../network/allocator/index.ts';
@@ -28,6 +28,13 @@ export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Inst
     preconditions: [unchanged('node', node), ...cooldowns.preconditions, ...formerManager.preconditions],
     changes: [{ kind: 'remove', table: 'node', id: node.ID }, ...cooldowns.changes, ...formerManager.changes],
   };
+}
+
+/** Records that the node leaves. It is not marked down yet, because its tasks must stop before they are replaced. */
+export function nodeDeparture(view: View, nodeId: NodeId): readonly Transaction[] {
+  const node = view.get('node', nodeId);
+  if (node === undefined || node.Internal.HasLeft === true) return [];
+  return [putIfUnchanged('node', { ...node, Internal: { ...node.Internal, HasLeft: true } })];
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import { detach, putIfUnchanged } from '../../../control/index.ts';
+import { detach, nodeDeparture } from '../../../control/index.ts';
 import type { NetworkId, NodeId, Task } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
@@ -18,7 +18,7 @@ export async function withdrawEndpoints(
   nodeId: NodeId,
 ): Promise<ReadonlySet<NetworkId>> {
   const remaining = () => [
-    ...departure(view, nodeId),
+    ...nodeDeparture(view, nodeId),
     ...[...view.tasksOfNode(nodeId)].flatMap((task) => withdrawal(view, task, nodeId, storeNow())),
   ];
   let transactions = remaining();
@@ -30,13 +30,6 @@ export async function withdrawEndpoints(
     log.warn({ nodeId, tasks: transactions.length }, 'failed to withdraw the endpoints of a leaving node');
   const running = [...view.tasksOfNode(nodeId)].filter(({ Status }) => Status.State === 'running');
   return new Set(running.flatMap(({ NetworksAttachments = [] }) => NetworksAttachments.map(({ Network }) => Network)));
-}
-
-/** Records that the node leaves. It is not marked down yet, because its tasks must stop before they are replaced. */
-function departure(view: View, nodeId: NodeId): readonly Transaction[] {
-  const node = view.get('node', nodeId);
-  if (node === undefined || node.Internal.HasLeft === true) return [];
-  return [putIfUnchanged('node', { ...node, Internal: { ...node.Internal, HasLeft: true } })];
 }
 
 function withdrawal(view: View, task: Task, nodeId: NodeId, now: Instant): Transaction | readonly [] {
