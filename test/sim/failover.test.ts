@@ -98,6 +98,16 @@ test('the data stays if the standby shuts down too', async () => {
   await expectFailovers(afterSetUp([faultAfter(0, { kind: 'shutdown', node: 'allWorkers', forMs: 60_000 })]), {});
 });
 
+test('a standby gets no sync after a constraint has excluded it', async () => {
+  // The database may run only on workers.
+  const promotion: ScenarioEvent = { atMs: READY_MS, request: { kind: 'role', node: 'worker2', to: 'manager' } };
+  await searchSeeds('the standby is excluded', async (seed) => {
+    const { failure, counts } = await runScenario({ scenario: generateScenario(afterSetUp([promotion]), seed) });
+    expect(failure).toBeUndefined();
+    return counts.has('branch standby excluded');
+  });
+});
+
 test('a copy from before a restore is not promoted', async () => {
   await expectFailovers(afterSetUp(lossAfterRestore), {});
 });

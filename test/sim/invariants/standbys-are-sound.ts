@@ -1,3 +1,4 @@
+import { satisfiesConstraints } from '../../../src/control/volumes/records/index.ts';
 import { isStandbyHolder, type StandbyEntry, standbyHolder, type VolumeRecord } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
@@ -32,6 +33,8 @@ export const standbysAreSound: Invariant = {
     /** When a host has last confirmed a copy, or last had an excuse not to, by host and record. */
     const confirmedAt = new Map<string, Micros>();
     const neededAt = new Map<string, Micros>();
+    /** The store time since which the constraints of a volume's writers exclude its standby, by host and record. */
+    const excludedAt = new Map<string, number>();
     const isOverdue = (since: Micros, deadline: Micros) =>
       world.timeline.now >
       Math.max(since, ...Array.from(world.hosts.values(), (host) => host.faultFreeFrom)) + deadline;
@@ -46,6 +49,8 @@ export const standbysAreSound: Invariant = {
       seen.set(diskKey, { entry, lastEntry: entries.at(-1) });
       confirmedAt.set(key, world.timeline.now);
       world.count(`branch standby ${previous?.entry.snapshotId === entry.snapshotId ? 'confirmed' : 'updated'}`);
+      if (entry.confirmedAt > (excludedAt.get(key) ?? Number.POSITIVE_INFINITY) + CLOCK_TOLERANCE_MS)
+        world.fail(name, `${host.name} has got a sync although a constraint excludes it`);
       const moment = moments.findLast(({ at }) => at <= entry.confirmedAt - CLOCK_TOLERANCE_MS);
       const promised = moment?.lastEntries.get(generationKey({ ID: entry.recordId, Generation: entry.generation }));
       if (promised !== undefined && !entries.includes(promised))
@@ -74,6 +79,18 @@ export const standbysAreSound: Invariant = {
         world.fail(name, `the copy of ${Name} on ${host.name} is no longer confirmed: ${JSON.stringify(Standby)}`);
     }
 
+    function noteExclusions(view: View, { ID, Claims, Standby }: VolumeRecord, at: number): void {
+      const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+      for (const { name: hostname, nodeId: NodeID } of world.hosts.values()) {
+        const key = `${hostname} ${ID}`;
+        if (writers.every(({ Spec }) => satisfiesConstraints(view, Spec, { NodeID }))) excludedAt.delete(key);
+        else if (!excludedAt.has(key)) {
+          excludedAt.set(key, at);
+          if (Standby?.NodeID === NodeID) world.count('branch standby excluded');
+        }
+      }
+    }
+
     function checkHolds({ name: hostname, nodeId, data }: Host): void {
       const holders = [...data.pool.snapshots.values()].flatMap(({ holds }) => holds.filter(isStandbyHolder));
       for (const holder of holders)
@@ -85,8 +102,10 @@ export const standbysAreSound: Invariant = {
       onTick: (view) => {
         const hosts = [...world.hosts.values()].filter(({ data }) => data.pool.exists);
         if (hosts.length === 0) return;
-        for (const host of hosts) for (const entry of host.data.ledger?.entries ?? []) checkEntry(host, entry);
         const at = [...world.managers()].find(({ host }) => host === world.leader())?.manager.storeNow();
+        if (view === undefined || at === undefined) excludedAt.clear();
+        else for (const record of view.list('volumeRecord')) noteExclusions(view, record, at);
+        for (const host of hosts) for (const entry of host.data.ledger?.entries ?? []) checkEntry(host, entry);
         if (view === undefined || at === undefined) return;
         moments.push({ at, lastEntries: new Map(world.data.lastEntries) });
         for (const record of view.list('volumeRecord')) if (record.Standby !== undefined) checkRecord(view, record);
