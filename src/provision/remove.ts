@@ -52,7 +52,8 @@ export async function removeNode(
   const moving = (await dataReplicas(cluster, node)).filter((replica) => targetOf(replica) !== undefined);
   if (!force && moveTo === undefined) await requireNoData(cluster, node, moving);
   if (!force) await waitForImageCopies(cluster, node, (message) => session.report(name, message));
-  const machine = await connectToMember(session, node).catch((error) => {
+  const connection = (await hasJoinedAgain(cluster, node)) ? undefined : connectToMember(session, node);
+  const machine = await connection?.catch((error) => {
     if (!force && node.Status.State !== 'down')
       throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
     session.report(name, 'warning: it cannot be reached; before you reuse it, run there: ruche leave --force');
@@ -234,6 +235,13 @@ async function recordsOn(cluster: DaemonAddress, { ID }: Node): Promise<VolumeRe
 
 async function dataReplicas(cluster: DaemonAddress, { ID }: Node): Promise<readonly DataReplica[]> {
   return await fetchApi(cluster, v1('GET /nodes/{id}/data-replicas', { id: ID }));
+}
+
+/** Reports whether the machine of a node that is down is another node now, and therefore must not be told to leave. */
+async function hasJoinedAgain(cluster: DaemonAddress, former: Node): Promise<boolean> {
+  if (former.Status.State !== 'down') return false;
+  const isSameMachine = (node: Node) => nameOf(node) === nameOf(former) && node.Status.Addr === former.Status.Addr;
+  return (await listNodes(cluster)).some((node) => node.Status.State === 'ready' && isSameMachine(node));
 }
 
 /** Returns `undefined` if the machine has already left. */

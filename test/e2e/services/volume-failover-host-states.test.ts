@@ -32,17 +32,22 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
   async function waitUntilProtected(): Promise<void> {
     await expectStatus(/app +node\d -> node\d \(\d s old\)/);
     await expect.poll(status, WAIT).not.toContain('would not fail over');
+    await expectStatus(/Managers: 3 of 3 reachable/);
   }
   async function waitUntilOn(service: string, host: string): Promise<void> {
     const listContainers = () => on(host).docker(`ps -q --filter name=${service}`);
-    await expect.poll(listContainers, WAIT).not.toBe('');
+    await expect.poll(async () => ((await listContainers()) ? 'running' : await status()), WAIT).toBe('running');
   }
 
   beforeAll(async () => {
     root = mkdtempSync(join(tmpdir(), 'ruche-e2e-host-states-'));
     swarm = await LabSwarm.up('hoststates', { managers: 3, workers: 0 });
     await docker('node update --label-add data=yes node2');
-    await create('app', '--label ruche.volume.standby=2s --constraint node.labels.data==yes');
+    // A lease from the label outlasts the demotion of a manager, unlike one that the leader has granted.
+    await create(
+      'app',
+      '--label ruche.volume.standby=2s --label ruche.unreachable.action=stop --constraint node.labels.data==yes',
+    );
     await inTask('app', 'echo first > /data/marker');
     await docker('node update --label-add data=yes node3');
   }, 300_000);
@@ -85,7 +90,6 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
 
     await expectStatus(/export them with: ruche volume export/);
     const report = await status();
-    console.log(report);
     expect(report).not.toContain('ruche node replace');
     const [, exportCommand = ''] = /ruche (volume export app_data FILE --node \w+)/.exec(report) ?? [];
     await ruche(exportCommand.replace('FILE', join(root, 'left.tar')));
@@ -94,12 +98,13 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
     const [, reset = ''] = /Remedy: .*ruche (volume reset plain_data --to \w+)/.exec(report) ?? [];
     const replacement = await tryRuche(`node replace ${formerId} --dry-run`);
     expect(replacement.stdout + replacement.stderr).toContain(reset);
-    console.log(await ruche(`${reset} --yes`));
+    expect(await ruche(`${reset} --yes`)).not.toContain('Give up');
     await waitUntilOn('plain', 'node3');
     expect(await on('node3').docker(`exec ${await on('node3').docker('ps -q')} cat /data/marker`)).toBe('kept');
     await expectStatus(new RegExp(`Remedy: +run: ruche node rm ${formerId}`));
-    console.log(await status());
-    await docker(`node rm ${formerId}`);
+    const removal = await tryRuche(`node rm ${formerId} --yes`);
+    expect(removal.status, removal.stderr).toBe(0);
+    expect(removal.stdout + removal.stderr).not.toContain('ruche leave');
   });
 
   test('fails over after it has left for good, to the host that has joined again', async () => {

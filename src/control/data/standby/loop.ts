@@ -136,7 +136,7 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
   const FailedNodeIDs = isFit && current.IsAtFault ? [...(current.FailedNodeIDs ?? []), node.ID] : [];
   const triedNodeIds = [...new Set([...RejectedNodeIDs, ...FailedNodeIDs])];
   const delayMs = poolHealthOf(node) === undefined ? REPLACEMENT_DELAY_MS : BROKEN_POOL_DELAY_MS;
-  const isDue = node === undefined || context.now >= UnfitSince + delayMs;
+  const isDue = node === undefined || node.Internal.HasLeft === true || context.now >= UnfitSince + delayMs;
   const isSuitable = (other: Node) => !triedNodeIds.includes(other.ID) && isUsable(other);
   const mayReplace = isDue && triedNodeIds.length <= MAX_REJECTED_NODES;
   const successor = mayReplace ? rankNodes(view, context).find(isSuitable)?.ID : undefined;

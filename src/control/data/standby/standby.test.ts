@@ -502,3 +502,13 @@ test('a standby that the constraints exclude gets no further sync, and is given 
   expect(record().Standby).toEqual({ Obstacle: expect.stringContaining('meets their constraints') });
   expect(templatesOfStandby(world.view, second)).toEqual([]);
 });
+
+test('a standby that has left the cluster is replaced without the delay', () => {
+  const { world, record, addNode } = start();
+  const first = addNode();
+  const second = addNode();
+  world.changeNode(first, (node) => ({ ...node, Internal: { ...node.Internal, HasLeft: true } }));
+  world.loseNode(first);
+  world.run(20);
+  expect(record().Standby?.NodeID).toBe(second);
+});
