@@ -89,13 +89,13 @@ function diagnoseLostNode(view: View, node: Node, permissions: Permissions | und
       ({ IsRequired, Claims }) => IsRequired && Claims.some(({ Slot }) => Slot !== undefined),
     );
     if (!hasData) return { Cause, Remedy: `run: ruche node rm ${node.ID}` };
-    if (!hasRejoined)
-      return { Cause, Remedy: `to keep its data, join ${name} again; otherwise, run: ruche node replace ${node.ID}` };
+    const otherwise = `otherwise, run: ruche node replace ${node.ID}`;
+    if (!hasRejoined) return { Cause, Remedy: `to keep its data, join ${name} again; ${otherwise}` };
     const rejoined = describeRejoinedData(
       view,
       records.filter(({ Stack }) => permissions?.views(Stack) ?? true),
     );
-    return { Cause, ...(rejoined && { Remedy: rejoined.remedy }) };
+    return { Cause, ...(rejoined && { Remedy: `${rejoined.remedy}; ${otherwise}` }) };
   }
   const isLockable = locksAtStart(view, node);
   if (hasLostOnlyDaemon(view, node)) {

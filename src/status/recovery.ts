@@ -80,7 +80,7 @@ export function recoveryNotes(
     const withoutCopy = records.filter(({ Standby }) => !Standby?.HasCopy);
     const rejoined = describeRejoinedData(view, withoutCopy);
     if (rejoined !== undefined) {
-      notes.push({ Message: rejoined.advice });
+      notes.push({ Message: `${rejoined.advice}; otherwise, run: ruche node replace ${node.ID}` });
       continue;
     }
     const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));

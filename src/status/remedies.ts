@@ -4,6 +4,7 @@ import type { Remedy } from '../contract/index.ts';
 import {
   canRebuild,
   describeRejoinedData,
+  findRejoinedNode,
   findRepository,
   hostnameOfData,
   isLeftBehind,
@@ -150,10 +151,9 @@ export function locksAtStart(view: View, { Internal }: Node): boolean {
 }
 
 function remediesOfDownNode(view: View, node: Node): Remedy[] {
-  // A replacement would go back to the backups, although the host has the current data. Its services have the remedy.
-  if (describeRejoinedData(view, [...view.find('volumeRecord', 'node', node.ID)]) !== undefined) return [];
   const { MarkedDown, HasLeft } = node.Internal;
   const replacement: Remedy = { Kind: 'replace-node', NodeID: node.ID };
+  if (findRejoinedNode(view, node) !== undefined) return [replacement];
   const start = MarkedDown?.HasLostDaemon && !HasLeft ? [commandOnNode(node, 'systemctl start ruche')] : [];
   const unlock = locksAtStart(view, node) ? [commandOnNode(node, 'docker swarm unlock')] : [];
   return [...start, ...unlock, replacement];
@@ -181,7 +181,7 @@ export function remediesOfService(view: View, id: ServiceId): Remedy[] {
       view,
       records.filter(({ NodeID }) => NodeID === node.ID),
     );
-    if (rejoined !== undefined) return [command(rejoined.command), ...general];
+    if (rejoined !== undefined) return [command(rejoined.command), ...remediesOfNode(view, node), ...general];
     const ofNode = remediesOfNode(view, node);
     if (canRebuild(view, record)) return [...ofNode, ...general];
     if (record.LastBackup !== undefined) return [...ofNode, remedyOfVolume('list-snapshots', record), ...general];

@@ -90,7 +90,6 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
 
     await expectStatus(/export them with: ruche volume export/);
     const report = await status();
-    expect(report).not.toContain('ruche node replace');
     const [, exportCommand = ''] = /ruche (volume export app_data FILE --node \w+)/.exec(report) ?? [];
     await ruche(exportCommand.replace('FILE', join(root, 'left.tar')));
     expect(readFileSync(join(root, 'left.tar'), 'latin1')).toContain('first');
