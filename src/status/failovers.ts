@@ -99,14 +99,14 @@ function describeKeptWrites(
   const [first, ...others] = copies;
   if (former === undefined || first === undefined) return '';
   const host = nameOf('node', former);
-  const volume = others.length === 0 ? formatShellArgument(first.Name) : 'VOLUME';
+  const argument = others.length === 0 ? formatShellArgument(first.Name) : 'VOLUME';
   // Only the former node itself turns its volumes into snapshots, and it never returns from these states.
   const rejoined = findRejoinedNode(view, former);
   if (rejoined !== undefined)
-    return `; if ${host} has kept its disk, export them with: ruche volume export ${volume} FILE --node ${rejoined.ID}`;
+    return `; if ${host} has kept its disk, export them with: ruche volume export ${argument} FILE --node ${rejoined.ID}`;
   if (former.Internal.HasLeft) return `; ${host} has left the cluster, and they are still on its disk`;
   const when = former.Status.State === 'ready' ? host : `when ${host} is back, it`;
-  return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${volume}`;
+  return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${argument}`;
 }
 
 /** Says how to get back the data of a lost primary. */
