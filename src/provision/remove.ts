@@ -206,6 +206,8 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
     );
   // A move also takes along the tasks that only read, so the tasks are checked after it.
   if (moving.length > 0) return;
+  // The tasks of the former node never end, and their volumes stay in the cluster with the machine.
+  if (await hasJoinedAgain(cluster, node)) return;
   const departed = await failedOverVolumes(cluster, node);
   const isLeft = (volume: string) => !isRebuilt(volume) && !departed.includes(volume);
   const volumes = (await liveTasks(cluster, node))
