@@ -111,7 +111,7 @@ export interface VolumeOperation extends Meta {
       readonly Hostnames?: readonly ReplicaHostname[];
       /** The state of the volume's own history that a restore returns to. */
       readonly SavedState?: SavedState;
-      /** The highest generation that the nodes have of a record that was removed, or whose data is missing. */
+      /** The highest generation of that record in the store or on the nodes, when the operation was planned. */
       readonly LastGeneration?: number;
     }>;
     /** The keys of the slots whose tasks stop for the swap. */

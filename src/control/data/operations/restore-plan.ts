@@ -229,6 +229,19 @@ function continuationOf(view: View, snapshot: BackupSnapshot, copies: readonly B
 }
 
 /**
+ * Returns the generation above which an operation continues a record. The operation must carry it, because the record
+ * can be removed before the swap. A generation that is used twice would let the retention take one history for another.
+ */
+function lastGenerationOf(
+  view: View,
+  { RecordID = '', LastGeneration = 0 }: { RecordID?: string; LastGeneration?: number },
+) {
+  const record = view.get('volumeRecord', RecordID);
+  if (record === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return {};
+  return { LastGeneration: Math.max(record.Generation, LastGeneration) };
+}
+
+/**
  * Reports whether the store knows the highest generation of a record. One that has come back from the trash with its
  * stack is `missing`, and has the generation of that removal, although the stack may have run and been removed since.
  */
@@ -401,6 +414,7 @@ function planSwap(
   const staysInPool = isOnNode && !users.some(writes) && parentStackOf(stack) === undefined;
   const Volumes = volumes.map(({ name, isOwned, isOutsidePool, ...record }) => ({
     ...record,
+    ...lastGenerationOf(view, record),
     Volume: {
       ...referenceOf(name, stack, mounts, isOwned),
       ...(staysInPool && !isOutsidePool && { IsPooled: true as const }),

@@ -135,6 +135,17 @@ test('a record that has come back from the trash continues above all generations
   expect(world.view.get('volumeRecord', record.ID)?.Generation).toBe(4);
 });
 
+test('a restore does not reuse a generation if its record is removed meanwhile', () => {
+  const { world, plan } = deploy(db);
+  const [record = expect.unreachable()] = world.view.list('volumeRecord');
+  const object = { ...record, Generation: 5 };
+  world.commit({ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] });
+  world.commit(operationCreation(world.view, 'op', plan(), world.now));
+  world.commit({ preconditions: [], changes: [{ kind: 'remove', table: 'volumeRecord', id: record.ID }] });
+  world.work(60);
+  expect(world.view.get('volumeRecord', record.ID)?.Generation).toBe(6);
+});
+
 test('the recovery of data does not wait for the services of other stacks', () => {
   const { world } = deploy(db, service('web', 'web:1'));
   world.createService(web(1, { Name: 'unrelated' }));
