@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../../test/support/control/operation-job.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
 import { job, Labels, service } from '../../../../../test/support/control/stack-world.ts';
-import { httpRoutes, MAX_OPERATION_VOLUMES, type ServiceSpec } from '../../../../model/index.ts';
+import { httpRoutes, MAX_OPERATION_VOLUMES, type ServiceSpec, type TaskId } from '../../../../model/index.ts';
 import { errorProblems } from '../../../../status/outages.ts';
 import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
@@ -112,6 +112,20 @@ test.each([
   const world = new DataWorld([db('server:1')]);
   world.agents.setBehavior('server:2', { exposes: [3306], ...behavior });
   expect(world.deploy([db('server:2')], { TimeoutSeconds: 60 }).State).toBe(state);
+  expect(world.restored).toEqual(restored);
+});
+
+test.each([
+  ['db:2', 'succeeded', []],
+  ['unready:1', 'rolled-back', ['[db:1]']],
+])('the release %s does not wait for the task that a failover has left on a dead node', (image, state, restored) => {
+  const world = new DataWorld();
+  const [task = expect.unreachable()] = world.view.list('task');
+  const dead = [...world.view.list('node')].find(({ ID }) => ID !== task.NodeID) ?? expect.unreachable();
+  world.loseNode(dead.ID);
+  const object = { ...task, ID: 'former' as TaskId, NodeID: dead.ID, DesiredState: 'shutdown' } as const;
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
+  expect(world.deploy([db(image)]).State).toBe(state);
   expect(world.restored).toEqual(restored);
 });
 

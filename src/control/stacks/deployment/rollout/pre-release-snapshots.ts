@@ -134,7 +134,9 @@ function findObstacle(
   if (written.size !== snapshot.Volumes.length) return 'some of its data has no snapshots';
   if (written.size > MAX_OPERATION_VOLUMES) return `it has more than ${MAX_OPERATION_VOLUMES} volumes`;
   if (written.symmetricDifference(writtenVolumes(spec)).size > 0) return 'the release changes its volumes';
-  const isRunning = [...view.tasksOfService(live.ID)].some(({ Status }) => Status.State === 'running');
+  const isRunning = [...view.tasksOfService(live.ID)].some(
+    ({ NodeID, Status }) => NodeID === snapshot.NodeID && Status.State === 'running',
+  );
   return isRunning ? undefined : 'it is not running now';
 }
 
@@ -157,10 +159,19 @@ function isShared(view: View, service: Service, { Volumes }: ReleaseSnapshot): b
 
 const isActive = (task: Task) => isAssigned(task) && !isTerminal(task.Status.State);
 
+/**
+ * Returns the tasks that can write to the volumes of a snapshot. An earlier task on another node cannot. A failover
+ * leaves such a task behind, and it keeps its last state for as long as that node is down.
+ */
+function activeTasks(view: View, preRelease: PreReleaseSnapshot): Task[] {
+  const isRelevant = (task: Task) => task.NodeID === preRelease.Snapshot.NodeID || isOfRelease(task, preRelease);
+  return [...view.tasksOfService(preRelease.ServiceID)].filter((task) => isActive(task) && isRelevant(task));
+}
+
 /** Reports whether the old task has stopped, and the new one waits for the snapshot. */
 export function isPreReleaseSnapshotDue(view: View, preRelease: PreReleaseSnapshot): boolean {
   if (preRelease.Snapshot.State !== 'requested' || findViolation(view, preRelease) !== undefined) return false;
-  const active = [...view.tasksOfService(preRelease.ServiceID)].filter(isActive);
+  const active = activeTasks(view, preRelease);
   return active.length > 0 && active.every((task) => isOfRelease(task, preRelease));
 }
 
@@ -180,7 +191,7 @@ function observe(view: View, preRelease: PreReleaseSnapshot): PreReleaseSnapshot
   if (violation !== undefined) return { ...preRelease, Snapshot: unusable(preRelease.Snapshot, violation) };
   const tasks = [...view.tasksOfService(preRelease.ServiceID)];
   const isModified = tasks.some((task) => isOfRelease(task, preRelease) && mayHaveStarted(task));
-  const Watched = tasks.filter(isActive).map(({ ID }) => ID);
+  const Watched = activeTasks(view, preRelease).map(({ ID }) => ID);
   return { ...preRelease, Watched: Watched.sort(), ...(isModified && { IsModified: true }) };
 }
 
@@ -200,7 +211,8 @@ function findViolation(view: View, preRelease: PreReleaseSnapshot): string | und
     );
     return hasStarted ? 'its new version started before the snapshot' : findDisturbance(view, Snapshot);
   }
-  if (tasks.some((task) => isActive(task) && !isOfRelease(task, preRelease))) return 'its old version has run again';
+  if (activeTasks(view, preRelease).some((task) => !isOfRelease(task, preRelease)))
+    return 'its old version has run again';
   const isUnaccounted = Watched.some((id) => (view.get('task', id)?.Status.State ?? 'orphaned') === 'orphaned');
   return isUnaccounted ? 'it is unknown whether one of its tasks has been ready' : findDisturbance(view, Snapshot);
 }
