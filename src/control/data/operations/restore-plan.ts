@@ -45,6 +45,7 @@ import {
   dataMountsOn,
   findClaim,
   findVolumeLocations,
+  highestGeneration,
   hostnameOfData,
   isLeftBehind,
   localMountsOn,
@@ -236,9 +237,8 @@ function lastGenerationOf(
   view: View,
   { RecordID = '', LastGeneration = 0 }: { RecordID?: string; LastGeneration?: number },
 ) {
-  const record = view.get('volumeRecord', RecordID);
-  if (record === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return {};
-  return { LastGeneration: Math.max(record.Generation, LastGeneration) };
+  if (RecordID === '' || !hasFeatureLevel(view, LEVEL_0_6)) return {};
+  return { LastGeneration: Math.max(highestGeneration(view, RecordID), LastGeneration) };
 }
 
 /**

@@ -31,6 +31,7 @@ import { namedAfter } from './mounts.ts';
 import { requireUnlocked } from './operations.ts';
 import { describeVolumeRecord, findVolumeRecord, placeOf, RecordWrites, tasksOfRecord } from './records.ts';
 import { findRejoinedNode } from './rejoined.ts';
+import { standbyAfter } from './relocation.ts';
 import { recordTrashing } from './removed-records.ts';
 
 const refused = (reason: string) => controlError('volume-refused', { reason });
@@ -96,7 +97,8 @@ export function volumeReset(
     // The caller has made the target node forget which record its volume belongs to. If the store has an intact record
     // for that volume, it is reused, because backups are found by the record's ID.
     const isKnown = existing !== undefined && existing.State !== 'new' && existing.Problem === undefined;
-    if (isKnown) writes.update(existing, { Claims, IsRequired, State: 'unmarked', Released: undefined });
+    if (isKnown)
+      writes.update(existing, { ...nextGeneration(existing, target), Claims, IsRequired, Released: undefined });
     else
       writes.create({
         ...fields,
@@ -111,6 +113,14 @@ export function volumeReset(
   }
   replaceTasks(view, record, writes, context);
   return allOf(writes.transactions());
+}
+
+/**
+ * Returns the fields with which a record accepts whatever its node has now. That can be older than the standby's copy,
+ * as after the restore of a disk image. A sync of the same generation would overwrite that copy instead of keeping it.
+ */
+function nextGeneration(record: VolumeRecord, node: Node) {
+  return { State: 'unmarked', Generation: record.Generation + 1, Standby: standbyAfter(record, node) } as const;
 }
 
 /** Shuts down the tasks that use a volume, and creates their replacements. */

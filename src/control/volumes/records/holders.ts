@@ -37,6 +37,14 @@ function removedRecords(view: View, recordId: string): RemovedRecord[] {
   });
 }
 
+/** Returns the highest generation that the store knows of a record, also after its removal, or else 0. */
+export function highestGeneration(view: View, recordId: string): number {
+  const ofHolders = removedRecords(view, recordId).flatMap(({ Holders }) =>
+    Holders.map(({ Generation }) => Generation),
+  );
+  return Math.max(view.get('volumeRecord', recordId)?.Generation ?? 0, ...ofHolders);
+}
+
 export interface CopyVerdict {
   /** The volume that the copy belongs to, according to the store. It is undefined if the store knows of none. */
   readonly owner: Pick<VolumeRecord, 'Name' | 'Stack'> | undefined;

@@ -333,6 +333,8 @@ describe('lost data', () => {
     world.run(20);
     world.report(empty.Hostname, { problem: 'missing' });
     expect([world.hostsOf('db'), world.records, world.problems]).toMatchObject([[Hostname], [{ ID }], []]);
+    // The node may have an older disk by now, so its data does not continue the copies on other nodes.
+    expect(world.records[0]?.Generation).toBe(2);
   });
 });
 

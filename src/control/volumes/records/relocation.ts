@@ -134,7 +134,7 @@ export function oldCopyOf(view: View, record: Pick<VolumeRecord, 'Name' | 'NodeI
 }
 
 /** No standby has the new generation yet. If the data has gone to its standby, the two nodes exchange their roles. */
-function standbyAfter({ NodeID, Standby }: VolumeRecord, target: Node): StandbyAssignment | undefined {
+export function standbyAfter({ NodeID, Standby }: VolumeRecord, target: Node): StandbyAssignment | undefined {
   if (Standby?.NodeID === undefined) return undefined;
   return { NodeID: Standby.NodeID === target.ID ? NodeID : Standby.NodeID };
 }
