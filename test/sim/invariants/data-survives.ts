@@ -31,6 +31,9 @@ export const dataSurvives: Invariant = {
           world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
       },
       onCommit: ({ changes }) => {
+        for (const { table, before, after } of changes)
+          if (table === 'volumeRecord' && before === undefined && after?.Generation === 1)
+            forgetGenerations(world, after.ID);
         for (const { before, after } of changes.flatMap((changed) => changedOperation(changed) ?? [])) {
           if (after === undefined || before?.Status.Phase === after.Status.Phase) continue;
           const { Source, Volumes } = after.Spec;
@@ -60,6 +63,11 @@ export const dataSurvives: Invariant = {
     };
   },
 };
+
+/** After a purge, the restore of a backup starts a record again with its first generation. */
+function forgetGenerations({ data: { lastEntries } }: World, recordId: string): void {
+  for (const key of lastEntries.keys()) if (key.startsWith(`${recordId}/`)) lastEntries.delete(key);
+}
 
 function ledgerUsers({ engine }: Host) {
   return engine.containers().flatMap((container) => {

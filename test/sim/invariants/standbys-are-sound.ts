@@ -79,6 +79,12 @@ export const standbysAreSound: Invariant = {
         world.fail(name, `the copy of ${Name} on ${host.name} is no longer confirmed: ${JSON.stringify(Standby)}`);
     }
 
+    /** The deadline starts again if a former standby is assigned once more. */
+    function forgetFormerStandbys({ ID, Standby }: VolumeRecord): void {
+      for (const host of world.hosts.values())
+        if (host.nodeId !== Standby?.NodeID) confirmedAt.delete(`${host.name} ${ID}`);
+    }
+
     function noteExclusions(view: View, { ID, Claims, Standby }: VolumeRecord, at: number): void {
       const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
       for (const { name: hostname, nodeId: NodeID } of world.hosts.values()) {
@@ -108,7 +114,10 @@ export const standbysAreSound: Invariant = {
         for (const host of hosts) for (const entry of host.data.ledger?.entries ?? []) checkEntry(host, entry);
         if (view === undefined || at === undefined) return;
         moments.push({ at, lastEntries: new Map(world.data.lastEntries) });
-        for (const record of view.list('volumeRecord')) if (record.Standby !== undefined) checkRecord(view, record);
+        for (const record of view.list('volumeRecord')) {
+          forgetFormerStandbys(record);
+          if (record.Standby !== undefined) checkRecord(view, record);
+        }
         for (const host of hosts) if (world.daemon(host) !== undefined) checkHolds(host);
       },
     };
