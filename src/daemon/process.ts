@@ -44,9 +44,15 @@ export function exitOnFatal(log: Log, error: Error): never {
   process.exit(1);
 }
 
+/** Node.js throws this after it has closed a file that nothing refers to. That is a bug, but no state is damaged. */
+function isLeakedFile({ message }: Error): boolean {
+  return message.startsWith('A FileHandle object was closed during garbage collection');
+}
+
 /** Resolves on the first SIGTERM or SIGINT. A second signal terminates the process immediately. */
 export function waitForSignal(log: Log): Promise<void> {
   process.on('uncaughtException', (error) => {
+    if (isLeakedFile(error)) return log.error({ reason: error.message }, 'a file was not closed');
     log.fatal({ reason: error.message, stack: error.stack }, 'uncaught exception');
     process.exit(1);
   });

@@ -121,3 +121,22 @@ test.each([
 ])('formats %s with nine fractional digits as %s', (at, fixed) => {
   expect(fixedNanoseconds(at)).toBe(fixed);
 });
+
+test("a reader that leaves with a batch unread closes the task's stream", async () => {
+  const closed = Promise.withResolvers<string>();
+  async function* open() {
+    try {
+      for (;;) yield [record('2030-01-01T00:00:00Z', 'line')];
+    } finally {
+      closed.resolve('closed');
+    }
+  }
+  const request = new AbortController();
+  const streams = new TaskStreams(open, request.signal);
+  streams.add(task('a'));
+  const items = streams.items();
+  await items.next();
+  await items.return(undefined);
+  request.abort();
+  expect(await closed.promise).toBe('closed');
+});

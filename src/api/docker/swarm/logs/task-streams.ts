@@ -49,8 +49,12 @@ export class TaskStreams {
   async *items(): AsyncGenerator<readonly TaskLogItem[]> {
     while (!this.#signal.aborted) {
       for (let next = this.#ready.shift(); next !== undefined; next = this.#ready.shift()) {
-        yield next.items;
-        next.onConsumed();
+        try {
+          yield next.items;
+        } finally {
+          // A reader can leave here. The task's stream would then wait forever, and never close its file.
+          next.onConsumed();
+        }
       }
       if (this.#isComplete && this.#running === 0) return;
       if (this.#ready.length === 0 && !this.#signal.aborted) {
