@@ -1,6 +1,6 @@
 import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
 import { stackId, taskIdOf } from '../../../src/model/index.ts';
-import type { View } from '../../../src/store/index.ts';
+import type { Changed, View } from '../../../src/store/index.ts';
 import { ANONYMOUS_LEDGER, DATA_STACK, LEDGER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
@@ -31,9 +31,7 @@ export const dataSurvives: Invariant = {
           world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
       },
       onCommit: ({ changes }) => {
-        for (const { table, before, after } of changes)
-          if (table === 'volumeRecord' && before === undefined && after?.Generation === 1)
-            forgetGenerations(world, after.ID);
+        for (const change of changes) forgetGenerations(world, change);
         for (const { before, after } of changes.flatMap((changed) => changedOperation(changed) ?? [])) {
           if (after === undefined || before?.Status.Phase === after.Status.Phase) continue;
           const { Source, Volumes } = after.Spec;
@@ -65,8 +63,9 @@ export const dataSurvives: Invariant = {
 };
 
 /** After a purge, the restore of a backup starts a record again with its first generation. */
-function forgetGenerations({ data: { lastEntries } }: World, recordId: string): void {
-  for (const key of lastEntries.keys()) if (key.startsWith(`${recordId}/`)) lastEntries.delete(key);
+function forgetGenerations({ data: { lastEntries } }: World, { table, before, after }: Changed): void {
+  if (table !== 'volumeRecord' || before !== undefined || after?.Generation !== 1) return;
+  for (const key of lastEntries.keys()) if (key.startsWith(`${after.ID}/`)) lastEntries.delete(key);
 }
 
 function ledgerUsers({ engine }: Host) {

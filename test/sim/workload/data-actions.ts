@@ -131,7 +131,8 @@ function takeSnapshot(world: World, slot: number): void {
   for (const record of view.find('volumeRecord', 'volume', `${LEDGER}${slot}`)) {
     const data = world.data.reach(record.NodeID)?.data;
     const group = snapshotGroupOf(view, [record]);
-    if (group.volumes.every(({ volume }) => data?.isPooled(volume.Name))) data?.takeSnapshots(group, 'manual');
+    if (data?.pool.isWritable && group.volumes.every(({ volume }) => data.isPooled(volume.Name)))
+      data.takeSnapshots(group, 'manual');
   }
 }
 
