@@ -366,8 +366,9 @@ describe('remedies', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEOU
     await using other = await logInAs('olga');
     await see(other, 'Run on node3');
     await openVolume(other, 'bank_db');
-    await see(other, 'may not cover all of the volumes');
     await see(other, 'Loading the dump');
+    // The backup has the files of both volumes beside the dump.
+    expect(await other.getByText('may not cover all of the volumes').count()).toBe(0);
     await inside('bank', 'touch /uploads/proceed');
     const phase = async () => (await fetchApi(socket(), v1('GET /volume-operations'))).at(-1)?.Phase;
     await expect.poll(phase, { timeout: WAIT_MS }).toBe('complete');
