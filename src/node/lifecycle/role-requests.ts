@@ -68,7 +68,8 @@ export async function announceLeave(
     }
   };
   await withTimeout(clock, { timeoutMs: RESIGN_TIMEOUT_MS, what: 'announcing the leave' }, announce).catch(
-    (error: unknown) => log.warn({ error: messageOf(error) }, 'failed to tell the managers that this node leaves'),
+    (error: unknown) =>
+      log.warn({ error: messageOf(error) }, 'failed to notify the managers that this node is leaving'),
   );
 }
 

@@ -123,7 +123,7 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
   const Obstacle = findObstacle(group);
   if (Obstacle !== undefined) return { ...current, Obstacle };
 
-  // A standby that the constraints exclude gets no syncs, so it is given up at once, even without a successor.
+  // A standby that the constraints exclude gets no syncs, so it is dropped immediately, even without a successor.
   const node = current.NodeID && admitsNode(view, group, current.NodeID) ? view.get('node', current.NodeID) : undefined;
   const tasks = tasksOf(view, group);
   const isUsable = (candidate: Node) =>
