@@ -54,7 +54,8 @@ describe('maintenance of the servers of a service with a standby', { ...requires
   const history = async (): Promise<VolumeOperationInfo[]> => JSON.parse(await shell('ruche volume history --json'));
   const nodeOf = (service: string) => shell(`docker service ps ${service} -f desired-state=running --format {{.Node}}`);
   const findPrimary = async () => Number((await nodeOf('shop_web')).at(-1));
-  const health = async () => JSON.parse(await shell('ruche status --json || true')).Health;
+  const clusterStatus = async () => JSON.parse(await shell('ruche status --json || true'));
+  const health = async () => (await clusterStatus()).Health;
 
   /** Runs a script on the workstation, in the directory with the project and the packages, and returns its output. */
   async function shell(script: string): Promise<string> {
@@ -172,7 +173,10 @@ describe('maintenance of the servers of a service with a standby', { ...requires
   });
 
   test('the replacement of a node that has not failed over uses its standby', async () => {
-    await expect.poll(health, patient).toBe('healthy');
+    // The cluster is also healthy while a new standby receives its first copy.
+    await expect
+      .poll(clusterStatus, patient)
+      .toMatchObject({ Health: 'healthy', Standbys: [{ Standby: { State: 'current' } }] });
     const primary = await findPrimary();
     await logInBeside(primary);
     // No failover follows, because the managers see the daemon stop.
