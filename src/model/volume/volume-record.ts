@@ -187,7 +187,7 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
 
 export const volumeRecordKind: Kind<
   VolumeRecord,
-  'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'stack' | 'service' | 'slot' | 'hostname'
+  'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'holder' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
   level: LEVEL_0_5,
   features: ({ Hostnames, Branches, FormerHolders, ClaimedBy }) => [
@@ -202,6 +202,8 @@ export const volumeRecordKind: Kind<
     oldCopy: ({ OldCopies }) => distinctKeys(OldCopies),
     formerPrimary: ({ FormerPrimaries }) => distinctKeys(FormerPrimaries),
     standby: ({ Standby }) => Standby && distinctKeys([Standby.NodeID, Standby.FormerNodeID]),
+    holder: ({ NodeID, Standby, FormerHolders = [] }) =>
+      distinctKeys([NodeID, Standby?.NodeID, Standby?.FormerNodeID, ...FormerHolders.map((holder) => holder.NodeID)]),
     stack: ({ Stack }) => Stack,
     service: ({ Claims }) => distinctKeys(Claims.map(({ ServiceID }) => ServiceID)),
     slot: (record) => distinctKeys(record.Claims.map((claim) => claimKey(record, claim))),

@@ -14,6 +14,8 @@ const name = 'writes-stay-reachable';
 
 /** Covers the interval of the ticks, a call to a node, and the difference between the store times of two leaders. */
 const TOLERANCE = ms(5_000);
+/** The longest time until the leader repeats a review that could not reach a node. */
+const REVIEW_INTERVAL = ms(120_000);
 /** Planning a restore of every copy is slow, so it happens only in some ticks. */
 const TICKS_PER_LISTING = 20;
 const never = new AbortController().signal;
@@ -42,6 +44,8 @@ export const writesStayReachable: Invariant = {
     const unreachableSince = new Map<string, Micros>();
     /** The node that could take over each record, as last seen while its primary worked. */
     const standbys = new Map<string, { readonly nodeId: NodeId; readonly generation: number }>();
+    /** When the leader was last unable to reach each host. */
+    const cutOffAt = new Map<Host, Micros>();
     let ticks = 0;
 
     function checkDisk(view: View | undefined, host: Host): void {
@@ -53,13 +57,18 @@ export const writesStayReachable: Invariant = {
       for (const { key, isInTrash } of copies) if (isInTrash && !trashedAt.has(key)) trashedAt.set(key, now);
       disks.set(host.data, { copies, trashedAt, wasPoolFull: host.data.pool.isFull });
       const destroyed = new Set(host.data.destroyedEntries.splice(0));
+      if (world.data.reach(host.nodeId) === undefined) cutOffAt.set(host, now);
       if (previous === undefined) return;
 
+      const mayHaveMissedReview = now - (cutOffAt.get(host) ?? -Infinity) < REVIEW_INTERVAL;
       const mayBeDeleted = (copy: CopyOnDisk) => {
         const isNeeded = view?.get('volumeRecord', copy.recordId) !== undefined;
-        if (isNeeded && now - (unreachableSince.get(copy.recordId) ?? now) > TOLERANCE) return false;
+        const mayBeBestCopy = isNeeded && now - (unreachableSince.get(copy.recordId) ?? now) > TOLERANCE;
+        const freesSpace = previous.wasPoolFull && copy.isPooled && copy.isHistory && !copy.hasLostWrites;
+        // A node learns of an outage only from a review. The trash expires only in one, but a pool can fill without.
+        if (mayBeBestCopy) return freesSpace && mayHaveMissedReview;
         const hasExpired = now - (previous.trashedAt.get(copy.key) ?? now) >= ms(SIMULATED_TRASH_MS) - TOLERANCE;
-        return hasExpired || (previous.wasPoolFull && copy.isPooled && copy.isHistory && !copy.hasLostWrites);
+        return hasExpired || freesSpace;
       };
       const changed = previous.copies.filter((copy) => !copies.some((other) => isContinuation(other, copy)));
       const excused = new Set(changed.filter(mayBeDeleted).flatMap(({ entries }) => entries));

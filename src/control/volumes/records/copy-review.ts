@@ -1,7 +1,14 @@
 /** Tells each node what has become of the records of which it keeps copies. See docs/design/copies.md. */
 import type { Instant } from '../../../base/index.ts';
-import { type CopyReview, LEVEL_0_6, type Node, type NodeId, type VolumeRecord } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import {
+  type CopyReview,
+  holdersOf,
+  LEVEL_0_6,
+  type Node,
+  type NodeId,
+  type VolumeRecord,
+} from '../../../model/index.ts';
+import type { Commit, View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { activeDumpRestores } from './operations.ts';
 import { isLeftBehind } from './records.ts';
@@ -46,30 +53,45 @@ function recordsOn(view: View, nodeId: string): VolumeRecord[] {
   return [...view.find('volumeRecord', 'node', nodeId), ...view.find('volumeRecord', 'standby', nodeId)];
 }
 
-/**
- * Reviews the copies of each node with a pool or a trash, every two minutes. It writes nothing to the store.
- *
- * The input lists the node's pooled records, so that a review also follows the removal of one.
- */
-export function copyReviewJob(review: ReviewCopies): LeaderJob<{ nodeId: NodeId; recordIds: string[] }> {
+/** Returns the records that a commit has removed, or whose current data it may have made reachable or unreachable. */
+function* affectedRecords({ changes }: Commit, view: View): Iterable<VolumeRecord> {
+  for (const { table, id, before, after } of changes) {
+    if (table === 'node' && before?.Status.State !== after?.Status.State) yield* view.find('volumeRecord', 'node', id);
+    if (table !== 'volumeRecord' || before === undefined) continue;
+    if (before.NodeID !== after?.NodeID || before.Problem !== after.Problem) yield before;
+  }
+}
+
+/** A change of the lists starts a review without waiting for the interval. */
+interface ReviewInput {
+  readonly nodeId: NodeId;
+  /** The pooled records of which the node is the primary or the standby. */
+  readonly recordIds: string[];
+  /** The records of which the node may have the best copy that is left, so that it must not delete any for space. */
+  readonly unreachableIds: string[];
+}
+
+/** Reviews the copies of each node with a pool or a trash, every two minutes. It writes nothing to the store. */
+export function copyReviewJob(review: ReviewCopies): LeaderJob<ReviewInput> {
   return {
     name: 'copy-reviews',
     timeoutMs: TIMEOUT_MS,
     backoff: { initialMs: 1_000, maxMs: INTERVAL_MS },
     concurrency: 16,
     keys: (view) => [...view.list('node')].filter(hasCopies).map(({ ID }) => ID),
-    *changedKeys({ changes }) {
-      for (const { table, id, before, after } of changes) {
+    *changedKeys(commit, view) {
+      for (const { table, id, before, after } of commit.changes)
         if (table === 'node' && (hasCopies(before) || hasCopies(after))) yield id;
-        if (table === 'volumeRecord' && after === undefined && before?.IsPooled)
-          yield* [before.NodeID, before.Standby?.NodeID ?? []].flat();
-      }
+      for (const record of affectedRecords(commit, view)) yield* holdersOf(record).map(({ NodeID }) => NodeID);
     },
     input(view, id) {
       const node = view.get('node', id);
       if (!hasCopies(node) || node.Status.State !== 'ready') return undefined;
       const recordIds = recordsOn(view, id).flatMap(({ ID, IsPooled }) => (IsPooled ? ID : []));
-      return { nodeId: node.ID, recordIds: recordIds.sort() };
+      const unreachable = [...view.find('volumeRecord', 'holder', id)].filter((record) =>
+        isDataUnreachable(view, record),
+      );
+      return { nodeId: node.ID, recordIds: recordIds.sort(), unreachableIds: unreachable.map(({ ID }) => ID).sort() };
     },
     dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + INTERVAL_MS),
     perform: ({ nodeId }, signal) => review(nodeId, signal),
