@@ -191,7 +191,9 @@ function rankCopies(view: View, { spec, key }: DataQuery, copies: readonly Volum
   return copies.toSorted((a, b) => {
     const deciding = preferences.find((prefers) => prefers(a) !== prefers(b));
     if (deciding !== undefined) return deciding(a) ? -1 : 1;
-    return Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt) || compareText(a.ID, b.ID);
+    const oldestFirst = Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt) || compareText(a.ID, b.ID);
+    // A slot gets a second surplus copy if it has continued without the first, so the later one has its data.
+    return a.Released?.Reason === 'surplus' ? -oldestFirst : oldestFirst;
   });
 }
 

@@ -223,6 +223,23 @@ describe('replicas', () => {
     expect(world.problems).toEqual([]);
   });
 
+  test('return to the data that a slot had last, if it has continued without an earlier copy', () => {
+    const world = new DataWorld();
+    const deploy = (Replicas: number) => {
+      world.deploy([stateful('db', { Replicas, affinity: 'prefer', Mounts: [volume('data{{.Task.Slot}}')] })]);
+      world.run(20);
+      return world.hostsOf('db')[1] ?? '';
+    };
+    const first = deploy(2);
+    deploy(1);
+    world.setAvailability(world.host(first).ID, 'drain');
+    const second = deploy(2);
+    deploy(1);
+    world.setAvailability(world.host(first).ID, 'active');
+    expect(second).not.toBe(first);
+    expect(deploy(2)).toBe(second);
+  });
+
   test('keep the oldest data when they are scaled down while it is unavailable', () => {
     const world = new DataWorld();
     world.deploy([stateful('db')]);
