@@ -84,6 +84,7 @@ export {
   backupStateOf,
   backupSubjects,
   clusterScheduleOf,
+  findArchivedMounts,
   findMissingBackups,
   findRepository,
   isLockAbandoned,

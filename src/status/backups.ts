@@ -5,6 +5,7 @@ import {
   backupGroupOf,
   backupStateOf,
   backupSubjects,
+  findArchivedMounts,
   findRepository,
   findVolumeRecord,
   listOperations,
@@ -14,7 +15,6 @@ import {
   volumeRecordProblems,
 } from '../control/index.ts';
 import {
-  archivedMounts,
   type ClusterProblem,
   changesNode,
   clockOffsetMs,
@@ -242,18 +242,18 @@ function findingsOf(view: View, status: BackupStatus, now: Instant) {
   const ofSchedule = isScheduled ? [doubts.unsaved, doubts.coverage] : [];
   const pause =
     state &&
-    mayBePaused(state, now) &&
+    mayBePaused(view, state, now) &&
     `a backup of ${Name} is due or in progress, and pauses its tasks while it copies their files`;
   const notes = [pause, doubts.pipeline, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
   return { problems, notes };
 }
 
 /** Reports whether a backup is running or about to start that reads a volume without a snapshot. A paused task still counts as running. */
-function mayBePaused({ service, pendingRequest, dueAt }: BackupState, now: Instant): boolean {
+function mayBePaused(view: View, { service, pendingRequest, dueAt }: BackupState, now: Instant): boolean {
   const isInProgress = pendingRequest !== undefined || (dueAt !== undefined && dueAt <= now);
   if (service === undefined || !isInProgress) return false;
   const pooled = snapshotMounts(service.Spec);
-  return archivedMounts(service.Spec).some((mount) => !pooled.includes(mount));
+  return findArchivedMounts(view, service).some((mount) => !pooled.includes(mount));
 }
 
 /** A restore that has begun to replace the data waits for its node without a limit, and a failover waits for the restore. */

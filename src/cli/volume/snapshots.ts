@@ -120,6 +120,11 @@ export async function chooseSnapshots(
   const dump = prefersDump && ids.length === 1 ? findDumpBeside(chosen, saved?.matching ?? []) : undefined;
   if (dump !== undefined) return [dump];
   rejectFormerVolumes(name, former);
+  const lastDump = saved?.matching.findLast(({ Kind }) => Kind === 'dump');
+  if (prefersDump && lastDump !== undefined && chosen.every(({ Kind }) => Kind === 'files'))
+    throw usageError(
+      `the newest backup of ${name} has no dump, and the last one is ${describeSnapshot(lastDump)}; choose a snapshot by its ID: ruche volume snapshot ls ${formatShellArgument(name)}`,
+    );
   return chosen;
 }
 

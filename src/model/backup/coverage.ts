@@ -4,6 +4,7 @@ import type { Mount } from '../service/container-spec.ts';
 import {
   countsAsWritable,
   dataNameOf,
+  hasBackupSchedule,
   hasSnapshots,
   localVolumeMounts,
   potentialDataMounts,
@@ -26,12 +27,19 @@ const MAX_PLAUSIBLE_RATIO = 100_000;
  * Ruche cannot tell what the output of `ruche.backup.command` covers, so the files are saved beside it. There are two
  * exceptions. The files of a service that replicates itself cannot be restored. And if a service has only one volume and
  * no snapshots, the dump stands for that volume, because a copy would pause the task.
+ *
+ * @param others Other services. If one of them also writes to the volume and has backups, the dump cannot stand for it,
+ * because a restore takes the newest backup of a volume, whichever service has made it.
  */
-export function archivedMounts(spec: ServiceSpec): readonly Mount[] {
+export function archivedMounts(spec: ServiceSpec, others: readonly ServiceSpec[] = []): readonly Mount[] {
   const volumes = localVolumeMounts(spec.TaskTemplate);
   if (labelValue(spec, 'ruche.backup.command') === undefined) return volumes;
   if (rebuildsVolumes(spec) || hasPrimaryProbe(spec.TaskTemplate?.ContainerSpec)) return [];
-  if (!hasSnapshots(spec) && countDataPlaces(spec) <= 1) return [];
+  const isShared = others
+    .filter(hasBackupSchedule)
+    .flatMap((other) => localVolumeMounts(other.TaskTemplate))
+    .some((mount) => volumes.some(({ Source }) => Source === mount.Source));
+  if (!hasSnapshots(spec) && countDataPlaces(spec) <= 1 && !isShared) return [];
   // A volume with driver options cannot be copied, which may be the reason for the command.
   return volumes.filter(({ VolumeOptions }) => Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length === 0);
 }

@@ -163,6 +163,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     const recorded = [...view.list('backupRecord')].flatMap((record) => record.Spec.Snapshots);
     const options = {
       shrunkIds: recorded.filter(({ FormerSizeBytes }) => FormerSizeBytes !== undefined).map(({ ID }) => ID),
+      serviceIds: new Set(Array.from(view.list('service'), ({ ID }) => ID)),
       clusterId: view.cluster()?.ID ?? '',
       retention: Spec.Retention,
       usedImages: imagesToReplicate(view),

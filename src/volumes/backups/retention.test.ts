@@ -5,6 +5,7 @@ import { backupOptions, type ResticSnapshot, type SnapshotOrigin } from './snaps
 
 const NOTHING: Retention = { Last: 0, Hourly: 0, Daily: 0, Weekly: 0, Monthly: 0, Yearly: 0 };
 const now = Date.parse('2030-06-01T00:00:00Z');
+const serviceIds = new Set(['db', 'other', 'redeployed']);
 
 /** Returns what restic lists for a backup. Its ID is its time. */
 function stored(Time: string, fields: Partial<SnapshotOrigin> = {}): ResticSnapshot {
@@ -16,7 +17,7 @@ function stored(Time: string, fields: Partial<SnapshotOrigin> = {}): ResticSnaps
 }
 
 function kept(snapshots: readonly ResticSnapshot[], retention: Retention): string[] {
-  const expired = findExpired(snapshots, { clusterId: 'own', retention, usedImages: new Set(), now });
+  const expired = findExpired(snapshots, { clusterId: 'own', retention, usedImages: new Set(), serviceIds, now });
   return snapshots.map(({ id }) => id).filter((id) => !expired.includes(id));
 }
 
@@ -67,6 +68,14 @@ test('no backup of a service expires while its last one has shrunk, even on its 
     ...['2030-01-03', '2030-01-04'].map((time) => stored(time, { ServiceID: 'db' })),
     ...['2030-01-05', '2030-01-06'].map((time) => stored(time, { ServiceID: 'other' })),
   ];
-  const options = { clusterId: 'own', retention: NOTHING, usedImages: new Set<string>(), now };
+  const options = { clusterId: 'own', retention: NOTHING, usedImages: new Set<string>(), serviceIds, now };
   expect(findExpired(snapshots, { ...options, shrunkIds: ['2030-01-04'] })).toEqual(['2030-01-05']);
+});
+
+test('no backup of a removed service expires, because its last one may have shrunk', () => {
+  const snapshots = [
+    ...['2030-01-01', '2030-01-02'].map((time) => stored(time, { ServiceID: 'removed' })),
+    ...['2030-01-03', '2030-01-04'].map((time) => stored(time, { ServiceID: 'redeployed' })),
+  ];
+  expect(kept(snapshots, NOTHING)).toEqual(['2030-01-01', '2030-01-02', '2030-01-04']);
 });

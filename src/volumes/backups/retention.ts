@@ -27,6 +27,8 @@ export interface RetentionOptions {
   readonly usedImages: ReadonlySet<string>;
   /** The IDs, or their prefixes, of the backups that have shrunk without a user's consent. */
   readonly shrunkIds?: readonly string[];
+  /** The services that exist. The backups of any other are no longer compared, so one may have shrunk unnoticed. */
+  readonly serviceIds: ReadonlySet<string>;
   /** The time of day, in milliseconds since the epoch. */
   readonly now: number;
 }
@@ -40,19 +42,21 @@ export interface RetentionOptions {
  * groups them either by all of their tags or by none.
  *
  * While a backup has shrunk, no snapshot of its service or its volume expires, on any node. Otherwise, the backups of
- * an emptied volume would displace those that still have the data.
+ * an emptied volume would displace those that still have the data. Nor does a snapshot of a removed service expire.
  *
  * An image expires when neither the cluster nor a remaining backup of its state needs it.
  */
 export function findExpired(snapshots: readonly ResticSnapshot[], options: RetentionOptions): string[] {
-  const { clusterId, retention, usedImages, shrunkIds = [], now } = options;
+  const { clusterId, retention, usedImages, shrunkIds = [], serviceIds, now } = options;
   const own = snapshots.flatMap((snapshot) => {
     const parsed = parseSnapshot(snapshot, 0);
     return parsed?.ClusterID === clusterId ? { ...parsed, series: seriesOf(snapshot) } : [];
   });
 
   const shrunk = own.filter(({ ID }) => shrunkIds.some((id) => ID.startsWith(id)));
-  const isHeld = (snapshot: BackupSnapshot) => shrunk.some((other) => haveSameOwner(snapshot, other));
+  const isOfRemovedService = ({ ServiceID }: BackupSnapshot) => ServiceID !== undefined && !serviceIds.has(ServiceID);
+  const isHeld = (snapshot: BackupSnapshot) =>
+    isOfRemovedService(snapshot) || shrunk.some((other) => haveSameOwner(snapshot, other));
   // A snapshot that a wrong clock has dated in the future would count as the newest, and displace the real ones.
   const backups = own.filter(({ Kind, Time }) => Kind !== 'image' && Date.parse(Time) <= now);
   const allSeries = [...Map.groupBy(backups, ({ series }) => series).values()];

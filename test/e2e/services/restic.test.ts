@@ -46,7 +46,13 @@ describe('restic', { ...requiresRestic }, () => {
       await restic.store(access, { ...common, Time, Kind: 'cluster', NeededImages: [day] }, content(), never);
     }
     const retention = { Last: 1, Hourly: 0, Daily: 0, Weekly: 0, Monthly: 0, Yearly: 0 };
-    const options = { clusterId: 'cluster', retention, usedImages: new Set(['sha256:1']), now: Date.now() };
+    const options = {
+      clusterId: 'cluster',
+      retention,
+      usedImages: new Set(['sha256:1']),
+      serviceIds: new Set<string>(),
+      now: Date.now(),
+    };
     expect(await restic.expire(access, options, never)).toBe(0);
     const kept = (await restic.list(access, never)).map(({ Image, NeededImages }) => Image ?? `state ${NeededImages}`);
     expect(kept.sort()).toEqual(['sha256:1', 'sha256:3', 'state 3']);

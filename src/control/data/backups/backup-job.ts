@@ -1,6 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
 import {
-  archivedMounts,
   backupRecordId,
   CLUSTER_BACKUP,
   CLUSTER_RESTORE_ID,
@@ -17,6 +16,7 @@ import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { activeDumpRestores, changedOperation, isInRecovery } from '../../volumes/records/index.ts';
 import { backupGroupOf } from './backup-group.ts';
+import { findArchivedMounts } from './backup-plan.ts';
 import { storedError } from './errors.ts';
 import { type BackupState, backupStateOf, backupSubjects, findRepository } from './state.ts';
 import { recordUpdate } from './writes.ts';
@@ -211,11 +211,12 @@ function updateOfRecord(
   const superseded = new Set(saved.map(keyOf));
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
   const Snapshots = [...saved, ...kept].slice(0, MAX_RECORDED_SNAPSHOTS);
+  const savesFiles = service !== undefined && findArchivedMounts(view, service).length > 0;
   const optional = { ...(Request && { Request }), ...(SucceededAt !== undefined && { SucceededAt }) };
   return {
     update: recordUpdate(view, { Subject: subject, Location, Attempt, Snapshots, ...optional }, now),
     covering: saved
-      .filter((snapshot) => !isSupplement(service, snapshot, saved))
+      .filter((snapshot) => !(savesFiles && isSupplement(snapshot, saved)))
       .map((snapshot) => withVolumesOfMembers(view, service, snapshot)),
   };
 }
@@ -224,8 +225,8 @@ function updateOfRecord(
  * Reports whether a snapshot is a dump that a recovery would not use in place of the files. That holds even if those
  * have failed, provided that the service has several volumes, because it is unknown which of them the dump covers.
  */
-function isSupplement(service: Service | undefined, snapshot: SavedSnapshot, saved: readonly SavedSnapshot[]): boolean {
-  if (snapshot.Kind !== 'dump' || service === undefined || archivedMounts(service.Spec).length === 0) return false;
+function isSupplement(snapshot: SavedSnapshot, saved: readonly SavedSnapshot[]): boolean {
+  if (snapshot.Kind !== 'dump') return false;
   return (
     snapshot.Volumes.length > 1 || saved.some(({ Kind, NodeID }) => Kind === 'files' && NodeID === snapshot.NodeID)
   );
@@ -283,7 +284,9 @@ function withAcceptedSize(snapshot: SavedSnapshot, previous: SavedSnapshot, isRe
 function withFormerSize(snapshot: SavedSnapshot, previous: SavedSnapshot, isRequested: boolean): SavedSnapshot {
   const FormerSizeBytes = isRequested ? previous.SizeBytes : (previous.FormerSizeBytes ?? previous.SizeBytes);
   const hasShrunk = FormerSizeBytes >= MIN_COMPARED_BYTES && snapshot.SizeBytes < FormerSizeBytes / 2;
-  return hasShrunk ? { ...snapshot, FormerSizeBytes } : snapshot;
+  // The backup of unchanged data is the previous snapshot again, with the result of its comparison.
+  const { FormerSizeBytes: _earlier, ...uncompared } = snapshot;
+  return hasShrunk ? { ...uncompared, FormerSizeBytes } : uncompared;
 }
 
 /** Reports whether a dump is being restored into a service or its stack. The data is incomplete then, so backups wait. */

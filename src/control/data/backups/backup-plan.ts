@@ -1,6 +1,7 @@
 import {
   archivedMounts,
   labelValue,
+  type Mount,
   type Node,
   nameOf,
   type Service,
@@ -16,6 +17,7 @@ import {
   nameOfReplica,
   type Replica,
   replicasOf,
+  writersOfRecord,
 } from '../../volumes/records/index.ts';
 
 /** What to save of one replica. */
@@ -37,6 +39,13 @@ interface BackupPlan {
   readonly errors: readonly string[];
 }
 
+/** Returns the mounts whose files the backups of a service save, given the services with which it shares volumes. */
+export function findArchivedMounts(view: View, { ID, Spec }: Service): readonly Mount[] {
+  const writers = [...view.find('volumeRecord', 'service', ID)].flatMap((record) => writersOfRecord(view, record));
+  const others = writers.filter((writer) => writer.ID !== ID).map((writer) => writer.Spec);
+  return archivedMounts(Spec, others);
+}
+
 /**
  * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
  * There is always a target or an error. A replica with a dump can have a second target for its files.
@@ -51,7 +60,7 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean): 
   const planned = new Set<string>();
   const replicas = replicasOf(view, service).sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
   if (command !== undefined && needsPrimary(service)) return planPrimaryDump(view, service, replicas, command);
-  const archived = new Set(archivedMounts(service.Spec).map(({ Target }) => Target));
+  const archived = new Set(findArchivedMounts(view, service).map(({ Target }) => Target));
   for (const replica of replicas) {
     const addError = (phrase: string) =>
       errors.push(`${nameOf('service', service)}.${replica.slot ?? replica.nodeId} ${phrase}`);

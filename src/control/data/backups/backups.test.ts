@@ -188,6 +188,15 @@ describe('the status', () => {
     expect(save(700)).toBe(0);
   });
 
+  test('accepts the size of unchanged data, whose backup is the previous snapshot again', () => {
+    const { world, ID, now, apply, record, save, problems } = begin();
+    expect([9_000, 700].map(save)).toEqual([0, 1]);
+    const snapshots = backupStateOf(world.view, ID)?.record?.Snapshots ?? [];
+    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
+    record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots, errors: [] } });
+    expect(problems()).toEqual([]);
+  });
+
   test('reports a dump that is tiny for its volume until a user repeats it, and again when the volume grows', () => {
     const { world, ID, now, apply, saveDump, problems } = begin();
     const save = (megabytes: number) => saveDump(693, { VolumeBytes: megabytes * 2 ** 20 });
@@ -413,6 +422,14 @@ describe('the plan of a backup', () => {
     const { world, ID } = start({ ...spec, TaskTemplate: { ContainerSpec: { Image: 'web:1', Mounts } } });
     const files = planBackup(world.view, world.service(ID), false).targets.filter(({ dump }) => dump === undefined);
     expect(files.flatMap(({ volumes }) => volumes.map(({ Name }) => Name))).toEqual(expected);
+  });
+
+  test('has the files beside a dump if another service with backups writes to the same volume', () => {
+    const context = start(database({ 'ruche.backup.command': 'dump' }));
+    expect(volumesOf(context)).toEqual([]);
+    context.world.createService(database({ 'ruche.backup.schedule': '@daily' }, 1, 'data', 'app'));
+    context.world.run(10);
+    expect(volumesOf(context)).toEqual(['data']);
   });
 
   test('has the volume of a service that is scaled to zero', () => {

@@ -306,16 +306,22 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
     const { action, live, desired } = change;
     if (desired === undefined || action === 'none' || !hasRequiredData(desired.Spec)) return [];
     const records = plannedRecords(afterRemovals, change);
-    const lines = describeData(view, desired.Spec, records);
+    const others = changes.flatMap((other) => (other === change ? [] : (other.desired?.Spec ?? [])));
+    const lines = describeData(view, desired.Spec, records, others);
     const hasSameCopies =
       live !== undefined && hasRequiredData(live.Spec) && equalCanonical(live.Spec.Mode, desired.Spec.Mode);
-    const known = hasSameCopies ? describeData(view, live.Spec, records) : [];
+    const known = hasSameCopies ? describeData(view, live.Spec, records, others) : [];
     return lines.filter((line) => !known.includes(line));
   });
 }
 
 /** Returns one line for each kind of backup that the mounts of a service have. */
-function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof plannedRecords>): string[] {
+function describeData(
+  view: View,
+  spec: ServiceSpec,
+  records: ReturnType<typeof plannedRecords>,
+  others: readonly ServiceSpec[],
+): string[] {
   const hasSchedule = hasBackupSchedule(spec);
   const isScheduled = hasSchedule && view.count('backupRepository') > 0;
   const cause = hasSchedule && !isScheduled ? ' until the cluster has a backup repository' : '';
@@ -331,7 +337,7 @@ function describeData(view: View, spec: ServiceSpec, records: ReturnType<typeof 
     mount.Type === 'volume' &&
     !projectDirectories(spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source) &&
     !implicitMounts(spec).includes(mount);
-  const archived = archivedMounts(spec);
+  const archived = archivedMounts(spec, others);
   const describeBackups = (mount: Mount) => {
     if (isScheduled && archived.includes(mount)) return 'with scheduled backups';
     return isScheduled && hasDump ? 'with scheduled backups of only its dump' : `without scheduled backups${cause}`;
