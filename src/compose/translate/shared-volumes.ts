@@ -3,6 +3,7 @@ import {
   affinityRules,
   dataNameOf,
   isWithinPath,
+  localVolumeMounts,
   MAX_AFFINITY_TARGETS,
   recordedMounts,
   serviceModeKind,
@@ -12,6 +13,7 @@ import { dnsName, serviceNameOf } from './names.ts';
 import type { StackService, StackVolume } from './stack.ts';
 
 const WITH_LABEL = 'ruche.placement.with';
+const NODES_LABEL = 'ruche.volume.nodes';
 
 /**
  * Adds the affinity rules that make services see the same data in the local volumes that they share.
@@ -47,8 +49,23 @@ export function keepSharersTogether(
       );
     const written = spec.Labels?.[WITH_LABEL];
     const value = (written === undefined ? names : [written, ...names]).join(',');
-    return { ...service, spec: { ...spec, Labels: { ...spec.Labels, [WITH_LABEL]: value } } };
+    const [hostname, ...conflicting] = declaredHostnames(services.filter((other) => group.includes(other.key)));
+    if (conflicting.length > 0)
+      place.reject('invalid', `${formatList(members)} share local volumes, so ${NODES_LABEL} must name the same node`);
+    const hasOwnData = serviceModeKind(spec) === 'replicated' && localVolumeMounts(spec.TaskTemplate).length > 0;
+    const declared = hasOwnData && hostname !== undefined && { [NODES_LABEL]: hostname };
+    const Labels = { ...declared, ...spec.Labels, [WITH_LABEL]: value };
+    return { ...service, spec: { ...spec, Labels } };
   });
+}
+
+/**
+ * Returns the nodes that the members of a group name as the place of their data. The whole group needs that label, because
+ * a member that starts first would otherwise create the shared volume on another node.
+ */
+function declaredHostnames(members: readonly StackService[]): string[] {
+  const values = members.flatMap(({ spec }) => spec.Labels?.[NODES_LABEL]?.trim() || []);
+  return [...new Set(values.filter((value) => !value.includes(',')))];
 }
 
 /** Finds the services that mount a host path with data, or a path above or below it. Different constraints keep services apart on purpose. */

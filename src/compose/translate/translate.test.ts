@@ -201,6 +201,19 @@ services:
     expect(companions(sharing('{driver_opts: {type: nfs, device: ":/a"}}'))).toEqual([undefined, undefined]);
   });
 
+  test('gives the node that one service names for a shared volume to all its writers', () => {
+    const naming = (a: string, b: string) =>
+      single(`services:
+  a: {image: a, volumes: [xs:/x], deploy: {labels: {${a}}}}
+  b: {image: a, volumes: [xs:/x], deploy: {labels: {${b}}}}
+  c: {image: a, volumes: ["xs:/x:ro"]}
+volumes: {xs: {}}`);
+    const { services } = stackOf(naming('', 'ruche.volume.nodes: node3'));
+    expect(services.map(({ spec }) => spec.Labels?.['ruche.volume.nodes'])).toEqual(['node3', 'node3', undefined]);
+    const conflict = problems(naming('ruche.volume.nodes: node2', 'ruche.volume.nodes: node3'));
+    expect(JSON.stringify(conflict)).toContain('must name the same node');
+  });
+
   test('forms one group from a chain of shared volumes, and keeps the rules of the file', () => {
     const project = single(`services:
   a: {image: a, volumes: [xs:/x], deploy: {labels: {ruche.placement.with: "d:prefer"}}}
