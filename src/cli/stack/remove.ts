@@ -59,9 +59,13 @@ async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<v
   const { Snapshots, Unverified } = await fetchTrash(daemon);
   const names = [...new Set(Snapshots.flatMap(({ Stack, Volume = '' }) => (Stack === stack ? Volume : [])))].sort();
   if ((await fetchTrashedStacks(daemon)).some(({ Name }) => Name === stack))
-    writeOutput(`It stays in the trash for seven days. To bring it back, run: ruche restore ${stack} --from-trash\n`);
+    writeOutput(
+      `It stays in the trash for seven days, unless the disk runs low. To bring it back, run: ruche restore ${stack} --from-trash\n`,
+    );
   else if (names.length > 0)
-    writeOutput('Its data stays in the trash for seven days. To list or restore it, run: ruche volume ls --trash\n');
+    writeOutput(
+      'Its data stays in the trash for seven days, unless the disk runs low. To list or restore it, run: ruche volume ls --trash\n',
+    );
   // A purge deletes everything with a name, on all nodes.
   const others = [...Snapshots, ...Unverified].filter(({ Stack }) => Stack !== stack);
   const purgeable = names.filter((name) => others.every(({ Volume }) => Volume !== name));

@@ -23,7 +23,7 @@ const traits = {
   },
   'disk-pressure': {
     label: 'disk pressure',
-    fix: 'Run "docker system df" on the node, and remove what you do not need.',
+    fix: 'Run "docker system df" on the node and "ruche volume ls --trash", and remove what you do not need.',
     mayStartTasks: true,
   },
   'limit-reached': {

@@ -4,6 +4,12 @@ import type { Instant } from '../../base/index.ts';
 /** How long a copy stays in the trash. */
 export const TRASH_MS = 7 * 24 * 3_600_000;
 
+/**
+ * How long a volume stays in the trash even under disk pressure, so that a mistake on such a node can still be undone.
+ * Moving a volume to the trash uses no space, and the pressure begins well before the disk is full.
+ */
+export const MIN_TRASH_MS = 24 * 3_600_000;
+
 /** The names of the engine's volumes that are in the trash start with this. */
 export const TRASH_VOLUME_PREFIX = 'ruche-trash-';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type CopyReview, keptCopyId, standbyHolder, TRASH_MS } from '../../model/index.ts';
+import { type CopyReview, keptCopyId, MIN_TRASH_MS, standbyHolder, TRASH_MS } from '../../model/index.ts';
 import { isTrashed, type VolumeMark, VolumeMarks } from '../host/marks.ts';
 import { HoldReconciler } from '../pool/holds.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
@@ -273,6 +273,16 @@ test('a full pool gives up old snapshots and then the oldest trash, but no hold 
   expect(deleted).toEqual(['snapshot', 'its history in the trash', 'volume1 in the trash', 'later trash in the trash']);
 });
 
+test('disk pressure spares a volume for a day after its removal', async () => {
+  const node = await FakeNode.marked();
+  await node.copies.removeVolume('data', false, never);
+  node.wall += MIN_TRASH_MS - 1;
+  expect(await node.copies.freeDiskSpace()).toBe(false);
+  node.wall += 1;
+  expect(await node.copies.freeDiskSpace()).toBe(true);
+  expect(await node.list()).toEqual([]);
+});
+
 describe('replaced data', () => {
   const replace = (node: FakeNode, heldBy?: string) =>
     node.copies.startReplacement('operation')('data', {
@@ -306,6 +316,7 @@ describe('replaced data', () => {
     await replace(node, 'restore');
     const id = keptCopyId('data', 'operation');
     await node.review(0, { revertibleIds: ['restore'] });
+    node.wall += MIN_TRASH_MS;
     expect(await node.copies.purge([id])).toEqual([id]);
     expect(await node.copies.freeDiskSpace()).toBe(false);
     expect(node.copies.earlyDeletion).toBeUndefined();

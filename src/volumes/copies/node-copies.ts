@@ -11,7 +11,14 @@
 
 import type { Log } from '../../base/index.ts';
 import { formatShellArgument } from '../../base/index.ts';
-import { type CopyReview, isStandbyHolder, keptCopyId, type ReportedSnapshot, TRASH_MS } from '../../model/index.ts';
+import {
+  type CopyReview,
+  isStandbyHolder,
+  keptCopyId,
+  MIN_TRASH_MS,
+  type ReportedSnapshot,
+  TRASH_MS,
+} from '../../model/index.ts';
 import { refused } from '../errors.ts';
 import {
   dataGenerationOf,
@@ -290,7 +297,9 @@ export class NodeCopies {
 
   /** Deletes the oldest volume in the trash that is outside the pool. Returns false if there is none to delete. */
   freeDiskSpace(): Promise<boolean> {
-    return this.#deleteForSpace(orderTrash(this.#deletableForSpace('disk')).slice(0, 1));
+    const now = this.#options.wall();
+    const candidates = this.#deletableForSpace('disk').filter(({ time }) => now - time >= MIN_TRASH_MS);
+    return this.#deleteForSpace(orderTrash(candidates).slice(0, 1));
   }
 
   /**

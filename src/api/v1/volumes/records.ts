@@ -136,7 +136,7 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
 /** Only the daemon's own directories can go to the trash. */
 function describeRemoval(what: string, { Name, IsShared, Driver = 'local' }: ListedVolume): string {
   if (IsShared || Driver !== 'local') return `Remove ${what}. Its driver decides what happens to the data.`;
-  return `Move ${what} to the trash, which keeps it for seven days. To free the space at once, then run: ruche volume rm --purge ${formatShellArgument(Name)}`;
+  return `Move ${what} to the trash, which keeps it for seven days, unless the disk runs low. To free the space at once, then run: ruche volume rm --purge ${formatShellArgument(Name)}`;
 }
 
 async function describeNewerCopies(
