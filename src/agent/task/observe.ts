@@ -307,10 +307,10 @@ function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefine
     return transition(machine, 'failed', { ...exitMessage(machine), error, at: now });
   }
   const at = exitTime(container, status, now);
-  // A reboot can produce any exit code. Exit code 0 then means completion for a job, but never for a service.
-  const failedByReboot = machine.killedByReboot && machine.desired !== 'complete';
+  // Many programs exit with code 0 when they are told to stop, so that code does not prove that the work is done.
+  const isInterrupted = machine.killedByReboot || (machine.wasSignaled === true && machine.desired === 'complete');
   const isStopped = stopCauseOf(machine, container) !== undefined;
-  if (container.exitCode === 0 && !isStopped && !failedByReboot)
+  if (container.exitCode === 0 && !isStopped && !isInterrupted)
     return transition(machine, 'complete', {
       message: 'finished',
       reason: hasDoneItsWork(machine, container) ? 'completed' : undefined,
@@ -361,6 +361,8 @@ function exitError(machine: TaskMachine, container: ContainerInfo): TaskError {
   const cause = stopCauseOf(machine, container);
   if (cause !== undefined)
     return { reason: cause.reason === 'unhealthy' ? 'exit-unhealthy' : 'exit-aborted', text: `${text}: ${cause.text}` };
+  if (exitCode === 0 && machine.wasSignaled)
+    return { reason: 'exit-aborted', text: 'the job exited after a signal, so it may not have finished' };
   if (error !== '') return { reason: 'exit-aborted', text: `${text}: ${error}` };
   // Engines also set `oomKilled` if the kernel killed a child process, and the container kept running.
   if (oomKilled && exitCode === SIGKILL_EXIT_CODE)

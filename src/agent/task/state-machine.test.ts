@@ -483,15 +483,22 @@ describe('after a reboot', () => {
     ]);
   });
 
-  test('completes a finished job, and restarts neither jobs nor tasks whose policy forbids it', () => {
-    expect(
-      new TaskHarness('running', 'complete', { restartsOffline: false }).listed(exited(0), true).machine.status.State,
-    ).toBe('complete');
-    const job = new TaskHarness('running', 'complete').listed(exited(255), true);
+  test.each([0, 255])('fails a job that has exited with code %i, and leaves its retry to the managers', (code) => {
+    const job = new TaskHarness('running', 'complete').listed(exited(code), true);
     expect([job.machine.status.State, job.step]).toEqual(['failed', undefined]);
+  });
+
+  test('does not restart a task whose policy forbids it', () => {
     const task = new TaskHarness('running', 'running', { restartsOffline: false }).listed(exited(0), true);
     expect(task.machine.status).toMatchObject({ State: 'failed', Err: 'the container exited when the host shut down' });
   });
+});
+
+test('a job that exits with code 0 has completed, unless it has got a signal', () => {
+  const start = () => new TaskHarness('running', 'complete').listed(running);
+  expect(start().listed(exited(0)).machine.status.State).toBe('complete');
+  const { status } = start().dispatch({ kind: 'signaled' }).listed(exited(0)).machine;
+  expect(status).toMatchObject({ State: 'failed', Err: expect.stringContaining('after a signal') });
 });
 
 describe('the lease of an exclusive task', () => {

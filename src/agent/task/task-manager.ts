@@ -329,7 +329,7 @@ export class TaskManager {
     if (taskId === undefined) return;
     const entry = this.#entries.get(taskId);
     if (event.kind === 'signaled') {
-      if (entry?.machine.policy.mayComplete) this.#dispatch(entry, { kind: 'signaled' });
+      if (entry !== undefined) this.#dispatch(entry, { kind: 'signaled' });
       return;
     }
     // The start step returns more detail than the event, unless the step was canceled and took effect late.
