@@ -54,3 +54,19 @@ export async function refersTo(build: StackBuild, names: readonly string[]): Pro
   const replacements = new Map(names.map((name) => [normalImageTag(name), 'scratch']));
   return (await withBaseImages(build, replacements)) !== build;
 }
+
+/** Sorts builds so that each follows those whose images its Dockerfile names. A cycle is broken at its first build. */
+export async function inBuildOrder<T extends { readonly build: StackBuild; readonly names: readonly string[] }>(
+  targets: readonly T[],
+): Promise<T[]> {
+  const sorted: T[] = [];
+  const visited = new Set<T>();
+  async function visit(target: T): Promise<void> {
+    if (visited.has(target)) return;
+    visited.add(target);
+    for (const base of targets) if (!visited.has(base) && (await refersTo(target.build, base.names))) await visit(base);
+    sorted.push(target);
+  }
+  for (const target of targets) await visit(target);
+  return sorted;
+}

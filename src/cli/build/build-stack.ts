@@ -18,7 +18,7 @@ import type { Checkout } from '../checkout/checkout.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
-import { refersTo, withBaseImages } from './base-images.ts';
+import { inBuildOrder, refersTo, withBaseImages } from './base-images.ts';
 import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
 import { readDockerfile, selectFiles } from './context.ts';
 import { ContextReader } from './context-reader.ts';
@@ -84,7 +84,7 @@ export async function buildStack(
   if (stack.services.every(({ build }) => build === undefined)) return { stack };
   await checkDeployable(cluster, stack);
   const nodes = await fetchApi<ListedNode[]>(cluster, '/nodes');
-  const targets = targetsOf(stack, nodes);
+  const targets = await inBuildOrder(targetsOf(stack, nodes));
   const builder = await chooseBuilder(cluster, flags, process.env);
   const reader = new ContextReader();
   const planner = new BuildPlanner(builder, checkout, reader, await fetchApi(cluster, v1('GET /images')), flags);

@@ -1,7 +1,8 @@
 /** Reads the context of a build as the docker CLI does, except that tracked files get the same modes in every checkout. */
+import { createHash, randomUUID } from 'node:crypto';
 import { constants, lstatSync, readdirSync } from 'node:fs';
 import { chmod, copyFile, mkdir, readFile, readlink, realpath, symlink, utimes, writeFile } from 'node:fs/promises';
-import { basename, join, relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import type { StackBuild } from '../../compose/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, PathPatterns, padding } from '../../images/tar/index.ts';
 import { readIfExists } from '../../os/index.ts';
@@ -60,13 +61,13 @@ export async function readDockerfile(build: ContextKeys): Promise<string> {
  * Returns a build from which the docker CLI reads what `packContext` would send. If the context itself does not qualify, as under
  * another umask, the result refers to a copy inside `directory`.
  *
- * @param readsOwnRules Whether the builder applies `<Dockerfile>.dockerignore`.
+ * @param isBuildKit That builder applies `<Dockerfile>.dockerignore` itself, and keeps the files of earlier builds.
  */
 export async function withNormalContext(
   build: StackBuild,
   repository: Repository | undefined,
   directory: string,
-  readsOwnRules: boolean,
+  isBuildKit: boolean,
 ): Promise<StackBuild> {
   const selection = await selectFiles(build);
   const entries = listEntries(selection, repository);
@@ -74,11 +75,12 @@ export async function withNormalContext(
   const hasOtherModes =
     process.platform !== 'win32' &&
     entries.some(({ stats, mode }) => !stats.isSymbolicLink() && (stats.mode & 0o7777) !== mode);
-  const hasUnreadRules = selection.hasOwnRules && !readsOwnRules;
-  if (!hasOtherModes && !hasUnreadRules) return build;
+  const hasUnreadRules = selection.hasOwnRules && !isBuildKit;
+  // The files of additional contexts are not listed, so their earlier transfers cannot be trusted.
+  const name = build.additional_contexts === undefined ? transferName(selection.root, entries) : randomUUID();
+  if (!hasOtherModes && !hasUnreadRules) return isBuildKit ? await withContextName(build, directory, name) : build;
 
-  // BuildKit finds its earlier transfer of a context by the directory's name.
-  const context = join(directory, basename(selection.root));
+  const context = join(directory, name);
   await mkdir(context, { recursive: true });
   await chmod(context, 0o755);
   for (const entry of entries) await copyEntry(entry, locate(context, entry.name));
@@ -86,6 +88,30 @@ export async function withNormalContext(
     await writeFile(join(context, name), text, { flag: 'wx' });
   const { dockerfile_inline, ...others } = build;
   return { ...others, context, dockerfile: selection.dockerfile };
+}
+
+/**
+ * Returns a name for a context under which BuildKit has no outdated files.
+ *
+ * BuildKit finds its earlier transfer of a context by the directory's name, and reuses each file whose size and
+ * modification time are unchanged. Archives and reproducible builds give different files the same time. So the name
+ * depends on the directory's path, and on the change time of each file whose modification time was set. Ordinary edits
+ * keep the name, and only their files are transferred.
+ */
+function transferName(root: string, entries: readonly Entry[]): string {
+  const backdated = entries.filter(({ stats }) => stats.isFile() && stats.mtimeMs !== stats.ctimeMs);
+  const hash = createHash('sha256').update(root);
+  for (const { name, stats } of backdated) hash.update(`\0${name}\0${stats.ctimeMs}`);
+  return hash.digest('hex').slice(0, 32);
+}
+
+/** Returns a build that reaches its context through a symlink of that name in `directory`. */
+export async function withContextName(build: StackBuild, directory: string, name: string): Promise<StackBuild> {
+  const context = join(directory, name);
+  await mkdir(directory, { recursive: true });
+  await symlink(build.context, context, 'junction');
+  const dockerfile = build.dockerfile && resolve(build.context, build.dockerfile);
+  return { ...build, context, ...(dockerfile && { dockerfile }) };
 }
 
 async function copyEntry({ path, stats, mode }: Entry, target: Buffer): Promise<void> {

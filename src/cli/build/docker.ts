@@ -1,4 +1,5 @@
 /** Builds, tags and exports the images of a builder. */
+import { randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { spawn, waitForExit } from '../../os/index.ts';
 import { printable } from '../output.ts';
 import { isRemote, secretEnvironment, translateBuild } from './arguments.ts';
 import type { Builder } from './builder.ts';
-import { withNormalContext } from './context.ts';
+import { withContextName, withNormalContext } from './context.ts';
 import { deployBuildError } from './errors.ts';
 import { forwardWithoutNotice } from './notice.ts';
 import { type BuildRequest, requestBuild } from './request.ts';
@@ -101,7 +102,7 @@ async function prepareContext({ kind }: Builder, { build, repository, log }: Bui
     // BuildKit reads only the files that it needs, so a context may have the data directory of a local database.
     if ((error as NodeJS.ErrnoException).code !== 'EACCES') throw error;
     log.write(`Warning: the files keep the modes that they have in this checkout: ${printable(messageOf(error))}\n`);
-    return build;
+    return kind === 'buildkit' ? await withContextName(build, directory, randomUUID()) : build;
   }
 }
 

@@ -4,8 +4,9 @@ import { hash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { succeed } from '../../../test/support/command.ts';
 import { contextSources, sourceImages } from '../../images/index.ts';
@@ -137,6 +138,33 @@ test('keeps the image despite another umask, other times, ignored files and a mi
   const copy = await withNormalContext(build, repository, path('copy'), true);
   const reader = new ContextReader();
   expect(await summarizeContext(copy, reader)).toEqual(await summarizeContext(build, reader, repository));
+});
+
+test('gives BuildKit a context of another name if a file has changed without a new modification time', async () => {
+  const { path, write, deploy } = await setUp();
+  const build = (await deploy()).stack.services[0]?.build ?? expect.unreachable();
+  let count = 0;
+  async function nameAfter(content: string, modifiedAt?: number): Promise<string> {
+    // The kernel's timestamps advance in ticks of up to 10 ms.
+    await delay(20);
+    write('app/src/main', content);
+    if (modifiedAt !== undefined) fs.utimesSync(path('app/src/main'), modifiedAt, modifiedAt);
+    const { context } = await withNormalContext(build, undefined, path(`build${count++}`), true);
+    expect(fs.readFileSync(`${context}/src/main`, 'utf8')).toBe(content);
+    return basename(context);
+  }
+  expect(await nameAfter('1')).toBe(await nameAfter('2'));
+  expect(await nameAfter('3', 1)).not.toBe(await nameAfter('4', 1));
+});
+
+test('builds a base image of the project first, whatever the names of the services are', async () => {
+  const { write, deploy } = await setUp();
+  write('zbase/Dockerfile', 'FROM scratch\nLABEL order=first');
+  write('app/Dockerfile', 'FROM ownbase');
+  write('compose.yaml', composeFile({}, { zbase: { build: 'zbase', image: 'ownbase' } }));
+  const [first, second] = (await deploy()).builds;
+  expect(first?.archive).toContain('order=first');
+  expect(second?.archive).toContain('FROM ownbase:build-');
 });
 
 test('reports a rebuild with an identical result in one line', async () => {
