@@ -47,7 +47,10 @@ export async function findBaseVersion(
     return { kind: 'outdated', digest };
   } catch (error) {
     const reason = `${name} cannot be looked up in its registry: ${messageOf(error)}`;
-    if (pulledDigest === undefined) throw deployBuildError('deploy-build-stopped', { reason });
+    if (pulledDigest === undefined)
+      throw deployBuildError('deploy-build-stopped', {
+        reason: `${reason} (to assume that it is unchanged, add --pull missing)`,
+      });
     return { kind: 'local', digest: pulledDigest, warning: `A base image may be outdated, because ${reason}` };
   }
 }

@@ -200,9 +200,15 @@ function checkLostFiles(
     risks.add(`the base image of ${keys} was built again without ${formatList(missingFromBase)}, ${ending}`);
 }
 
+function describeNeed(decision: Decision): string[] {
+  if (decision.action === 'keep') return [];
+  return [printable(`the image of ${keysOf(decision.target)} must be built because ${decision.cause}`)];
+}
+
 async function checkBuilds(cluster: DaemonAddress, builder: Builder, decisions: readonly Decision[]): Promise<void> {
   // The manager enforces this too, but only after it has received the context.
-  if (builder.isCluster && (await lacksPrivilege(cluster, 'images'))) throw deployBuildError('deploy-build-denied');
+  if (builder.isCluster && (await lacksPrivilege(cluster, 'images')))
+    throw deployBuildError('deploy-build-denied', { needs: decisions.flatMap(describeNeed) });
   const problems = decisions.flatMap(({ target }) => problemsOf(target, builder)).map(printable);
   if (problems.length > 0) throw deployBuildError('deploy-build-invalid', { problems });
   if (builder.kind === 'classic')

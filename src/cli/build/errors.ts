@@ -8,8 +8,8 @@ export const deployBuildError = defineErrors({
   },
   'deploy-build-denied': {
     kind: 'invalid',
-    message: () =>
-      'building on the cluster requires the admin role or the privilege images; start Docker on this machine, name a docker context with --builder, or deploy existing images with --no-build',
+    message: ({ needs }: { needs: readonly string[] }) =>
+      `building on the cluster requires the admin role or the privilege images; start Docker on this machine, or name a docker context with --builder:\n  ${needs.join('\n  ')}`,
   },
   'deploy-build-invalid': {
     kind: 'invalid',

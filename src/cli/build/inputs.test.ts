@@ -188,6 +188,14 @@ test.each([
   expect(daemon.paths.includes('/images/base:latest/json')).toBe(isInspected);
 });
 
+test('explains to an operator who may not build why a build is needed, and how to avoid it', async () => {
+  const { daemon, deploy, first } = await setUp();
+  daemon.session = { User: { Grants: [{ Role: 'operator', Stack: 'shop' }] } };
+  daemon.published = undefined;
+  await expect(deploy()).rejects.toThrow(/web must be built because .*base:latest .*--pull missing/);
+  expect(await deploy({ pull: 'missing' })).toMatchObject({ builds: [], images: first.images });
+});
+
 test('builds after a change to any input, and names the cause', async () => {
   const { path, write, daemon, deploy } = await setUp();
   const changes: Array<[string, () => unknown]> = [
