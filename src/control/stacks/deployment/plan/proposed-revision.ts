@@ -6,6 +6,7 @@ import {
   type Author,
   acceptContainerLabels,
   type CheckoutRecord,
+  desiredReplicas,
   equalCanonical,
   haveSameContainers,
   type ImagePin,
@@ -49,7 +50,15 @@ import {
 import { keepDeclaredLocations, keepImplicitVolumes } from '../../../volumes/records/index.ts';
 import { hasPin, specFor } from '../revisions/compare.ts';
 import { about, invalidStack } from '../revisions/errors.ts';
-import { baseRevision, contentOf, nameOfSpec, servicesOfStack, sourceOf, stackOfSpec } from '../revisions/lookup.ts';
+import {
+  baseRevision,
+  contentOf,
+  deployedReplicas,
+  nameOfSpec,
+  servicesOfStack,
+  sourceOf,
+  stackOfSpec,
+} from '../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../revisions/payload-versions.ts';
 import { describePartialHandover } from '../revisions/volume-handover.ts';
 import type { AcceptedRequest } from './accept-request.ts';
@@ -207,11 +216,14 @@ export function proposeRollback(
   // A revision that has named its anonymous volumes already lists every volume that it needs below another mount.
   // Keeping a further one from the live service would hide the files of that mount.
   const keepsNested = !hasNamedItsVolumes(stack, number);
+  const deployed = deployedReplicas(view, stack, number);
   const copies = Services.map((service) =>
     about(`service ${service.Spec.Name}`, (): RevisionService => {
       const live = liveServices.get(nameOfSpec(service.Spec));
+      const wasStoppedManually = desiredReplicas(service.Spec) === 0 && (deployed[nameOfSpec(service.Spec)] ?? 0) > 0;
+      const scaled = wasStoppedManually ? withReplicasOf(service.Spec, live?.Spec) : service.Spec;
       const named = mapNetworks(
-        keepImplicitVolumes(view, service.Spec, live?.Spec, { keepsNested }),
+        keepImplicitVolumes(view, scaled, live?.Spec, { keepsNested }),
         (id) => networkNames.get(id) ?? id,
       );
       const Spec = markClaims(resolver.withNetworkIds(named), context.permissions, live?.Spec);
@@ -225,6 +237,12 @@ export function proposeRollback(
     copyOf: number,
     source: sourceOf(stack, number),
   };
+}
+
+/** A service that was stopped for maintenance, and that a later deployment has started, keeps running in a rollback. */
+function withReplicasOf(spec: ServiceSpec, live: ServiceSpec | undefined): ServiceSpec {
+  const Replicated = live?.Mode?.Replicated;
+  return Replicated === undefined || spec.Mode?.Replicated === undefined ? spec : { ...spec, Mode: { Replicated } };
 }
 
 function hasNamedItsVolumes(stack: StoredStack, number: number): boolean {

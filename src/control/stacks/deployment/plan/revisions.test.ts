@@ -279,6 +279,22 @@ test.each<[string, (world: StackWorld) => unknown]>([
   expect([world.rollBack().CopyOf, world.images.web]).toEqual([1, 'web:1']);
 });
 
+test.each([
+  ['keeps a service running that was scaled to zero before the release', 1, 1],
+  ['stops a service that the earlier release had deployed without replicas', 0, 0],
+])('a manual rollback %s', (_name, Replicas, expected) => {
+  const world = new StackWorld();
+  world.deploy([service('web', 'web:1', { Mode: { Replicated: { Replicas } } })]);
+  world.updateService(world.named('web').ID, toReplicas(0));
+  world.run(10);
+  world.deploy([service('web', 'web:2', { Mode: { Replicated: { Replicas: 1 } } })]);
+  world.rollBack();
+  expect(world.named('web').Spec).toMatchObject({
+    Mode: { Replicated: { Replicas: expected } },
+    TaskTemplate: { ContainerSpec: { Image: expect.stringContaining('web:1') } },
+  });
+});
+
 test('a manual rollback undoes a release that has changed only the number of replicas', () => {
   const world = new StackWorld();
   for (const image of ['web:1', 'web:2']) world.deploy([service('web', image)]);

@@ -1,16 +1,10 @@
 /** Chooses the revision that `ruche rollback` deploys again. */
 
-import {
-  desiredReplicas,
-  equalCanonical,
-  type RevisionRecord,
-  type StoredStack,
-  serviceModeKind,
-} from '../../../../model/index.ts';
+import { equalCanonical, type RevisionRecord, type StoredStack, serviceModeKind } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { matchesRevision } from '../revisions/compare.ts';
-import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { contentOf, deployedReplicas, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { hasFailed } from './fallback.ts';
 
 /**
@@ -61,18 +55,4 @@ function isRunning(view: View, stack: StoredStack, number: number): boolean {
     return isScalable ? { ...service, Spec: { ...service.Spec, Mode } } : service;
   });
   return matchesRevision(view, stack.Spec.Name, { ...content, Services });
-}
-
-/**
- * Returns the replica counts that were deployed for a revision, by the name of the service. An adopted revision and its
- * copies record the counts after scaling, so they get those of the revision that was scaled.
- */
-function deployedReplicas(view: View, stack: StoredStack, number: number): Record<string, number> {
-  const { Origin, CopyOf } = stack.History.find((record) => record.Number === number) ?? {};
-  const source = stack.History.findLast((record) =>
-    Origin === 'adopted' ? record.Number < number && record.State === 'succeeded' : record.Number === CopyOf,
-  );
-  if (source !== undefined) return deployedReplicas(view, stack, source.Number);
-  const { Services } = contentOf(view, stack, number);
-  return Object.fromEntries(Services.map(({ Spec }) => [nameOfSpec(Spec), desiredReplicas(Spec)]));
 }

@@ -1,6 +1,7 @@
 /** Reads stacks and their revisions from the store. A revision is one complete version of a stack. */
 import { assert, compareText } from '../../../../base/index.ts';
 import {
+  desiredReplicas,
   type RevisionContent,
   type RevisionRecord,
   type RevisionSource,
@@ -83,4 +84,18 @@ export function baseRevision(view: View, name: string): { number: number; conten
 /** Returns the commit from which a revision was deployed, if it is known. */
 export function sourceOf(stack: StoredStack | undefined, number: number | undefined): RevisionSource | undefined {
   return stack?.History.find((record) => record.Number === number)?.Source;
+}
+
+/**
+ * Returns the replica counts that were deployed for a revision, by the name of the service. An adopted revision and its
+ * copies record the counts after scaling, so they get those of the revision that was scaled.
+ */
+export function deployedReplicas(view: View, stack: StoredStack, number: number): Record<string, number> {
+  const { Origin, CopyOf } = stack.History.find((record) => record.Number === number) ?? {};
+  const source = stack.History.findLast((record) =>
+    Origin === 'adopted' ? record.Number < number && record.State === 'succeeded' : record.Number === CopyOf,
+  );
+  if (source !== undefined) return deployedReplicas(view, stack, source.Number);
+  const { Services } = contentOf(view, stack, number);
+  return Object.fromEntries(Services.map(({ Spec }) => [nameOfSpec(Spec), desiredReplicas(Spec)]));
 }
