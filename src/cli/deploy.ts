@@ -16,6 +16,7 @@ import type { LocalDataFlags } from './directories/transfer.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
+import { describeDisabledServices, runningDisabledServices } from './stack/disabled-services.ts';
 import { offerIngress } from './stack/ingress-offer.ts';
 import { describeNamesake } from './stack/name-hint.ts';
 import { printExpiry } from './stack/previews.ts';
@@ -141,9 +142,10 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const NewAbsolutePaths = absolutePaths
     .filter(({ volume }) => !existingVolumes.has(volume) && !localData.copied.some((each) => each.volume === volume))
     .map(({ path }) => ({ Path: path, HasFiles: hasFiles(path) }));
+  const disabled = await runningDisabledServices(daemon, stack);
   const fields = {
     ...checkout.requestFields(
-      stack.isPartial === true,
+      stack.isPartial === true || disabled.length > 0,
       noteDigests(stack.notes),
       absolutePaths.map(({ path }) => path),
     ),
@@ -174,7 +176,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     const { notes, warnings, omittedWarnings } = notesForPlan(stack.notes, known, isVerbose(flags));
     const untracked = checkout.describe(plan);
     return {
-      notes: [...imageNotes, ...notes, ...untracked.notes],
+      notes: [...describeDisabledServices(disabled, plan), ...imageNotes, ...notes, ...untracked.notes],
       risks: untracked.risks,
       questions: [...questions, ...untracked.questions],
       omittedWarnings,

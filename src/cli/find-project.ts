@@ -8,6 +8,8 @@ export interface LocalProject {
   readonly isNamedByDirectory: boolean;
   /** The names of the services on the cluster, by their keys in the Compose files. */
   readonly services: ReadonlyMap<string, string>;
+  /** Returns a profile that enables the service with this key, if it needs one. */
+  profileOf(key: string): string | undefined;
   /** Returns the name on the cluster of a volume's key, or of a directory such as `./uploads`. */
   volumeName(short: string): string | undefined;
   /** Reports whether a deployment would create the volume with this full name, which would then belong to the stack. */
@@ -21,7 +23,7 @@ export interface LocalProject {
  */
 export function findProject(): LocalProject | undefined {
   try {
-    const { name, isNamedByDirectory, serviceKeys, volumeName, declaresVolume } = identifyProject({
+    const { name, isNamedByDirectory, serviceKeys, profileOf, volumeName, declaresVolume } = identifyProject({
       files: localFiles,
       variables: new Map(Object.entries(process.env).map(([key, value = '']) => [key, value])),
       workingDirectory: projectPath(process.cwd()),
@@ -30,6 +32,7 @@ export function findProject(): LocalProject | undefined {
       stack: name,
       isNamedByDirectory,
       services: new Map(serviceKeys.map((key) => [key, serviceNameOf(name, key)])),
+      profileOf,
       volumeName(short) {
         const directory = /^\.\/(.+?)\/*$/.exec(short)?.[1];
         return directory === undefined ? volumeName(short) : directoryVolumeName(name, directory);

@@ -3,8 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { directoryVolumeName } from '../compose/index.ts';
+import { cliError } from './errors.ts';
 import { createProgram } from './program.ts';
 import { localProject, requireStack } from './project.ts';
+import { messageWithSuggestion } from './service-names.ts';
 
 const SHOP = `name: shop\nservices: {web: {image: "web:\${UNSET_TAG:?}"}, db: {image: db, profiles: [data]}}
 volumes: {data: , media: {external: true}, logs: {name: "\${COMPOSE_PROJECT_NAME}-logs"}}`;
@@ -105,4 +107,14 @@ test('a project owns the volumes that its deployment would create, and no others
   const own = ['shop_data', 'shop-logs', 'shop_db.var-lib-db', directoryVolumeName('shop', 'uploads')];
   const others = ['media', 'shop_media', 'shop_v2_data', 'blog_data'];
   expect([...own, ...others].filter((name) => project?.ownsVolume(name))).toEqual(own);
+});
+
+test('says how to deploy a missing service that has a profile', async () => {
+  enter({ 'compose.yaml': SHOP });
+  const messageFor = (argument: string) => {
+    const requested = [{ argument, resolved: `shop_${argument}` }];
+    return messageWithSuggestion(cliError('target-unknown', { name: argument }), requested, {}, async () => []);
+  };
+  expect(await messageFor('db')).toContain('ruche deploy --profile data db');
+  expect(await messageFor('web')).not.toContain('profile');
 });

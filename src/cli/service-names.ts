@@ -1,7 +1,9 @@
 import type { Argument, Command } from 'commander';
 import { formatList, messageOf, RucheError } from '../base/index.ts';
 import type { ConnectionOptions } from './connection.ts';
+import type { LocalProject } from './find-project.ts';
 import { objectNames } from './object-names.ts';
+import { localProject } from './project.ts';
 
 /** Reports whether an argument names services of the cluster. A deployment names those of a Compose file instead. */
 function namesServices(command: Command, argument: Argument): boolean {
@@ -31,7 +33,7 @@ export function serviceArguments(command: Command): RequestedService[] {
 
 /**
  * Returns the message of an error. If something was not found, and one of the `requested` services, such as `web`, exists
- * only in a stack, a second line suggests `shop_web`. It never rejects.
+ * only in a stack, a second line suggests `shop_web`. If it has a profile, that line says how to deploy it. It never rejects.
  */
 export async function messageWithSuggestion(
   error: unknown,
@@ -44,11 +46,28 @@ export async function messageWithSuggestion(
   // The original error matters more than a failure of this lookup.
   const names = await listServices(options).catch((): string[] => []);
   const unknown = requested.filter(({ resolved }) => !names.includes(resolved));
+  const profileHint = await localProject()
+    .then((project) => project && describeProfile(project, unknown))
+    .catch(() => undefined);
+  if (profileHint !== undefined) return `${message}\n${profileHint}`;
   const matches = names
     .filter((candidate) => unknown.some(({ argument }) => candidate.endsWith(`_${argument}`)))
     .sort();
   if (matches.length === 0) return message;
   return `${message}\nThe name of a service includes its stack. Did you mean ${formatList(matches)}?`;
+}
+
+/** Compose runs a command in a service whose profile is not enabled, but a cluster knows only the deployed services. */
+function describeProfile(project: LocalProject, missing: readonly RequestedService[]): string | undefined {
+  for (const [key, name] of project.services) {
+    const profile = missing.some(({ resolved }) => resolved === name) ? project.profileOf(key) : undefined;
+    if (profile === undefined) continue;
+    return [
+      `The service ${key} has a profile. Deploy it first: ruche deploy --profile ${profile} ${key}`,
+      'If it is only meant for "ruche run", give it "scale: 0", so that the deployment does not start its command.',
+    ].join('\n');
+  }
+  return undefined;
 }
 
 function isNotFound(error: unknown): boolean {

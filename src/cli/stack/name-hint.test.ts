@@ -16,6 +16,7 @@ function hint(command: Command, { stacks = ['wiki'], isNamedByDirectory = true }
       stack: 'copy',
       isNamedByDirectory,
       services,
+      profileOf: () => undefined,
       volumeName: () => undefined,
       ownsVolume: () => false,
     }),

@@ -12,7 +12,7 @@ import { withLabelsInScope } from './label-scopes.ts';
 import { Reader } from './reader.ts';
 import { resolveModel } from './resolve.ts';
 import { type ComposeModel, fileField } from './schema.ts';
-import { childOf, entriesOf, type Scope, type Tree, textOf } from './tree.ts';
+import { childOf, entriesOf, itemsOf, type Scope, type Tree, textOf } from './tree.ts';
 import { requireTrusted } from './trust.ts';
 import {
   type ClusterValue,
@@ -66,6 +66,8 @@ export interface Project {
   readonly directory: string;
   /** The merged files without defaults. It tells what was written, and where. Its lists line up with the model's. */
   readonly source: Tree;
+  /** The keys of the services whose profiles are not enabled. */
+  readonly disabledServices: readonly string[];
   /** The host paths that any service writes to, including those whose profiles are not enabled. */
   readonly writtenPaths: readonly string[];
   readonly variableUsage: VariableUsage;
@@ -99,6 +101,7 @@ function readProject(
     model,
     directory,
     source,
+    disabledServices: Object.keys(file.services ?? {}).filter((key) => !Object.hasOwn(model.services, key)),
     writtenPaths,
     variableUsage: reader.variableUsage,
     notes: reader.notes,
@@ -149,6 +152,8 @@ interface ProjectIdentity {
   readonly name: string;
   readonly isNamedByDirectory: boolean;
   readonly serviceKeys: readonly string[];
+  /** Returns a profile that enables the service with this key, if it needs one. It throws if that requires a missing variable. */
+  readonly profileOf: (key: string) => string | undefined;
   /** Returns the full name of the volume with this key, if there is one. It throws if that name requires a missing variable. */
   readonly volumeName: (key: string) => string | undefined;
   /** Reports whether the files declare a volume with this full name that is not external. It throws as `volumeName` does. */
@@ -167,6 +172,10 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
   const hasIncludes = documents.some((document) => childOf(document, 'include') !== undefined);
   const trees = hasIncludes ? [combineFiles(reader, paths, scope)] : documents;
   const serviceKeys = trees.flatMap((tree) => [...entriesOf(childOf(tree, 'services')).keys()]);
+  const profileOf = (key: string) => {
+    const [profile] = trees.flatMap((tree) => itemsOf(childOf(childOf(childOf(tree, 'services'), key), 'profiles')));
+    return textOf(profile === undefined || hasIncludes ? profile : interpolateTree(profile, scope)) || undefined;
+  };
   const volumeOf = (key: string) => {
     const definitions = trees.flatMap((tree) => childOf(childOf(tree, 'volumes'), key) ?? []);
     if (definitions.length === 0) return undefined;
@@ -183,7 +192,14 @@ export function identifyProject(request: ProjectRequest): ProjectIdentity {
   const volumeKeys = trees.flatMap((tree) => [...entriesOf(childOf(tree, 'volumes')).keys()]);
   const declaresVolume = (fullName: string) =>
     volumeKeys.map(volumeOf).some((volume) => volume?.fullName === fullName && !volume.isExternal);
-  return { name, isNamedByDirectory, serviceKeys, volumeName: (key) => volumeOf(key)?.fullName, declaresVolume };
+  return {
+    name,
+    isNamedByDirectory,
+    serviceKeys,
+    profileOf,
+    volumeName: (key) => volumeOf(key)?.fullName,
+    declaresVolume,
+  };
 }
 
 /**

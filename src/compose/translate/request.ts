@@ -31,7 +31,8 @@ export function stackRequestOf(
     Secrets: secrets.flatMap(withData),
     Configs: configs.flatMap(withData),
     ...(protection && { Protection: protection }),
-    ...(isPartial && { Partial: true, Unselected: unselected }),
+    ...(isPartial && { Partial: true }),
+    ...(unselected.length > 0 && { Unselected: unselected }),
   };
 }
 

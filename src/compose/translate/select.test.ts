@@ -36,3 +36,14 @@ test.each(['app', 'app:latest', 'app:edge'])('selects the service that builds th
   const stack = selectServices(stackOf({ files: { 'compose.yaml': JSON.stringify({ services }) } }), ['worker']);
   expect(stack.services.map(({ key }) => key)).toEqual(['web', 'worker']);
 });
+
+test('a request names the services whose profiles are not enabled, also in a selection', () => {
+  const services = { web: { image: 'a' }, db: { image: 'a' }, worker: { image: 'a', profiles: ['prod'] } };
+  const stack = stackOf({ files: { 'compose.yaml': JSON.stringify({ services }) } });
+  const { Partial, Unselected } = stackRequestOf(stack);
+  expect([Partial, Unselected]).toEqual([undefined, [`${stack.name}_worker`]]);
+  expect(stackRequestOf(selectServices(stack, ['web'])).Unselected).toEqual([
+    `${stack.name}_worker`,
+    `${stack.name}_db`,
+  ]);
+});

@@ -17,6 +17,7 @@ export function selectServices(stack: Stack, keys: readonly string[]): Stack {
   const selected = new Set(stack.services.filter(({ key }) => keys.includes(key)));
   for (const service of selected) for (const other of stack.services) if (needs(service, other)) selected.add(other);
   const services = stack.services.filter((service) => selected.has(service));
+  const omitted = stack.services.filter((service) => !selected.has(service));
   const specs = services.map(({ spec }) => spec);
   const containers = specs.map((spec) => spec.TaskTemplate?.ContainerSpec ?? {});
   const networks = specs.flatMap(taskNetworks).map(({ Target }) => Target);
@@ -25,7 +26,7 @@ export function selectServices(stack: Stack, keys: readonly string[]): Stack {
   return {
     ...stack,
     isPartial: true,
-    unselected: stack.services.filter((service) => !selected.has(service)).map(({ spec }) => spec.Name ?? ''),
+    unselected: [...(stack.unselected ?? []), ...omitted.map(({ spec }) => spec.Name ?? '')],
     services,
     networks: stack.networks.filter(({ name }) => networks.includes(name)),
     volumes: stack.volumes.filter((volume) => services.some(({ key }) => volume.services.includes(key))),

@@ -12,7 +12,7 @@ export interface Stack {
   readonly protection?: StackProtection;
   /** Set if this is a selection of the project's services. Its deployment removes no service. */
   readonly isPartial?: true;
-  /** The full names of the services that the selection leaves out. */
+  /** The full names of the services that the selection or the profiles leave out. A deployment keeps them. */
   readonly unselected?: readonly string[];
   /** Each service follows the services that it depends on. */
   readonly services: readonly StackService[];

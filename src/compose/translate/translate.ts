@@ -8,6 +8,7 @@ import { own } from '../records.ts';
 import { type PathOptions, type Place, Translation } from './context.ts';
 import { checkHostNames } from './host-names.ts';
 import { isLocalVolume } from './mounts.ts';
+import { serviceNameOf } from './names.ts';
 import { collectLinkAliases, translateNetworks } from './networks.ts';
 import { Payloads } from './payloads.ts';
 import { translateProtection } from './protection.ts';
@@ -58,15 +59,16 @@ export function translateProject(
     volumes,
     list,
   );
-  // A deployment removes the services that left the file, so a forgotten profile must not mean an empty stack.
   if (services.length === 0) list.reject('invalid', 'no service is enabled; add --profile');
   checkConflicts(services, list);
   checkHostNames(services, list);
   const networks = translateNetworks(translation);
   const protection = translateProtection(translation);
   if (translation.problems.length > 0) throw problemError(translation.problems.toSorted(byLocation));
+  const unselected = project.disabledServices.map((key) => serviceNameOf(model.name, key));
   return {
     name: model.name,
+    ...(unselected.length > 0 && { unselected }),
     ...(protection && { protection }),
     services,
     networks,

@@ -53,7 +53,10 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   Protection: pointer(protectionSchema),
   /** Keeps the services of the stack that are not listed as they are, instead of removing them. */
   Partial: bool(),
-  /** With `Partial`, the names of the project's other services. No service may take over the data of one that is in neither list. */
+  /**
+   * The names of the project's other services, such as those whose profiles are not enabled. They stay as they are. With `Partial`,
+   * no service may take over the data of one that is in neither list.
+   */
   Unselected: list(string()),
   /** What happens to a file in a project directory that the application has changed too. By default, the request fails. */
   FileConflicts: stringEnum('string', ...conflictResolutions),

@@ -57,12 +57,17 @@ export interface AcceptedRequest {
   readonly built: ReadonlySet<string>;
   /** Whether the request names only some services, so that the stack's other services stay. */
   readonly isPartial: boolean;
-  /** The names of the project's services that a partial deployment leaves out. */
+  /** The names of the project's services that the request leaves out, and that stay even if it is not partial. */
   readonly unselected: ReadonlySet<string>;
   readonly checkout: CheckoutRecord | undefined;
   readonly source: RevisionSource | undefined;
   readonly networks: readonly NetworkSpec[];
   readonly payloads: { readonly secret: readonly ConfigSpec[]; readonly config: readonly ConfigSpec[] };
+}
+
+/** Reports whether a live service stays as it is if the request does not list it. Otherwise, it is removed. */
+export function keepsService({ isPartial, unselected }: AcceptedRequest, name: string): boolean {
+  return isPartial || unselected.has(name);
 }
 
 /**

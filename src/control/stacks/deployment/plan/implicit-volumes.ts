@@ -39,7 +39,7 @@ import {
 } from '../../../volumes/records/index.ts';
 import { about } from '../revisions/errors.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
-import type { AcceptedRequest } from './accept-request.ts';
+import { type AcceptedRequest, keepsService } from './accept-request.ts';
 
 const SCRATCH_PATHS = ['/tmp', '/run', '/var/run', '/var/cache', '/var/log'];
 const MAX_PATH_CHARACTERS_IN_NAME = 100;
@@ -99,13 +99,15 @@ class Namer {
   readonly #known: readonly KnownVolume[];
   readonly #takenNames: Set<string | undefined>;
 
-  constructor(view: View, { stack, services, isPartial }: AcceptedRequest, images: ReadonlyMap<string, ImagePaths>) {
+  constructor(view: View, request: AcceptedRequest, images: ReadonlyMap<string, ImagePaths>) {
+    const { stack, services } = request;
     this.#view = view;
     this.#stack = stack;
     this.#images = images;
     this.#live = servicesOfStack(view, stack);
-    // A service that a partial deployment leaves out still needs its volumes.
-    const remaining = isPartial ? [...this.#live.values(), ...services] : services;
+    // A service that the deployment keeps still needs its volumes.
+    const kept = [...this.#live.values()].filter(({ Spec }) => keepsService(request, nameOfSpec(Spec)));
+    const remaining = [...kept, ...services];
     this.#specs = new Map(remaining.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
     const mounted = [...this.#live.values()].flatMap(({ Spec }) =>
       implicitMounts(Spec).map(({ Source: Name = '', Target = '' }) => ({ Name, ...volumeOriginOf(Spec, Target) })),

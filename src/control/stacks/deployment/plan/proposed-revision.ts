@@ -61,7 +61,7 @@ import {
 } from '../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../revisions/payload-versions.ts';
 import { describePartialHandover } from '../revisions/volume-handover.ts';
-import type { AcceptedRequest } from './accept-request.ts';
+import { type AcceptedRequest, keepsService } from './accept-request.ts';
 import { addsSocketUser, withLiveDerivedLabels } from './derived-labels.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
@@ -73,7 +73,7 @@ export interface ProposedRevision {
   /** The snapshots that a rollback restores first. */
   readonly restores?: readonly TakenSnapshot[];
   readonly content: RevisionContent;
-  /** The names of the live services that are in the content only because a partial deployment leaves them out. */
+  /** The names of the live services that are in the content although the request leaves them out. */
   readonly kept?: ReadonlySet<string>;
   /**
    * The writes of networks, secrets and configs. They commit before the revision, because together they may be too
@@ -154,17 +154,25 @@ export function proposeRequest(view: View, request: AcceptedRequest, context: Re
   );
   const checkout = request.checkout ?? baseRevision(view, stack)?.content.Checkout;
   const proposed = { ...resolver.proposed('deploy', Services, checkout), source: request.source };
-  return request.isPartial ? withOtherServices(proposed, request.unselected) : proposed;
+  const keepsOthers = request.isPartial || [...liveServices.keys()].some((name) => keepsService(request, name));
+  return keepsOthers ? withOtherServices(proposed, request) : proposed;
 }
 
-/** Adds the stack's other services as they run now, so that every revision describes the whole stack. */
-function withOtherServices(proposed: ProposedRevision, unselected: ReadonlySet<string>): ProposedRevision {
+/** Adds the services that the request keeps, as they run now, so that every revision describes the whole stack. */
+function withOtherServices(proposed: ProposedRevision, request: AcceptedRequest): ProposedRevision {
   const { view, stack, content } = proposed;
   const previous = baseRevision(view, stack)?.content;
   const selected = new Set(content.Services.map(({ Spec }) => nameOfSpec(Spec)));
-  const others = liveContent(view, stack, previous, selected);
   const liveServices = servicesOfStack(view, stack);
-  const dropped = others.Services.filter(({ Spec }) => !unselected.has(nameOfSpec(Spec)));
+  const removed = new Set(
+    [...liveServices.keys()].filter((name) => !selected.has(name) && !keepsService(request, name)),
+  );
+  const others = liveContent(view, stack, previous, selected.union(removed));
+  const kept = others.Services.map((service) => ({
+    ...service,
+    DependsOn: service.DependsOn.filter(({ Service }) => !removed.has(Service)),
+  }));
+  const dropped = kept.filter(({ Spec }) => !request.unselected.has(nameOfSpec(Spec)));
   const handovers = content.Services.flatMap((desired) => {
     const name = nameOfSpec(desired.Spec);
     const change = { name, live: liveServices.get(name), desired };
@@ -173,11 +181,11 @@ function withOtherServices(proposed: ProposedRevision, unselected: ReadonlySet<s
   return {
     ...proposed,
     findings: [...proposed.findings, ...findingsAbout('refusal', stack, { 'data-at-risk': handovers })],
-    kept: new Set(others.Services.map(({ Spec }) => nameOfSpec(Spec))),
+    kept: new Set(kept.map(({ Spec }) => nameOfSpec(Spec))),
     content: {
       ...content,
       // The selected services depend only on each other, so they can come first.
-      Services: [...content.Services, ...others.Services],
+      Services: [...content.Services, ...kept],
       Networks: mergeObjects(content.Networks, others.Networks, previous?.Networks),
       Payloads: mergeObjects(content.Payloads, others.Payloads, previous?.Payloads),
     },

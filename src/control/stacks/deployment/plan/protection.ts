@@ -27,6 +27,7 @@ import { hostnameOfData, isOnClaimingNode } from '../../../volumes/records/index
 import type { ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { predecessorsOf } from '../revisions/volume-handover.ts';
+import { type AcceptedRequest, keepsService } from './accept-request.ts';
 import { constraintsOf, GroupBuilder } from './group-builder.ts';
 import { type DataMove, type ProposedRevision, withFindings } from './proposed-revision.ts';
 import type { Need } from './single-host-needs.ts';
@@ -39,13 +40,13 @@ const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standb
 export function withProtectionLabels(
   proposed: ProposedRevision,
   protection: StackProtection | undefined,
-  isPartial: boolean,
+  request: AcceptedRequest,
 ): ProposedRevision {
   if (protection === undefined) return proposed;
   // A partial deployment must give its services the same labels as a complete one.
   const selected = new Set(specsOf(proposed).map(nameOfSpec));
-  const live = isPartial ? [...servicesOfStack(proposed.view, proposed.stack).values()] : [];
-  const others = live.map(({ Spec }) => Spec).filter((spec) => !selected.has(nameOfSpec(spec)));
+  const live = [...servicesOfStack(proposed.view, proposed.stack)];
+  const others = live.flatMap(([name, { Spec }]) => (!selected.has(name) && keepsService(request, name) ? Spec : []));
   const obstacles = findGroupObstacles([...specsOf(proposed), ...others]);
   const Services = proposed.content.Services.map((service) => {
     const { Spec } = service;

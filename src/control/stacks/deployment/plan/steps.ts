@@ -35,7 +35,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
   {
     name: 'apply-protection',
-    run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted.isPartial),
+    run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted),
   },
   { name: 'resolve-names', run: resolveNames },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
