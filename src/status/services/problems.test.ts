@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { StackWorld, service } from '../../../test/support/control/stack-world.ts';
 import { cluster } from '../../../test/support/store/fixtures.ts';
-import type { TaskErrorReason, TaskStatus } from '../../model/index.ts';
+import type { ImagePin, TaskErrorReason, TaskStatus } from '../../model/index.ts';
 import { taskProblems } from './problems.ts';
 
 test.each<[string, Partial<TaskStatus>]>([
@@ -29,4 +29,17 @@ test('explains that a task waits for the node that has its data', () => {
   expect(taskProblems(world.view, task, world.clock.now())).toMatchObject([
     { Reason: 'node', Hint: expect.stringContaining('which has its data') },
   ]);
+});
+
+test.each<[ImagePin | undefined, string]>([
+  [undefined, 'Check the image name'],
+  [{ Source: 'registry', Digest: 'sha256:a' }, 'may have deleted the pinned digest'],
+  [{ Source: 'cluster', Images: [] }, 'built or loaded in the cluster'],
+])('the advice for a missing image depends on its pin: %j', (Pin, advice) => {
+  const store = cluster({ nodes: [{}], services: [{}], tasks: [{ node: 'node1' }] });
+  const [task = expect.unreachable('no task')] = store.list('task');
+  const template = store.template(task.ServiceID, task.Internal.SpecVersion) ?? expect.unreachable('no template');
+  vi.spyOn(store, 'template').mockReturnValue({ ...template, ...(Pin && { Image: { State: 'pinned', Pin } }) });
+  const Status: TaskStatus = { ...task.Status, State: 'rejected', Err: 'no', ErrReason: 'image-unavailable' };
+  expect(taskProblems(store, { ...task, Status }, 0)).toMatchObject([{ Hint: expect.stringContaining(advice) }]);
 });

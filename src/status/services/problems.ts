@@ -11,11 +11,13 @@ import {
   fixConditions,
   hasRequiredData,
   hasTasks,
+  type ImagePin,
   isHealthReason,
   isJob,
   isTerminal,
   nameOf,
   parseInstant,
+  pinOf,
   probeProblem,
   type Service,
   serviceModeKind,
@@ -207,7 +209,8 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
 function causeOfNotRunning(view: View, task: Task, now: Instant): Cause {
   const { State, Message, Err = '' } = task.Status;
   const reason = task.Status.Reason;
-  const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message);
+  const pin = pinOf(view.template(task.ServiceID, task.Internal.SpecVersion)?.Image);
+  const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message, pin);
   if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
     return { Reason: 'health', Message };
   const waitCause = isTerminal(State) ? undefined : causeOfWait(view, task, now);
@@ -283,7 +286,7 @@ function describeFencingWait(view: View, task: Task, now: Instant): Cause | unde
   return undefined;
 }
 
-function causeOfError(reason: TaskErrorReason | undefined, Message: string): Cause {
+function causeOfError(reason: TaskErrorReason | undefined, Message: string, pin: ImagePin | undefined): Cause {
   switch (reason) {
     case 'unhealthy':
     case 'exit-unhealthy':
@@ -291,7 +294,7 @@ function causeOfError(reason: TaskErrorReason | undefined, Message: string): Cau
     case 'image-pending':
       return { Reason: 'waiting', Message };
     case 'image-unavailable':
-      return { Reason: 'image', Message, Hint: 'Check the image name. A private image needs --with-registry-auth.' };
+      return { Reason: 'image', Message, Hint: imageHint(pin) };
     case 'exit-out-of-memory':
       return { Reason: 'crash', Message, Hint: 'Raise --limit-memory, or free memory on the node.' };
     case 'exit':
@@ -302,6 +305,15 @@ function causeOfError(reason: TaskErrorReason | undefined, Message: string): Cau
     default:
       return { Reason: 'start', Message };
   }
+}
+
+/** A pin proves that the name was right when the service was deployed. */
+function imageHint(pin: ImagePin | undefined): string {
+  const login = 'A private image needs "ruche registry login" or --with-registry-auth.';
+  if (pin === undefined) return `Check the image name. ${login}`;
+  if (pin.Source === 'cluster')
+    return 'The image was built or loaded in the cluster, and this node cannot get it. Check its copies with "ruche image ls".';
+  return `The registry may have deleted the pinned digest. To use the tag's current one, run "ruche deploy --pull always" or "docker service update --force". ${login}`;
 }
 
 function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): string {
