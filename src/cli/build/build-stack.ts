@@ -126,6 +126,7 @@ export async function buildStack(
   } finally {
     process.off('SIGINT', interrupt);
   }
+  if (needed.length > 0) await checkout.recheckSource();
   const services = stack.services.map((service) => withTag(service, tags.get(service.key)));
   if (needed.length > 0 && !(await isPartOfCluster(builder, nodes)))
     return { stack: { ...stack, services }, nameImages: () => nameImages(builder, images, signal) };

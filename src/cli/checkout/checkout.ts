@@ -126,6 +126,21 @@ export class Checkout {
     }
   }
 
+  /** Marks the commit as modified if the checkout has changed since `readSource`, because a build may have read the change. */
+  async recheckSource(): Promise<void> {
+    const before = this.#source;
+    if (before === undefined) return;
+    const after = await this.repository?.readSource().catch((error: unknown) => {
+      if (!(error instanceof ExecError)) throw error;
+      return undefined;
+    });
+    if (after?.Commit === before.Commit && (before.IsDirty || !after?.IsDirty)) return;
+    this.#source = { ...before, IsDirty: true };
+    this.warnings.add(
+      'The checkout has changed during the build, so the images may have files that are not in the commit.',
+    );
+  }
+
   #isOtherCommit(): boolean {
     const [own, running] = [this.#source, this.deployed.Source];
     return own !== undefined && running !== undefined && own.Commit !== running.Commit;
