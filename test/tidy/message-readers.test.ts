@@ -18,6 +18,8 @@ const readsMessage = (code: string) => READS.some((pattern) => pattern.test(code
 /** These files and folders classify the errors of the kernel or of other programs, which have no codes. */
 const FOREIGN_TEXT = [
   'api/docker/proxy/networks.ts',
+  // A Docker Engine reports the failure of a build only as text.
+  'cli/build/errors.ts',
   // Node.js gives a leaked file the same code as many unrelated errors.
   'daemon/process.ts',
   'engine/',
