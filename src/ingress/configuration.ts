@@ -298,7 +298,8 @@ function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: H
 /** The fields of the access log. It omits the query, which often contains credentials. */
 const ACCESS_LOG_FORMAT = [
   'client=%[var(txn.client)] scheme=%[var(txn.scheme)] method=%{+Q,+E}HM host=%{+Q,+E}[var(txn.host),bytes(0,253)] path=%{+Q,+E}HPO',
-  'status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts response_ms=%Tr',
+  // Without the flag M, a missing value prints nothing instead of a dash.
+  '%{-M}[var(txn.auth_error)]status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts response_ms=%Tr',
 ].join(' ');
 
 function accessLogLines({ AccessLog = 'on' }: ProxySettings): readonly string[] {

@@ -29,6 +29,7 @@ const IDENTITY_PREFIXES = [
 /**
  * Defines the action `lua.authenticate BACKEND PATH`. It sets `txn.is_admitted` as its last step, or sends the service's refusal to
  * the client. HAProxy continues with the next rule after an error in an action, so that rule must require the variable.
+ * If it can do neither, it sets `txn.auth_error` to a field for the access log, with the space that follows it.
  */
 export const LUA_AUTHENTICATE = String.raw`
 local function set_of(names)
@@ -123,16 +124,20 @@ local function send_check(socket, txn, backend, path, uri)
   return { status = status, headers = headers, body = status >= 300 and read_page(socket, headers) }
 end
 
+local function fail(txn, cause)
+  txn:set_var('txn.auth_error', 'auth_error=' .. cause .. ' ')
+end
+
 local function admit(txn, headers)
   for name, values in pairs(headers) do
     if is_identity(name) then
       txn.http:req_set_header(name, table.concat(values, ','))
       -- HAProxy reports no error if the buffer is full.
-      if txn.f:req_fhdr_cnt(name) ~= 1 then return end
+      if txn.f:req_fhdr_cnt(name) ~= 1 then return fail(txn, 'headers-too-large') end
     end
   end
   local cookies = headers['set-cookie'] or {}
-  if #cookies > ${MAX_COOKIES} then return end
+  if #cookies > ${MAX_COOKIES} then return fail(txn, 'too-many-cookies') end
   for index, cookie in ipairs(cookies) do txn:set_var('txn.auth_cookie' .. index, cookie) end
   txn:set_var('txn.is_admitted', true)
 end
@@ -158,7 +163,7 @@ end
 
 core.register_action('authenticate', { 'http-req' }, function(txn, backend, path)
   local response = check_both_meanings(txn, backend, path)
-  if not response then return end
+  if not response then return fail(txn, 'service-failed') end
   if response.status < 300 then return admit(txn, response.headers) end
   for name in pairs(transport) do response.headers[name] = nil end
   txn:done(response)
@@ -187,7 +192,11 @@ const REMOVE_IDENTITY = `http-request del-header '^(${IDENTITY_PREFIXES.join('|'
 
 export function forwardAuthLines({ route, authBackend, trustsIdentity }: Backend): readonly string[] {
   if (route.ForwardAuth === undefined) return trustsIdentity ? [REMOVE_IDENTITY] : [];
-  if (authBackend === undefined) return [respondWithPage('auth-unavailable')];
+  if (authBackend === undefined)
+    return [
+      `http-request set-var-fmt(txn.auth_error) 'auth_error=service-unknown '`,
+      respondWithPage('auth-unavailable'),
+    ];
   const cookies = Array.from({ length: MAX_COOKIES }, (_, index) => `var(txn.auth_cookie${index + 1})`);
   return [
     ...canonicalRequestLines,

@@ -437,6 +437,8 @@ function testForwardAuth(): void {
       '/reset': (response) => response.destroy(),
       '/invalid': (response) => response.socket?.end('200 OK\r\n\r\n'),
       '/silent': () => undefined,
+      '/cookies': (response) =>
+        response.writeHead(200, { 'set-cookie': [...'abcde'].map((name) => `${name}=1`) }).end(),
     };
     const authPort = await listen(({ headers }, response) => behaviors[String(headers['x-forwarded-uri'])]?.(response));
     let requests = 0;
@@ -453,6 +455,9 @@ function testForwardAuth(): void {
     expect(await statusOverHttp2({ ':path': '/chunks' })).toBe(401);
     for (const path of ['/error', '/reset', '/invalid', '/silent']) expect(await statusOf(at(path)), path).toBe(503);
     for (const host of ['foreign.test', 'typo.test']) expect(await statusOf(at('/', {}, host)), host).toBe(503);
+    expect(await statusOf(at('/cookies'))).toBe(503);
+    for (const cause of ['service-failed', 'service-unknown', 'too-many-cookies'])
+      await expect.poll(() => logged.join('\n')).toContain(`" auth_error=${cause} status=503 `);
     expect((await send(at('/'))).body).toBe('1');
     records.putTask('auth1', 'auth', '127.0.0.1', false);
     await apply();
