@@ -46,6 +46,8 @@ export class LineSplitter {
     const lines: LogLine[] = [];
     let start = 0;
     for (let end = joined.indexOf(NEWLINE); end >= 0; end = joined.indexOf(NEWLINE, start)) {
+      // A power failure can leave NUL bytes at the end of a file, and the next line then follows them.
+      while (joined[start] === 0) start++;
       const line = this.#parse(joined, start, end);
       if (line !== undefined) lines.push(line);
       start = end + 1;

@@ -60,3 +60,8 @@ test('yields the same lines regardless of chunk boundaries', () => {
     }),
   );
 });
+
+test('reads the line after the NUL bytes that a power failure has left', () => {
+  const file = `${AT} stdout F before\n${'\0'.repeat(3000)}${AT} stdout F after\0\n\0\n`;
+  expect(new LineSplitter().push(bytes(file)).map((line) => text(line.bytes))).toEqual(['before', 'after\0']);
+});
