@@ -19,6 +19,7 @@ import { printNote } from './output.ts';
 import { describeDisabledServices, runningDisabledServices } from './stack/disabled-services.ts';
 import { offerIngress } from './stack/ingress-offer.ts';
 import { describeNamesake } from './stack/name-hint.ts';
+import { supportedBy } from './stack/old-managers.ts';
 import { printExpiry } from './stack/previews.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { failureFields, isVerbose, planAndApply, type SubmitFlags, withSubmitOptions } from './stack/submit.ts';
@@ -158,7 +159,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
   };
   const requestOf = async (selection: Stack) => {
-    const request = { ...stackRequestOf(selection, flags.pull), ...fields };
+    const request = { ...stackRequestOf(supportedBy(checkout.deployed, selection), flags.pull), ...fields };
     return flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   };
   const preview = parsePreviewStack(stack.name);
