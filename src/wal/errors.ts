@@ -11,7 +11,7 @@ export const walError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ operation }: { operation: string }) =>
-      `the disk that holds the cluster state failed (${operation}); the daemon is stopping`,
+      `the disk that holds the cluster state failed (${operation}); this manager is stopping`,
   },
   'log-closed': { kind: 'unavailable', retryable: true, message: () => 'this daemon is stopping' },
   'log-corrupt': {

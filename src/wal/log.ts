@@ -50,7 +50,7 @@ export interface WriteAheadLog {
    *
    * @throws {RucheError} `log-entry-too-large` (over 15.9 MB in one call) or `log-disk-full`. Nothing was written, and
    *   later calls may succeed.
-   * @throws {RucheError} `log-failed` if the log is unusable. The process must exit.
+   * @throws {RucheError} `log-failed` if the log is unusable. It must be opened again.
    */
   append(records: readonly LogRecord[], hardState?: HardState): Promise<void>;
   /**

@@ -41,6 +41,8 @@ export interface ManagerComponentOptions {
   readonly onRemoved: () => void;
   /** Called when the store has caught up with the cluster and there is a leader. */
   readonly onCurrent: () => void;
+  /** Called, possibly several times, when the Raft log or the store cannot continue. */
+  readonly onFatal: (error: Error) => void;
   /** Called when another manager does not accept this node as a manager. */
   readonly onForbidden: (by: NodeId) => void;
 }
@@ -156,6 +158,11 @@ export class ManagerComponent {
     return this.#running.thread.close();
   }
 
+  /** Terminates the Raft thread without waiting for its connections. Call `stop` first. */
+  abort(reason: string): Promise<void> {
+    return this.#running.thread.abort(reason);
+  }
+
   #setCurrent(isCurrent: boolean): void {
     this.#isCurrent = isCurrent;
     this.#running.peerTracker.setCurrent(isCurrent);
@@ -196,11 +203,11 @@ function combinedDisconnector(peers: Disconnector, thread: Disconnector): Discon
 
 /** The thread listens before it opens the Raft log, so that a port conflict is reported before any write. */
 function startThread(
-  { log, fatal, metrics }: MemberContext,
+  { log, metrics }: MemberContext,
   options: ManagerComponentOptions,
   catchUp: () => Promise<void> | undefined,
 ): Promise<RaftThread> {
-  const { member, directory, identity, peers, managers, bootstrap, onForbidden } = options;
+  const { member, directory, identity, peers, managers, bootstrap, onForbidden, onFatal } = options;
   const { dataKey, olderDataKeys = [] } = identity.keys;
   const { nodeId, forceNewCluster = false, listenHost, advertiseHost, listenPort: port } = member;
   return RaftThread.start({
@@ -217,7 +224,7 @@ function startThread(
     // A manager that is starting with force-new-cluster must not accept any of the former managers.
     peerState: { cluster: undefined, nodes: [], isCurrent: forceNewCluster, addresses: managers },
     syncs: metrics.syncs.memory,
-    ...{ peers, log, catchUp, onForbidden, onFatal: fatal },
+    ...{ peers, log, catchUp, onForbidden, onFatal },
   });
 }
 
@@ -238,12 +245,13 @@ function openHistory(
 }
 
 function openManager(
-  { clock, wall, random, log, fatal, metrics, version, leaderIo, configuration, node }: MemberContext,
+  { clock, wall, random, log, metrics, version, leaderIo, configuration, node }: MemberContext,
   {
     member,
     identity,
     bootstrap,
     onRemoved,
+    onFatal,
     peers,
     imageResolver,
     taskLogs,
@@ -271,7 +279,7 @@ function openManager(
   const queryManager: QueryManager = async (manager, change, signal) =>
     (await peers.call(manager, networksSync, change, { signal })).index;
   const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
-  const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal: fatal };
+  const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal };
   return startManager({
     portProber: node.network.status.portProber,
     nodeId,

@@ -5,6 +5,7 @@ import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { cluster, nodeObject, put, write } from '../../../test/support/store/fixtures.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { nodeRole } from '../../rpc/index.ts';
+import { walError } from '../../wal/index.ts';
 import { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent } from './manager-component.ts';
 import type { MemberFile } from './member-file.ts';
@@ -18,7 +19,13 @@ async function start(role: NodeRole) {
   const clock = new ManualClock();
   const steps: string[] = [];
   const record = (step: string) => async () => void steps.push(step);
-  const world = { certifiedRole: role, roleByQuorum: 'manager' as NodeRole | undefined, canStart: true, evict: ignore };
+  const world = {
+    certifiedRole: role,
+    roleByQuorum: 'manager' as NodeRole | undefined,
+    canStart: true,
+    evict: ignore,
+    fail: (_error: Error): void => undefined,
+  };
   const managers = [{ nodeId: 'other' as NodeId, address: '192.0.2.2:2377' }];
   const addresses = { advertiseHost: '192.0.2.1', advertisePort: 2377, listenHost: '0.0.0.0', listenPort: 2377 };
   let member: MemberFile = { nodeId, role, epoch: 1, managers, ...addresses };
@@ -33,6 +40,7 @@ async function start(role: NodeRole) {
     renew: ignore,
     setManagers: ignore,
     stop: record('stop manager'),
+    abort: record('abort thread'),
     closeListener: async () => undefined,
   };
   const call = async (_target: NodeId, method: unknown) => {
@@ -48,7 +56,7 @@ async function start(role: NodeRole) {
   };
 
   const roles = new RoleReconciler({
-    context: { clock, log: { debug: ignore, info: ignore, warn: ignore, error: ignore } },
+    context: { clock, log: { debug: ignore, info: ignore, warn: ignore, error: ignore }, fatal: record('exit') },
     directory: { logDirectory: '/log', hasLog: async () => true, removeLog: record('remove log') },
     identity: identity as unknown as RoleReconcilerOptions['identity'],
     peers: { call } as RoleReconcilerOptions['peers'],
@@ -58,10 +66,11 @@ async function start(role: NodeRole) {
       member = { ...member, ...change };
       steps.push(`persist ${member.role}`);
     },
-    startManager: async ({ onRemoved }) => {
+    startManager: async ({ onRemoved, onFatal }) => {
       if (!world.canStart) throw new Error('the port is in use');
       steps.push('start manager');
       world.evict = onRemoved;
+      world.fail = onFatal;
       return component as unknown as ManagerComponent;
     },
     onCurrent: ignore,
@@ -100,6 +109,21 @@ test('retries a failed promotion after 5 s without removing the Raft log again',
   world.canStart = true;
   expect(await advance(4_999)).toEqual([]);
   expect(await advance(1)).toEqual(['persist manager', 'start manager']);
+});
+
+test('stops only the manager if its disk fails, and starts it again with its Raft log', async () => {
+  const { roles, world, advance } = await start('manager');
+  world.fail(walError('log-failed', { operation: 'write' }));
+  world.fail(new Error('a consequence'));
+  expect(await advance(0)).toEqual(['stop manager', 'abort thread']);
+  expect(roles.component).toBeUndefined();
+  expect(await advance(5_000)).toEqual(['persist manager', 'start manager']);
+});
+
+test('exits after any other failure of the manager', async () => {
+  const { world, advance } = await start('manager');
+  world.fail(new Error('an entry cannot be applied'));
+  expect(await advance(0)).toEqual(['exit']);
 });
 
 test('waits 6 s before acting on a demotion that the local store contradicts', async () => {

@@ -1,4 +1,4 @@
-import { type Cancel, type Instant, messageOf } from '../../base/index.ts';
+import { type Cancel, type Instant, messageOf, RucheError, withTimeout } from '../../base/index.ts';
 import type { NodeRole } from '../../model/index.ts';
 import { osError } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
@@ -14,6 +14,8 @@ import type { SwarmDirectory } from './swarm-directory.ts';
 
 /** The delay before a failed role change is retried. */
 const ROLE_RETRY_MS = 5_000;
+/** The daemon exits if a manager whose disk has failed takes longer to stop. */
+const FAILED_STOP_TIMEOUT_MS = 15_000;
 /**
  * The role in the store lags behind Raft membership. For this long after its removal from Raft, a node may still be
  * assigned the manager role.
@@ -30,18 +32,18 @@ const DEMOTION_CONFIRM_DELAY_MS = 6_000;
 /** What the reconciler needs from a running manager component. */
 export type RunningComponent = Pick<
   ManagerComponent,
-  'manager' | 'isCurrent' | 'renew' | 'setManagers' | 'stop' | 'closeListener'
+  'manager' | 'isCurrent' | 'renew' | 'setManagers' | 'stop' | 'closeListener' | 'abort'
 >;
 
 export interface RoleReconcilerOptions<Component = RunningComponent>
   extends Pick<ManagerComponentOptions, 'persist' | 'onCurrent'> {
   readonly identity: Pick<NodeIdentity, 'certificateInfo' | 'unlock'>;
-  readonly context: Pick<MemberContext, 'clock' | 'log'>;
+  readonly context: Pick<MemberContext, 'clock' | 'log' | 'fatal'>;
   readonly directory: Pick<SwarmDirectory, 'logDirectory' | 'hasLog' | 'removeLog'>;
   readonly peers: Pick<Peers, 'call'>;
   /** Starts the manager component. It leaves nothing running if it rejects. */
   readonly startManager: (
-    options: Pick<ManagerComponentOptions, 'member' | 'managers' | 'bootstrap' | 'onRemoved' | 'onCurrent'>,
+    options: Pick<ManagerComponentOptions, 'member' | 'managers' | 'bootstrap' | 'onRemoved' | 'onCurrent' | 'onFatal'>,
   ) => Promise<Component>;
   readonly member: () => MemberFile;
   readonly knownManagers: KnownManagers;
@@ -242,6 +244,7 @@ export class RoleReconciler<Component extends RunningComponent> {
     const { context, member, knownManagers, identity, startManager, onCurrent } = this.#options;
     const { fingerprint } = identity.certificateInfo;
     this.#isRemoved = false;
+    let hasFailed = false;
     this.#component = await startManager({
       member: member(),
       managers: knownManagers.all,
@@ -256,10 +259,47 @@ export class RoleReconciler<Component extends RunningComponent> {
         this.#recordLog();
         onCurrent();
       },
+      onFatal: (error) => {
+        // Each layer above the Raft log reports the same failure.
+        if (!hasFailed) this.#handleFailure(error);
+        hasFailed = true;
+      },
     });
     // Apply the changes that arrived during startup. Peers would reject an outdated certificate.
     this.#component.renew(identity.certificateInfo.fingerprint !== fingerprint);
     this.#component.setManagers(knownManagers.all);
+  }
+
+  /**
+   * If the disk has failed and there are other managers, only the manager component stops, and its start is retried. The
+   * agent must keep running: it reports the fault and stops the tasks with a lease, without which no standby takes over.
+   * After any other failure, the daemon exits.
+   */
+  #handleFailure(error: Error): void {
+    const { context, knownManagers } = this.#options;
+    const isDiskFailure = error instanceof RucheError && error.code === 'log-failed';
+    if (!isDiskFailure || !knownManagers.hasOthers || this.#component === undefined) {
+      context.fatal(error);
+      return;
+    }
+    context.log.error(
+      { error: messageOf(error.cause) },
+      'the manager has stopped; it will start when the disk is writable',
+    );
+    this.#pending = this.#pending.then(() => this.#dropComponent()).catch(() => context.fatal(error));
+  }
+
+  async #dropComponent(): Promise<void> {
+    const component = this.#component;
+    if (component === undefined) return;
+    this.#component = undefined;
+    const deadline = { what: 'stopping the manager', timeoutMs: FAILED_STOP_TIMEOUT_MS };
+    await withTimeout(this.#options.context.clock, deadline, async () => {
+      await component.stop();
+      await component.abort('the disk of this manager has failed');
+    });
+    this.#desiredRole ??= 'manager';
+    this.#scheduleReconcile(ROLE_RETRY_MS);
   }
 
   /** Stops the manager component and removes the Raft log. After a failure, a retry runs the remaining steps. */

@@ -175,8 +175,6 @@ interface Fault {
   readonly name: string;
   /** What `ruche status` says in the node's row. */
   readonly cause: RegExp;
-  /** Set if the fault may stop a manager, which cannot work without its Raft log. Its row then says that it is down. */
-  readonly stopsManager?: true;
   /** Set if the node repairs the fault by itself, so that the condition lasts only a few seconds. */
   readonly healsItself?: true;
   /** Set if the repair restarts the host, and its tasks with it. */
@@ -264,9 +262,7 @@ const embeddedFaults: readonly Fault[] = [
   },
   {
     name: 'a disk that has become read-only',
-    isSoakOnly: true,
     cause: /unwritable disk: cannot write to .*read-only/,
-    stopsManager: true,
     needsReboot: true,
     inject: async (lab, host) => {
       const device = await lab.mounts.run('findmnt', '-no', 'SOURCE', lab.paths(host).state);
@@ -321,14 +317,12 @@ describe.each([
     afterAll(() => lab.dispose());
 
     /** Waits until `ruche status` has named the cause for each victim. The cause need not show for both at once. */
-    async function expectReported({ cause, stopsManager }: Fault): Promise<void> {
-      const expected = (host: string) =>
-        stopsManager && host === MANAGER ? new RegExp(`${cause.source}| down `) : cause;
+    async function expectReported({ cause }: Fault): Promise<void> {
       const missing = new Set(VICTIMS);
       const probe = async () => {
         const { stdout, status } = await lab.ruche('node1', 'status');
         for (const row of stdout.split('\n'))
-          for (const host of missing) if (row.includes(host) && expected(host).test(row)) missing.delete(host);
+          for (const host of missing) if (row.includes(host) && cause.test(row)) missing.delete(host);
         return missing.size === 0 ? `exit code ${status}` : stdout;
       };
       await expect.poll(probe, { timeout: REPORT_MS, interval: 1_000 }).toBe('exit code 2');
@@ -352,8 +346,7 @@ describe.each([
           expect(row).toMatch(new RegExp(fault.cause.source.split(':')[0] ?? ''));
         }
         await lab.waitForTasks('early', 5);
-        const isKept = (task: string) => fault.stopsManager !== true || !task.startsWith(MANAGER);
-        expect((await lab.running('resident')).filter(isKept)).toEqual(residents.filter(isKept));
+        expect(await lab.running('resident')).toEqual(residents);
       } finally {
         for (const host of VICTIMS) await fault.repair(lab, host);
         const services = (await lab.docker('service', 'ls', '--format', '{{.Name}}')).split('\n');

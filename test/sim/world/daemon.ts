@@ -1,5 +1,5 @@
 import { type Agent, type AgentLog, createAgent, type SessionClusterInfo } from '../../../src/agent/index.ts';
-import type { Clock, Random } from '../../../src/base/index.ts';
+import { assert, type Clock, type Random } from '../../../src/base/index.ts';
 import type { Manager, NewCertificate } from '../../../src/manager/index.ts';
 import { type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
 import {
@@ -226,7 +226,8 @@ export class Daemon {
         isManager: await isManagerNow(manager, host.nodeId, signal),
       }));
     return new RoleReconciler({
-      context: { clock: this.#clock, log },
+      // The simulated component reports its failures to the world, and not to the reconciler.
+      context: { clock: this.#clock, log, fatal: (error) => assert(false, error.message) },
       identity: this.#identity,
       knownManagers: this.#knownManagers,
       // Simulated hosts never lose their Raft log, so the reconciler calls only this method.

@@ -117,6 +117,10 @@ export class SimulatedComponent implements RunningComponent {
     await this.manager.stop();
   }
 
+  abort(): Promise<void> {
+    return this.closeListener();
+  }
+
   /** Ends the Raft thread. */
   closeListener(): Promise<void> {
     const { raftThread, members, onManagerExited } = this.#options;
