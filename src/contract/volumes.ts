@@ -126,8 +126,13 @@ const verificationRequestSchema = Type.Object(
 );
 
 const backupRequestSchema = Type.Object(
-  { CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })) },
-  strict('VolumeBackupRequest', 'CopiesFiles'),
+  {
+    CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })),
+    AcceptsSize: Type.Optional(
+      Type.Boolean({ description: 'true to accept that the last backup was smaller than expected' }),
+    ),
+  },
+  strict('VolumeBackupRequest', 'CopiesFiles and AcceptsSize'),
 );
 
 const backupStatusSchema = Type.Object(

@@ -139,7 +139,7 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
         : undefined,
     smallDump:
       small &&
-      `the dump of ${name} has only ${formatBytes(small.SizeBytes)}, although its volume has ${formatBytes(small.VolumeBytes ?? 0)}; check that ruche.backup.command saves the right database, and then run: ruche backup now ${name}`,
+      `the dump of ${name} has only ${formatBytes(small.SizeBytes)}, although its volume has ${formatBytes(small.VolumeBytes ?? 0)}; check that ruche.backup.command saves the right database, and if it does, run: ruche backup now ${name} --accept-size`,
     mounts:
       omittedTargets.length > 0
         ? `the backup of ${name} does not include ${formatList(omittedTargets)}, because it copies only named local volumes; use ruche.backup.command for other data`
@@ -157,7 +157,7 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
         : undefined,
     shrinkage:
       shrunk &&
-      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche backup now ${name}`,
+      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche backup now ${name} --accept-size`,
     omission:
       partial &&
       `the backup of ${name} lacks the paths that are too long to be restored, such as the one in ${describeVolumes(partial.Volumes)} that starts with ${partial.OmittedPath}; rename or remove them`,

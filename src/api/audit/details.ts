@@ -178,7 +178,8 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
         .join(','),
     clusterSchedule: ClusterSchedule,
   }),
-  'POST /services/{id}/backup': ({ CopiesFiles }) => ({
+  'POST /services/{id}/backup': ({ CopiesFiles, AcceptsSize }) => ({
+    acceptSize: AcceptsSize || undefined,
     files: CopiesFiles || undefined,
   }),
   'POST /cluster-restore': ({ IsRehearsal, DryRun }) => ({

@@ -14,6 +14,7 @@ import { ageOf, progressPrinter } from './output.ts';
 
 export interface BackupFlags extends ConnectionOptions {
   readonly files?: true;
+  readonly acceptSize?: true;
   readonly detach?: true;
   readonly cancel?: true;
   readonly json?: true;
@@ -28,8 +29,11 @@ const OPERATOR_ADVICE =
 export function withBackupOptions(command: Command): Command {
   return withConnection(command)
     .option('--files', 'Copy the files, even if the service has a backup command')
+    .option('--accept-size', 'Accept that the last backup was smaller than expected, and let earlier ones expire')
     .addOption(new Option('-d, --detach', "Return as soon as the service's backup has started").conflicts('cancel'))
-    .addOption(new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'json']))
+    .addOption(
+      new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'acceptSize', 'json']),
+    )
     .option('--json', "Print the service's result as JSON");
 }
 
@@ -41,7 +45,7 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
   };
   if (flags.cancel) return printPlain(await cancel());
 
-  const body = { CopiesFiles: flags.files === true };
+  const body = { CopiesFiles: flags.files === true, ...(flags.acceptSize && { AcceptsSize: true }) };
   const started = await fetchApi(daemon, v1('POST /services/{id}/backup', { id: service, body }));
   // A backup that has already ended is reported as usual, because it may have failed.
   if (flags.detach && started.PendingRequest !== undefined) {

@@ -81,7 +81,8 @@ export function registerVolume(program: Command): void {
   // This is the old spelling of `ruche backup now`, and without a service, of `ruche backup ls`.
   withBackupOptions(volume.command('backup [service]', { hidden: true })).action((service, flags: BackupFlags) => {
     if (service !== undefined) return backUp(service, flags);
-    if (flags.files || flags.detach || flags.cancel) throw usageError('name the service to back up');
+    if (flags.files || flags.acceptSize || flags.detach || flags.cancel)
+      throw usageError('name the service to back up');
     return listBackups(flags);
   });
   const snapshot = volume.command('snapshot').description('List and take snapshots of volumes');

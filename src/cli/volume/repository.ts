@@ -167,7 +167,8 @@ async function readRest({
 
 async function readSftp({ sshKey, knownHosts }: CredentialFlags): Promise<Pick<RepositoryRequest, 'Sftp'>> {
   if ((sshKey ?? knownHosts) === undefined) return {};
-  if (sshKey === undefined || knownHosts === undefined) throw usageError('SFTP needs both --ssh-key and --known-hosts');
+  if (sshKey === undefined || knownHosts === undefined)
+    throw usageError('SFTP needs both --ssh-key and --known-hosts, even if only one of them changes');
   return { Sftp: { PrivateKey: await readSecret(sshKey), KnownHosts: await readSecret(knownHosts) } };
 }
 

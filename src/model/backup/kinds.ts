@@ -137,8 +137,8 @@ export interface BackupRecord extends Meta {
     readonly Subject: string;
     /** The repository that the record describes. */
     readonly Location: string;
-    /** The last backup that a user asked for. It is pending until an attempt has its ID. */
-    readonly Request?: { readonly ID: string; readonly CopiesFiles: boolean };
+    /** The last backup that a user asked for. It is pending until an attempt has its ID. With `AcceptsSize`, it ends the warnings about a size. */
+    readonly Request?: { readonly ID: string; readonly CopiesFiles: boolean; readonly AcceptsSize?: true };
     /** How much the pending request has read. */
     readonly ProgressBytes?: number;
     /** The last attempt that ended. */

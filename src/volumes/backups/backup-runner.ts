@@ -24,6 +24,7 @@ import {
 } from '../../control/index.ts';
 import {
   CLUSTER_BACKUP,
+  CLUSTER_RESTORE_ID,
   clockOffsetMs,
   hasFeatureLevel,
   isReadingSnapshots,
@@ -161,7 +162,9 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
     const view = manager().view();
     const recorded = [...view.list('backupRecord')].flatMap((record) => record.Spec.Snapshots);
+    const restore = view.get('clusterRestore', CLUSTER_RESTORE_ID);
     const options = {
+      restoredAt: restore && Date.parse(restore.CreatedAt),
       shrunkIds: recorded.filter(({ FormerSizeBytes }) => FormerSizeBytes !== undefined).map(({ ID }) => ID),
       serviceIds: new Set(Array.from(view.list('service'), ({ ID }) => ID)),
       clusterId: view.cluster()?.ID ?? '',

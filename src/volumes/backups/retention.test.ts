@@ -79,3 +79,10 @@ test('no backup of a removed service expires, because its last one may have shru
   ];
   expect(kept(snapshots, NOTHING)).toEqual(['2030-01-01', '2030-01-02', '2030-01-04']);
 });
+
+test('nothing expires in the first day after a restore of the cluster', () => {
+  const snapshots = ['2030-01-01', '2030-01-02'].map((time) => stored(time));
+  const options = { clusterId: 'own', retention: NOTHING, usedImages: new Set<string>(), serviceIds, now };
+  const expiredAfter = (hours: number) => findExpired(snapshots, { ...options, restoredAt: now - hours * 3_600_000 });
+  expect([expiredAfter(23), expiredAfter(24)]).toEqual([[], ['2030-01-01']]);
+});

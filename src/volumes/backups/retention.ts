@@ -29,6 +29,8 @@ export interface RetentionOptions {
   readonly shrunkIds?: readonly string[];
   /** The services that exist. The backups of any other are no longer compared, so one may have shrunk unnoticed. */
   readonly serviceIds: ReadonlySet<string>;
+  /** When the cluster was restored from the repository, if it was, in the unit of `now`. */
+  readonly restoredAt?: number | undefined;
   /** The time of day, in milliseconds since the epoch. */
   readonly now: number;
 }
@@ -44,10 +46,14 @@ export interface RetentionOptions {
  * While a backup has shrunk, no snapshot of its service or its volume expires, on any node. Otherwise, the backups of
  * an emptied volume would displace those that still have the data. Nor does a snapshot of a removed service expire.
  *
+ * Nothing expires for a day after a restore of the cluster, because a prune can make the reads of that restore fail.
+ *
  * An image expires when neither the cluster nor a remaining backup of its state needs it.
  */
 export function findExpired(snapshots: readonly ResticSnapshot[], options: RetentionOptions): string[] {
-  const { clusterId, retention, usedImages, shrunkIds = [], serviceIds, now } = options;
+  const { clusterId, retention, usedImages, shrunkIds = [], serviceIds, restoredAt, now } = options;
+  if (restoredAt !== undefined && now - restoredAt < DAY_MS) return [];
+
   const own = snapshots.flatMap((snapshot) => {
     const parsed = parseSnapshot(snapshot, 0);
     return parsed?.ClusterID === clusterId ? { ...parsed, series: seriesOf(snapshot) } : [];

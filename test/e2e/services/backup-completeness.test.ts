@@ -70,7 +70,7 @@ describe('complete backups', { ...requiresRestic, ...requiresBtrfs, timeout: 300
     await deploy('pooled', { snapshots: '24h' }, ['db:/db']);
     await inTask('pooled_app', 'echo empty > /db/table; head -c 2000000 /dev/urandom > /db/orders');
     expect(await ruche('backup now pooled_app')).toContain('has only 6 bytes');
-    await ruche('backup now pooled_app');
+    await ruche('backup now pooled_app --accept-size');
     await inTask('pooled_app', 'rm /db/orders');
     await ruche('volume restore pooled_app --snapshot latest --yes');
     expect(await inTask('pooled_app', 'wc -c < /db/orders')).toBe('2000000');

@@ -152,7 +152,8 @@ describe('restores of dumps', {
     expect(await ruche('backup now tiny_db')).toContain('has only 6 bytes');
     expect(await status()).toMatch(/degraded.*the dump of tiny_db has only 6 bytes/s);
     expect(await ruche('volume restore tiny_db --snapshot latest --dry-run')).toContain('may lack the data');
-    await ruche('backup now tiny_db');
+    expect(await ruche('backup now tiny_db')).toContain('has only 6 bytes');
+    await ruche('backup now tiny_db --accept-size');
     expect(await status()).not.toContain('the dump of tiny_db');
     await ruche('stack rm --volumes --yes tiny');
   });

@@ -174,7 +174,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     await ruche('exec -n embedded sh -c', ['rm -r /data/*']);
     expect(await ruche('volume backup embedded')).toContain('has shrunk');
     // Nothing expires until another backup has accepted the new size.
-    await ruche('volume backup embedded');
+    await ruche('volume backup embedded --accept-size');
     await setRepository('--keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0');
     await waitFor(
       'the repository is pruned',

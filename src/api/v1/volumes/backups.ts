@@ -45,8 +45,8 @@ export function backupHandlers(ports: ApiPorts) {
       return json(describeBackups(view, state, requireManager(swarm).storeNow()));
     },
     'GET /services/{id}/backup': describe,
-    'POST /services/{id}/backup': async (exchange, { CopiesFiles = false }) => {
-      const request = { ID: newId(ports.random), CopiesFiles };
+    'POST /services/{id}/backup': async (exchange, { CopiesFiles = false, AcceptsSize }) => {
+      const request = { ID: newId(ports.random), CopiesFiles, ...(AcceptsSize && { AcceptsSize }) };
       await change(exchange, (view, service, now) => {
         // The repository never expires the last snapshots of a volume, so they would outlast the preview.
         if (isPreview(view, stackOf(service)))

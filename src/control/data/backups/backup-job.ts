@@ -158,13 +158,20 @@ function recordAttempt(
   const result = outcome.kind === 'failed' ? failureOf(view, subject, outcome.error, now) : outcome.result;
   if (Location === undefined || result === undefined) return undefined;
 
-  const attempt = { Location, startedAt: result.startedAt, now, isRequested: state.pendingRequest !== undefined };
+  const attempt = {
+    Location,
+    startedAt: result.startedAt,
+    now,
+    acceptsSize: state.pendingRequest?.AcceptsSize === true,
+  };
   const own = updateOfRecord(view, state, result, { ...attempt, requestId: state.record?.Request?.ID });
   const others = (result.peers ?? []).flatMap((peer) => {
     const peerState = backupStateOf(view, peer.subject);
     // A request for a peer may be newer than the snapshot, so it stays pending.
     const requestId = peerState?.record?.Attempt?.RequestID;
-    return peerState === undefined ? [] : updateOfRecord(view, peerState, peer, { ...attempt, requestId });
+    return peerState === undefined
+      ? []
+      : updateOfRecord(view, peerState, peer, { ...attempt, requestId, acceptsSize: false });
   });
   const updates = [own, ...others];
   const covering = updates.flatMap((each) => each.covering);
@@ -182,7 +189,8 @@ interface FinishedAttempt {
   readonly Location: string;
   readonly startedAt: Instant;
   readonly now: Instant;
-  readonly isRequested: boolean;
+  /** A user has accepted the size of the subject's previous backup. That does not cover the rest of its group. */
+  readonly acceptsSize: boolean;
   /** The subject's last request that counts as served. */
   readonly requestId: string | undefined;
 }
@@ -192,7 +200,7 @@ function updateOfRecord(
   view: View,
   { subject, service, record }: BackupState,
   result: Pick<BackupResult, 'snapshots' | 'errors'>,
-  { Location, startedAt, now, isRequested, requestId }: FinishedAttempt,
+  { Location, startedAt, now, acceptsSize, requestId }: FinishedAttempt,
 ): { readonly update: Transaction; readonly covering: readonly SavedSnapshot[] } {
   const { Request, Attempt: previous, SucceededAt: lastSuccess, Snapshots: earlier = [] } = record ?? {};
   const hasFailed = result.errors.length > 0;
@@ -206,7 +214,7 @@ function updateOfRecord(
   const SucceededAt = hasFailed ? lastSuccess : startedAt;
   const saved = result.snapshots
     .map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }))
-    .map((one) => comparedWith(one, findPredecessor(one, earlier), isRequested));
+    .map((one) => comparedWith(one, findPredecessor(one, earlier), acceptsSize));
   const keyOf = ({ Kind, NodeID, Volumes }: SavedSnapshot) => `${Kind}/${NodeID}/${Volumes}`;
   const superseded = new Set(saved.map(keyOf));
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
@@ -263,26 +271,26 @@ function findPredecessor(snapshot: SavedSnapshot, earlier: readonly SavedSnapsho
 function comparedWith(
   snapshot: SavedSnapshot,
   previous: SavedSnapshot | undefined,
-  isRequested: boolean,
+  acceptsSize: boolean,
 ): SavedSnapshot {
   if (previous === undefined || snapshot.Kind === 'cluster') return snapshot;
-  return withAcceptedSize(withFormerSize(snapshot, previous, isRequested), previous, isRequested);
+  return withAcceptedSize(withFormerSize(snapshot, previous, acceptsSize), previous, acceptsSize);
 }
 
-/** A user accepts a dump that was reported as too small by requesting another. That lasts until the volume has doubled. */
-function withAcceptedSize(snapshot: SavedSnapshot, previous: SavedSnapshot, isRequested: boolean): SavedSnapshot {
-  const isAccepting = isRequested && isImplausiblySmall(previous);
+/** The acceptance of a dump that was reported as too small lasts until the volume has doubled. */
+function withAcceptedSize(snapshot: SavedSnapshot, previous: SavedSnapshot, acceptsSize: boolean): SavedSnapshot {
+  const isAccepting = acceptsSize && isImplausiblySmall(previous);
   const AcceptedVolumeBytes = isAccepting ? snapshot.VolumeBytes : previous.AcceptedVolumeBytes;
   return AcceptedVolumeBytes === undefined ? snapshot : { ...snapshot, AcceptedVolumeBytes };
 }
 
 /**
  * Sets `FormerSizeBytes` if a snapshot has less than half the size of the previous one, as after a database has started
- * empty. Scheduled backups keep comparing with that size until they reach half of it again. A requested backup compares
- * only with its predecessor, which is how a user accepts the new size.
+ * empty. Later backups keep comparing with that size until they reach half of it again, or until a user accepts the new
+ * size.
  */
-function withFormerSize(snapshot: SavedSnapshot, previous: SavedSnapshot, isRequested: boolean): SavedSnapshot {
-  const FormerSizeBytes = isRequested ? previous.SizeBytes : (previous.FormerSizeBytes ?? previous.SizeBytes);
+function withFormerSize(snapshot: SavedSnapshot, previous: SavedSnapshot, acceptsSize: boolean): SavedSnapshot {
+  const FormerSizeBytes = acceptsSize ? previous.SizeBytes : (previous.FormerSizeBytes ?? previous.SizeBytes);
   const hasShrunk = FormerSizeBytes >= MIN_COMPARED_BYTES && snapshot.SizeBytes < FormerSizeBytes / 2;
   // The backup of unchanged data is the previous snapshot again, with the result of its comparison.
   const { FormerSizeBytes: _earlier, ...uncompared } = snapshot;

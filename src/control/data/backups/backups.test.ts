@@ -180,11 +180,13 @@ describe('the status', () => {
     return { ...context, problems, saveDump, save: (SizeBytes: number) => saveDump(SizeBytes, {}) };
   }
 
-  test('reports a backup that has shrunk until it recovers, or until a user repeats it', () => {
+  test('reports a backup that has shrunk until it recovers, or until a user accepts it', () => {
     const { world, ID, now, apply, save, problems } = begin();
     expect([9_000, 8_000, 700, 700, 8_000, 700].map(save)).toEqual([0, 0, 1, 1, 0, 1]);
     expect(problems()).toEqual([expect.stringContaining('has shrunk')]);
-    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
+    apply(backupRequest(world.view, world.service(ID), { ID: 'plain', CopiesFiles: false }, now()));
+    expect(save(700)).toBe(1);
+    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false, AcceptsSize: true }, now()));
     expect(save(700)).toBe(0);
   });
 
@@ -192,16 +194,16 @@ describe('the status', () => {
     const { world, ID, now, apply, record, save, problems } = begin();
     expect([9_000, 700].map(save)).toEqual([0, 1]);
     const snapshots = backupStateOf(world.view, ID)?.record?.Snapshots ?? [];
-    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false }, now()));
+    apply(backupRequest(world.view, world.service(ID), { ID: 'r', CopiesFiles: false, AcceptsSize: true }, now()));
     record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots, errors: [] } });
     expect(problems()).toEqual([]);
   });
 
-  test('reports a dump that is tiny for its volume until a user repeats it, and again when the volume grows', () => {
+  test('reports a dump that is tiny for its volume until a user accepts it, and again when the volume grows', () => {
     const { world, ID, now, apply, saveDump, problems } = begin();
     const save = (megabytes: number) => saveDump(693, { VolumeBytes: megabytes * 2 ** 20 });
     const request = (id: string) =>
-      apply(backupRequest(world.view, world.service(ID), { ID: id, CopiesFiles: false }, now()));
+      apply(backupRequest(world.view, world.service(ID), { ID: id, CopiesFiles: false, AcceptsSize: true }, now()));
     request('first');
     expect([save(45), save(45)]).toEqual([1, 1]);
     expect(problems()).toEqual([expect.stringContaining('has only 693 bytes, although its volume has 45 MiB')]);
