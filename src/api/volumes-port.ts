@@ -26,6 +26,8 @@ export interface ReportedVolume {
   readonly SizeBytes?: number;
   readonly IsShared?: boolean;
   readonly IsSuperseded?: boolean;
+  /** The volume record and the generation whose data it has. */
+  readonly Mark?: { readonly ID: string; readonly Generation: number };
 }
 
 /** Access to the data of volumes and to the backup repository. The methods reject with user-facing errors. */

@@ -105,6 +105,8 @@ function describeKeptWrites(
   if (rejoined !== undefined)
     return `; if ${host} has kept its disk, export them with: ruche volume export ${argument} FILE --node ${rejoined.ID}`;
   if (former.Internal.HasLeft) return `; ${host} has left the cluster, and they are still on its disk`;
+  // The node sets its volume aside only while the record exists.
+  if ([...view.find('volumeRecord', 'volume', first.Name)].length === 0) return '';
   const when = former.Status.State === 'ready' ? host : `when ${host} is back, it`;
   return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${argument}`;
 }

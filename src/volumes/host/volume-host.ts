@@ -50,7 +50,7 @@ import {
 } from './directories.ts';
 import { dump, load } from './dump.ts';
 import { openMarkFiles, readMarkFiles } from './mark-files.ts';
-import { VolumeMarks } from './marks.ts';
+import { dataGenerationOf, VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
 import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
 import { digest, measure, send } from './rsync.ts';
@@ -371,6 +371,7 @@ export class VolumeHost {
         const mark = Driver === 'local' ? await this.marks.markOf(Name, signal) : undefined;
         if (mark?.Trash !== undefined) return [];
         const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
+        const Generation = mark && dataGenerationOf(mark);
         return {
           Name,
           Driver,
@@ -378,6 +379,7 @@ export class VolumeHost {
           ...(SizeBytes >= 0 && { SizeBytes }),
           ...(!isNodeLocal(Driver, Options ?? {}) && { IsShared: true }),
           ...(mark?.IsSuperseded && { IsSuperseded: true }),
+          ...(mark && Generation && { Mark: { ID: mark.ID, Generation } }),
         };
       },
     );

@@ -264,6 +264,8 @@ const nodeVolume = Type.Object({
   Driver: text,
   Stack: Type.Optional(text),
   IsSuperseded: Type.Optional(Type.Boolean()),
+  /** The record and the generation whose data the volume has. A node of version 0.5 does not report it. */
+  Mark: Type.Optional(Type.Object({ ID: text, Generation: Type.Integer({ minimum: 1 }) })),
   IsShared: Type.Optional(Type.Boolean()),
   SizeBytes: Type.Optional(Type.Integer({ minimum: 0 })),
 });

@@ -106,13 +106,14 @@ export class VolumeTransport {
   /** Lists a node's volumes. Sizes can be a few seconds old, and only plain local volumes have one. */
   async list(nodeId: NodeId, withSizes: boolean, signal: AbortSignal): Promise<NodeVolume[]> {
     const volumes = await this.#result(nodeId, { operation: 'list', withSizes }, signal);
-    return volumes.map(({ Name, Driver, Stack, SizeBytes, IsShared, IsSuperseded }) => ({
+    return volumes.map(({ Name, Driver, Stack, SizeBytes, IsShared, IsSuperseded, Mark }) => ({
       Name: sanitizeLine(Name),
       Driver: sanitizeLine(Driver),
       ...(Stack !== undefined && { Stack: sanitizeLine(Stack) }),
       ...(SizeBytes !== undefined && { SizeBytes }),
       ...(IsShared && { IsShared }),
       ...(IsSuperseded && { IsSuperseded }),
+      ...(Mark && { Mark: { ID: Mark.ID, Generation: Mark.Generation } }),
     }));
   }
 

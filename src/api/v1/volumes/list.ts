@@ -51,7 +51,7 @@ async function listVolumes(ports: ApiPorts, permits: Semaphore, exchange: Exchan
           port.listVolumes(node.ID, withSizes, inner),
         );
       try {
-        for (const volume of await permits.run(list, signal)) {
+        for (const { Mark: _mark, ...volume } of await permits.run(list, signal)) {
           if (hasHiddenContainers(permissions) && !permissions?.views(volume.Stack)) continue;
           const key = `${node.ID}/${volume.Name}`;
           const LastBackup = lastBackupOf(view, node.ID, volume.Name);

@@ -45,6 +45,14 @@ export function highestGeneration(view: View, recordId: string): number {
   return Math.max(view.get('volumeRecord', recordId)?.Generation ?? 0, ...ofHolders);
 }
 
+/**
+ * Reports whether a volume's mark shows that its data was continued elsewhere. A node learns that only while the record
+ * exists, and under the node ID that it had then. A forged mark can discredit only the volume that carries it.
+ */
+export function isOutdatedMark(view: View, mark: Pick<VolumeRecord, 'ID' | 'Generation'> | undefined): boolean {
+  return mark !== undefined && mark.Generation < highestGeneration(view, mark.ID);
+}
+
 export interface CopyVerdict {
   /** The volume that the copy belongs to, according to the store. It is undefined if the store knows of none. */
   readonly owner: Pick<VolumeRecord, 'Name' | 'Stack'> | undefined;

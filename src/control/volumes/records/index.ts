@@ -12,7 +12,7 @@ export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies, supportsTrash } from './copy-review.ts';
 export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
-export { highestGeneration, isVolumeVerified, verifyCopy } from './holders.ts';
+export { highestGeneration, isOutdatedMark, isVolumeVerified, verifyCopy } from './holders.ts';
 export {
   anonymousPaths,
   isAnonymous,

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { type Mount, nameOf, type ServiceSpec } from '../../../../model/index.ts';
+import { RecordWrites } from '../../../volumes/records/index.ts';
 import type { FoundVolume } from './existing-volumes.ts';
 
 function database(spec: ServiceSpec = {}, image = 'db:1') {
@@ -103,4 +104,24 @@ test('does not advise moving recorded data to a volume that a worker has reporte
   report(world, { NodeID: world.addNode().ID, Name: 'shop_files', Stack: 'shop' });
   const deploy = () => world.start(writer([mountOf('shop_data'), mountOf('shop_files')]));
   expect(deploy).toThrow(new RegExp(`ruche volume move SERVICE ${Hostname}; .*ruche volume rm shop_files`));
+});
+
+test.each([
+  'exists',
+  'was removed',
+  'is forgotten',
+])('never adopts the volume of a former primary silently if its record %s', (state) => {
+  const world = new StackWorld();
+  const former = world.addNode({ role: 'manager' });
+  const writes = new RecordWrites(world.view, { now: world.clock.now(), random: world.random });
+  const place = { NodeID: world.addNode().ID, Hostname: 'host5' };
+  const record = writes.create({ Name: 'shop_data', ...place, State: 'marked', IsRequired: true, Generation: 2 });
+  if (state === 'was removed') writes.remove(record);
+  if (state !== 'is forgotten') world.apply(writes.transactions());
+  report(world, { NodeID: former.ID, Name: 'shop_data', Stack: 'shop', Mark: { ID: record.ID, Generation: 1 } });
+  const deploy = () => world.start(writer([mountOf('shop_data')]));
+  if (state === 'was removed') expect(deploy).toThrow(/on host4 is an outdated copy.*--from-trash/);
+  else expect(deploy().questions).toHaveLength(state === 'is forgotten' ? 1 : 0);
+  const isAdopted = [...world.view.find('volumeRecord', 'node', former.ID)].length > 0;
+  expect(isAdopted).toBe(state === 'is forgotten');
 });

@@ -37,6 +37,7 @@ import {
   hostnameOfData,
   isForeign,
   isLeftBehind,
+  isOutdatedMark,
   isVolumeVerified,
   locateReplica,
   mayHaveData,
@@ -60,6 +61,8 @@ export interface FoundVolume {
   readonly IsShared?: boolean;
   /** Whether it is a host path without files. */
   readonly IsEmpty?: boolean;
+  /** The volume record and the generation whose data it has, according to its node. */
+  readonly Mark?: Pick<VolumeRecord, 'ID' | 'Generation'>;
 }
 
 export interface VolumeInventory {
@@ -129,6 +132,9 @@ export function volumesToLookUp(view: View, stack: string, specs: readonly Servi
  *
  * A worker can report any volume, and so attract a service that would start on its files. The user must confirm a volume that
  * `isVolumeVerified` does not accept. That is no refusal, because the store may only be older than the volume.
+ *
+ * A volume with a mark but no record is left over, as on a node that was down when it was removed. The deployment is refused if
+ * the store still knows a later generation. Otherwise, the user must confirm that volume, even on a manager.
  */
 export function withExistingVolumes(
   proposed: ProposedRevision,
@@ -146,7 +152,13 @@ export function withExistingVolumes(
     const { spec, live, mount } = lookup;
     const found = inventory.volumes.filter((volume) => volume.Name === mount.name && !isForeign(volume, mount));
     const usable = found.filter((volume) => !volume.IsShared && isUsableCopy(view, spec, volume));
-    const copies = usable.some(({ IsEmpty }) => !IsEmpty) ? usable.filter(({ IsEmpty }) => !IsEmpty) : usable;
+    const copies = preferFilled(usable);
+    const leftovers = copies.filter(({ Mark, NodeID, Name }) => Mark && !findVolumeRecord(view, NodeID, Name));
+    const outdated = leftovers.filter(({ Mark }) => isOutdatedMark(view, Mark));
+    if (outdated.length > 0) {
+      findings.push(...outdated.map((copy) => describeOutdatedCopy(view, proposed.stack, spec, copy)));
+      continue;
+    }
     const silent = silentCandidates(view, lookup, copies, inventory);
     if (silent.length > 0) findings.push(describeSilentNodes(proposed.stack, lookup, silent, allowsEmptyVolumes));
     // One node's report of a shared volume must not hide the data that another node has under that name.
@@ -166,8 +178,9 @@ export function withExistingVolumes(
     }
     findings.push(...warningsAbout(proposed.stack, { setting: adviseOnHostname(view, lookup, copies) }));
     const claimed = copies.filter((copy) => !anonymous.includes(copy) && !isVolumeVerified(view, spec, live, copy));
-    if (claimed.length > 0 && !isOnlyCandidate(view, lookup, usable, inventory))
-      findings.push(describeClaimedCopies(view, proposed.stack, lookup, claimed, inventory));
+    const doubtful = [...new Set([...claimed, ...leftovers])];
+    if (doubtful.length > 0 && !isOnlyCandidate(view, lookup, usable, inventory))
+      findings.push(describeClaimedCopies(view, proposed.stack, lookup, doubtful, inventory));
     for (const transaction of copies.flatMap((copy) => adoptCopy(view, mount, copy, claimed.includes(copy), context))) {
       view.add(transaction);
       preparations.push(transaction);
@@ -207,6 +220,13 @@ function isOnlyCandidate(
   return isExpected && usable.length === 1 && unreachable.length === 0 && knownCopies(view, mount).length === 0;
 }
 
+function describeOutdatedCopy(view: View, stack: string, spec: ServiceSpec, copy: FoundVolume): Finding {
+  const argument = formatShellArgument(copy.Name);
+  const fact = `the volume ${copy.Name} on ${hostnameOfData(view, { ...copy, Hostname: '' })} is an outdated copy from before a failover, a move or a restore`;
+  const advice = `move it to the trash with "ruche volume rm ${argument} --node ${copy.NodeID}", and then deploy to start empty, or first bring back the newest data with "ruche restore ${argument} --from-trash"`;
+  return finding('refusal', 'data-at-risk', stack, `${spec.Name}: ${fact}; ${advice}`);
+}
+
 function describeClaimedCopies(
   view: View,
   stack: string,
@@ -225,6 +245,11 @@ function describeClaimedCopies(
     stack,
     `${spec.Name}: ${fact}; the service starts there with those files; ${advice}`,
   );
+}
+
+function preferFilled(copies: readonly FoundVolume[]): readonly FoundVolume[] {
+  const filled = copies.filter(({ IsEmpty }) => !IsEmpty);
+  return filled.length > 0 ? filled : copies;
 }
 
 function isUsableCopy(view: View, spec: ServiceSpec, volume: FoundVolume): boolean {
