@@ -97,7 +97,10 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
     const [, reset = ''] = /Remedy: .*ruche (volume reset plain_data --to \w+)/.exec(report) ?? [];
     const replacement = await tryRuche(`node replace ${formerId} --dry-run`);
     expect(replacement.stdout + replacement.stderr).toContain(reset);
+    const recordId = async () => /"ID": *"(\w+)"/.exec(await ruche('volume inspect plain_data'))?.[1];
+    const originalId = (await recordId()) ?? expect.unreachable();
     expect(await ruche(`${reset} --yes`)).not.toContain('Give up');
+    expect(await recordId()).toBe(originalId);
     await waitUntilOn('plain', 'node3');
     expect(await on('node3').docker(`exec ${await on('node3').docker('ps -q')} cat /data/marker`)).toBe('kept');
     await expectStatus(new RegExp(`Remedy: +run: ruche node rm ${formerId}`));

@@ -5,12 +5,14 @@ import {
   canRebuild,
   describeRecordProblem,
   describeVolumeRecord,
-  findRejoinedNode,
   findVolumeRecord,
   hostnameOfData,
   isDataUnreachable,
   isLeftBehind,
+  isOutdatedMark,
   jobWarnings,
+  mayBeSameHost,
+  recordHandover,
   recordRemoval,
   replicatingService,
   requireNoOperation,
@@ -120,6 +122,7 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
   const steps = [
     found === undefined ? `Forget ${what}. No files are deleted.` : describeRemoval(what, found),
     ...(record?.IsPooled ? ['Move its snapshots and its copies on other nodes to the trash.'] : []),
+    ...describeOldCopies(view, record),
   ];
   const plan = planOf(exchange, request, { id: record?.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;
@@ -131,6 +134,15 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
     );
   await commit(ports.swarm, signal, 'the volume', decide);
   return plan;
+}
+
+/** A node that is down keeps its outdated volume, because only the record makes it set that aside. */
+function describeOldCopies(view: View, record: VolumeRecord | undefined): string[] {
+  const nodes = (record?.OldCopies ?? []).flatMap((id) => view.get('node', id) ?? []);
+  return nodes.map((node) => {
+    const hostname = nameOf('node', node);
+    return `Warning: ${hostname} keeps an outdated copy. When it is back, run: ruche volume rm ${formatShellArgument(record?.Name ?? '')} --node ${hostname}`;
+  });
 }
 
 /** Only the daemon's own directories can go to the trash. */
@@ -159,35 +171,67 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   const home = view.get('node', record.NodeID);
   const defaultTarget = home?.Status.State === 'down' ? undefined : home;
   const target = request.To === undefined ? defaultTarget : findObject(view, 'node', request.To);
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'checking the volume', signal };
+  const isKept =
+    target !== undefined &&
+    (await withTimeout(clock, deadline, (inner) => hasKeptVolume(ports, view, record, target, inner)));
   const decide = (latest: View, now: Instant) => {
     const current = latest.get('volumeRecord', record.ID);
     if (current?.Generation !== record.Generation) throw storeError('concurrent-update', { object: 'the volume' });
     authorizeVolumeAccess(latest, identity?.permissions, current, servicesOfRecord(latest, current));
-    return volumeReset(latest, current, target, { now, random });
+    const context = { now, random };
+    return isKept ? recordHandover(latest, current, target, context) : volumeReset(latest, current, target, context);
   };
   decide(view, view.storeTime);
 
   const what = describeVolumeRecord(view, record);
-  const isSameHost = target !== undefined && findRejoinedNode(view, home)?.ID === target.ID;
-  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: 'checking the volume', signal };
-  const steps = [
-    isSameHost
-      ? `Look for ${what}, which has joined again as a new node. No files are deleted, and its backups stay.`
-      : `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
-    await withTimeout(clock, deadline, (inner) => describeReplacement(ports, record, target, inner)),
+  const describeLoss = async () => [
+    `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
+    await withTimeout(clock, deadline, (inner) => describeReplacement(ports, view, record, target, inner)),
     ...describeStandbyLoss(view, record),
     ...(isDataUnreachable(view, record) ? await describeNewerCopies(ports, exchange, view, record) : []),
+  ];
+  const steps = [
+    ...(isKept ? describeHandover(view, record, target) : await describeLoss()),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
     ...jobWarnings(view, users).map(({ message }) => `Warning: ${message}.`),
   ];
   const plan = planOf(exchange, request, { id: record.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;
-  if (target !== undefined)
+  if (target !== undefined && !isKept)
     await withTimeout(clock, deadline, (inner) =>
       requireVolumes(ports).forgetVolume(target.ID, reference, false, inner),
     );
   await commit(swarm, signal, 'the volume', decide);
   return plan;
+}
+
+/** Reports whether the host of a record has become another node, and says that it still has that very volume. */
+async function hasKeptVolume(
+  ports: ApiPorts,
+  view: View,
+  record: VolumeRecord,
+  target: Node,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (!mayBeSameHost(view, record.NodeID, target.ID) || isLeftBehind(record)) return false;
+  // This check succeeds only if the volume's mark has the ID and the generation already.
+  const expectedVolume = { ...expectedVolumeOf(record), State: 'marked' } as const;
+  const [check] = await requireVolumes(ports).checkVolumes(target.ID, [expectedVolume], signal);
+  return check !== undefined && check.problem === undefined;
+}
+
+function describeHandover(view: View, record: VolumeRecord, target: Node): string[] {
+  const hostname = nameOf('node', target);
+  const step = `Continue with ${describeVolumes([record.Name])} on ${hostname}, which has joined again as a new node, and reports that it still has the data. It keeps its backups and snapshots.`;
+  const holder = view.get('node', copyHolderOf(record) ?? '');
+  if (holder === undefined) return [step];
+  const standby = nameOf('node', holder);
+  const command = `ruche volume move ${formatShellArgument(record.Name)} ${standby} --accept-data-loss`;
+  return [
+    step,
+    `Warning: the copy on the standby ${standby} goes to the trash. If the disk of ${hostname} was restored from an image, that copy is newer; to use it instead, run: ${command}`,
+  ];
 }
 
 /** A reset ends the assignment of the standby. For lost data, `describeNewerCopies` says what that node has. */
@@ -211,6 +255,7 @@ function resettableRecords(view: View, { Name, Node }: VolumeResetRequest): Volu
 /** Queries the target for what the tasks would get. It throws if that is the recorded data itself. */
 async function describeReplacement(
   ports: ApiPorts,
+  view: View,
   record: VolumeRecord,
   target: Node | undefined,
   signal: AbortSignal,
@@ -222,7 +267,9 @@ async function describeReplacement(
   const expectedVolume = { ...expectedVolumeOf(record), State: isSameNode ? record.State : 'new' } as const;
   const [{ problem } = {}] = await requireVolumes(ports).checkVolumes(target.ID, [expectedVolume], signal);
   if (problem === 'missing') return `Continue with an empty one on ${hostname}.`;
-  if (problem === 'superseded') return `Continue with the outdated copy on ${hostname}.`;
+  const volumes = isSameNode ? [] : await requireVolumes(ports).listVolumes(target.ID, false, signal);
+  const mark = volumes.find(({ Name }) => Name === record.Name)?.Mark;
+  if (problem === 'superseded' || isOutdatedMark(view, mark)) return `Continue with the outdated copy on ${hostname}.`;
   if (problem === undefined && isSameNode && !isLeftBehind(record))
     throw refused(
       `${hostname} has the data of ${record.Name}, so there is nothing to reset; to continue on another node without it, add --to NODE`,

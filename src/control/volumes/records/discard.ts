@@ -79,20 +79,15 @@ export function volumeReset(
   context: WriteContext,
 ): Transaction {
   const { ID, Name, NodeID, Claims, IsRequired } = record;
-  for (const nodeId of [NodeID, target?.ID ?? NodeID]) requireNoOperation(view, nodeId, Name);
+  checkReset(view, record, target);
   const writes = new RecordWrites(view, context);
   const staysOnNode = target?.ID === NodeID;
-  const isAbandoned = target === undefined && view.get('node', NodeID) === undefined;
-  if (!staysOnNode && !isAbandoned && Claims.some(({ Slot }) => Slot === undefined))
-    throw refused(`a global service uses ${describeVolumeRecord(view, record)}, so it can be reset only on that node`);
   // A host that has joined again has one volume of this name, so nothing stays behind.
   const isSameHost = target !== undefined && findRejoinedNode(view, view.get('node', NodeID))?.ID === target.ID;
   if (isSameHost) writes.remove(record);
   else if (!staysOnNode) writes.update(record, { Claims: [], Released: { Reason: 'left-behind' } });
   if (target !== undefined) {
     const existing = staysOnNode ? undefined : findVolumeRecord(view, target.ID, Name);
-    if (existing !== undefined && existing.Claims.length > 0)
-      throw refused(`${describeVolumeRecord(view, existing)} has the data of another replica; choose another node`);
     const fields = { ...namedAfter({ name: Name, stack: record.Stack }), ...placeOf(target), Claims, IsRequired };
     // The caller has made the target node forget which record its volume belongs to. If the store has an intact record
     // for that volume, it is reused, because backups are found by the record's ID.
@@ -113,6 +108,33 @@ export function volumeReset(
   }
   replaceTasks(view, record, writes, context);
   return allOf(writes.transactions());
+}
+
+/**
+ * Returns the transaction that moves a record to the new node of its host, and replaces the tasks of its users. The
+ * record keeps its ID, so its backups and snapshots still belong to it.
+ *
+ * @param target A node that a user has chosen, for which `mayBeSameHost` holds, and that has the record's very volume.
+ */
+export function recordHandover(view: View, record: VolumeRecord, target: Node, context: WriteContext): Transaction {
+  checkReset(view, record, target);
+  const writes = new RecordWrites(view, context);
+  writes.update(record, { ...placeOf(target), ...nextGeneration(record, target), Problem: undefined });
+  replaceTasks(view, record, writes, context);
+  return allOf(writes.transactions());
+}
+
+/** @throws {RucheError} `volume-refused` or `volume-operation-conflict` if the users of a record cannot continue on `target`. */
+function checkReset(view: View, record: VolumeRecord, target: Node | undefined): void {
+  const { Name, NodeID, Claims } = record;
+  for (const nodeId of [NodeID, target?.ID ?? NodeID]) requireNoOperation(view, nodeId, Name);
+  const isAbandoned = target === undefined && view.get('node', NodeID) === undefined;
+  if (target?.ID === NodeID || isAbandoned) return;
+  if (Claims.some(({ Slot }) => Slot === undefined))
+    throw refused(`a global service uses ${describeVolumeRecord(view, record)}, so it can be reset only on that node`);
+  const existing = target && findVolumeRecord(view, target.ID, Name);
+  if (existing !== undefined && existing.Claims.length > 0)
+    throw refused(`${describeVolumeRecord(view, existing)} has the data of another replica; choose another node`);
 }
 
 /**

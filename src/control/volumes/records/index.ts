@@ -11,7 +11,7 @@ export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.t
 export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies, supportsTrash } from './copy-review.ts';
-export { recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
+export { recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export { highestGeneration, isOutdatedMark, isVolumeVerified, verifyCopy } from './holders.ts';
 export {
   anonymousPaths,
@@ -83,7 +83,7 @@ export {
   recordsOfSlot,
   slotOfClaim,
 } from './records.ts';
-export { describeRejoinedData, findRejoinedNode, hasRejoinedWithoutTasks } from './rejoined.ts';
+export { describeRejoinedData, findRejoinedNode, hasRejoinedWithoutTasks, mayBeSameHost } from './rejoined.ts';
 export { dataRelocation, oldCopyOf, type RelocatedVolume } from './relocation.ts';
 export {
   dataMountsOn,

@@ -2,8 +2,9 @@ import { expect, test } from 'vitest';
 import { StandbyWorld } from '../../../../test/support/control/standby-world.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
-import { volumeReset } from './discard.ts';
-import { describeRejoinedData, hasRejoinedWithoutTasks } from './rejoined.ts';
+import { recordHandover, volumeReset } from './discard.ts';
+import { verifyCopy } from './holders.ts';
+import { describeRejoinedData, hasRejoinedWithoutTasks, mayBeSameHost } from './rejoined.ts';
 
 function setUp() {
   const world = new StandbyWorld({ 'ruche.volume.affinity': 'require' });
@@ -36,6 +37,7 @@ test('neither an existing worker nor a new node at another address can pose as a
   takeIdentity(world.standby, 'other');
   join('other', '192.0.2.2');
   expect([advice(), isFenced()]).toEqual([undefined, false]);
+  expect(mayBeSameHost(world.view, world.primary, world.standby)).toBe(false);
 });
 
 test('a host that has joined again without a leave or a reboot may still run its old tasks', () => {
@@ -54,4 +56,17 @@ test('a reset to the same host leaves no data behind on its former node', () => 
   const [record = expect.unreachable()] = records();
   world.apply([volumeReset(world.view, record, nodeOf(id), { now: world.clock.now(), random: world.random })]);
   expect(records().map(({ NodeID }) => NodeID)).toEqual([id]);
+});
+
+test('a record that is handed to its rejoined host keeps its identity, and the snapshots there are verified', () => {
+  const { world, nodeOf, join, records } = setUp();
+  const id = join('second');
+  const [record = expect.unreachable()] = records();
+  const { ID, Name, Generation, Claims } = record;
+  const times = { takenAt: 0, unchangedUntil: 0, expiresAt: 0 };
+  const snapshot = { id: 's', volume: Name, recordId: ID, generation: Generation, reason: 'manual', ...times } as const;
+  expect(verifyCopy(world.view, id, snapshot).isVerified).toBe(false);
+  world.apply([recordHandover(world.view, record, nodeOf(id), { now: world.clock.now(), random: world.random })]);
+  expect(records()).toMatchObject([{ ID, NodeID: id, Generation: Generation + 1, Claims }]);
+  expect(verifyCopy(world.view, id, snapshot).isVerified).toBe(true);
 });

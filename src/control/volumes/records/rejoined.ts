@@ -1,6 +1,6 @@
 /** Recognizes a host that has joined the cluster again. It gets a new node ID, but it normally keeps its volumes. */
 import { formatShellArgument } from '../../../base/index.ts';
-import { clockOffsetMs, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
+import { clockOffsetMs, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** A host can join again before the managers have marked its former node as down. That takes less than this. */
@@ -22,6 +22,15 @@ export function findRejoinedNode(view: View, former: Node | undefined): Node | u
       ({ Status, CreatedAt }) =>
         Status.State !== 'down' && Status.Addr === former.Status.Addr && Date.parse(CreatedAt) > earliest,
     );
+}
+
+/**
+ * Reports whether a node can be the host of a former node. Nothing is known about a node that has been removed, so any
+ * node can be its host. Data follows such a claim only after a user has chosen that node.
+ */
+export function mayBeSameHost(view: View, formerId: NodeId, nodeId: string): boolean {
+  const former = view.get('node', formerId);
+  return former === undefined || findRejoinedNode(view, former)?.ID === nodeId;
 }
 
 /**
