@@ -9,6 +9,7 @@ import {
   isLeftBehind,
   itemsOf,
   keptVolumeWarnings,
+  mayBeSameHost,
   nextRestoreWrite,
   timeOfDay,
   trashedRecordsOf,
@@ -20,8 +21,10 @@ import {
 import {
   type BackupSnapshot,
   describeCopyOrigin,
+  describeUnverified,
   isSetAside,
   newestCopy,
+  restoreCommand,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -76,6 +79,7 @@ export async function restoreStack(
     trashed.every((each) => each.ID !== ID),
   );
   const missing = [...trashed.filter(isDataMissing), ...kept.filter(isEmptied)];
+  checkNoRejoinedHost(view, name, missing, Unverified);
   // A node that is down is asked for its copies only if it had reported its trash by then.
   const isSilent = ({ NodeID }: VolumeRecord) =>
     view.get('node', NodeID)?.Status.State === 'down' || Missing.some((node) => node.NodeID === NodeID);
@@ -116,6 +120,29 @@ export async function restoreStack(
     Volumes: Volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Hostname, b.Hostname)),
     ...warningFields([...gaps, ...(gaps.length > 0 ? describeClaims(name, Unverified) : [])]),
   };
+}
+
+/**
+ * Throws if the host of a removed volume has joined again as a new node, and reports that volume in its trash. The copy
+ * is unverified, so only a user may choose it, but the stack must not start without it either.
+ */
+function checkNoRejoinedHost(
+  view: View,
+  stack: string,
+  missing: readonly VolumeRecord[],
+  unverified: readonly BackupSnapshot[],
+): void {
+  const copies = missing.flatMap((record) => {
+    const isOnHost = ({ NodeID, Hostname }: BackupSnapshot) =>
+      Hostname === hostnameOfData(view, record) && mayBeSameHost(view, record.NodeID, NodeID);
+    return chooseCopy(record, unverified.filter(isOnHost).filter(isSetAside)) ?? [];
+  });
+  const [first] = copies;
+  if (first === undefined) return;
+  const onHost = copies.filter(({ NodeID }) => NodeID === first.NodeID);
+  const command = restoreCommand(onHost.map(({ ID }) => ID));
+  const reason = `${first.Hostname} has joined again as a new node, and has data of stack ${stack} in its trash; ${describeUnverified(first)}, and otherwise remove the node; to use it, run "${command}", and then this command again`;
+  throw controlError('stack-conflict', { reason });
 }
 
 /** Points to the unverified copies of a stack that would lack data. After an older cluster state was restored, they may be real. */

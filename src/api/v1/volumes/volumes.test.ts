@@ -466,6 +466,27 @@ test('lists the copies of a node that never had their volume apart, and uses the
   expect((await restore({ Snapshots: ['s1x'] })).status).toBe(400);
 });
 
+test('does not restore a removed stack without the volume that its rejoined host has in the trash', async () => {
+  const model = view().get('volumeRecord', 'shop-record') ?? expect.unreachable();
+  const { Version, CreatedAt, UpdatedAt, Generation } = model;
+  const record = { ...model, ID: 'gone', Name: 'shop_gone', NodeID: 'removed' as NodeId, Hostname: 'forging-host' };
+  const object = {
+    ...{ ID: 'trashed', Version, CreatedAt, UpdatedAt },
+    Spec: { Stack: 'shop', RemovedAt: CreatedAt, TrashedAt: view().storeTime },
+    Internal: { Revision: 0, Item: { Kind: 'volumeRecord', Object: record } },
+  } as const;
+  const changes = [{ kind: 'put', table: 'trashedObject', object }] as const;
+  await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  const [own = expect.unreachable()] = localSnapshots;
+  forged = [{ ...own, id: 's8', recordId: 'gone', volume: 'shop_gone', generation: Generation, reason: 'removed' }];
+  onTestFinished(() => {
+    forged = [];
+  });
+  const request = { RemovedAt: CreatedAt, DryRun: true };
+  const { raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/restore', request);
+  expect(raw).toMatch(/only if you trust that node.*ruche volume restore --snapshot s8/);
+});
+
 describe('a volume whose former primary is its standby', () => {
   beforeAll(async () => {
     await addWorker('down-host');
