@@ -34,7 +34,7 @@ export function variableWarnings(
     if (pending.length === 0) return [];
     const names = formatList(pending.map(({ Name }) => Name));
     return {
-      Message: `stack ${Stack} has changes of variables that are not deployed (${names}): run "ruche deploy"`,
+      Message: `stack ${Stack} has changes of variables that are not deployed (${names}): apply them with "ruche deploy", or undo them with "ruche env"`,
       Stack,
     };
   });

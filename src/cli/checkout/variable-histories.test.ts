@@ -95,3 +95,23 @@ test.each(SEEDS)('services get the values, and "env ls" names the sources, that 
     await perform(step, history);
   }
 });
+
+test('a rollback and "env rm" undo a bad "env set", also for a clone without the .env', async () => {
+  const deployProject = async () => {
+    await ruche('deploy', '-f', join(directory, 'compose.yaml'), '--pull', 'never', '--detach', '--yes');
+    await finish('site');
+    return (await environmentOf('site_substituted')).VAR_A;
+  };
+  writeFileSync(join(directory, '.env'), 'VAR_A=good\n');
+  await deployProject();
+  await ruche('env', 'set', 'VAR_A=bad');
+  expect(await deployProject()).toBe('bad');
+  await api.root('POST', `${STACKS}/site/rollback`, {});
+  await finish('site');
+
+  expect((await ruche('env', 'rm', 'VAR_A')).stderr).toContain('VAR_A now comes from the deployed .env');
+  rmSync(join(directory, '.env'));
+  expect(await deployProject()).toBe('good');
+  await ruche('env', 'rm', 'VAR_A');
+  expect(await deployProject()).toBe('unset');
+});

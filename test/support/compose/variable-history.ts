@@ -104,8 +104,9 @@ class Model {
   }
 
   remove(name: string): void {
-    this.#stored.delete(name);
-    this.#removed.add(name);
+    // The removal of a value that has not been deployed leaves the line that it would have overridden.
+    if (this.#stored.delete(name) && this.#deployedDotenv.has(name)) this.#removed.delete(name);
+    else this.#removed.add(name);
   }
 
   /** The lines become stored variables. The shell supplies only what is not stored. */

@@ -104,7 +104,9 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     );
   if (changed.length === 0) return { changed, warnings, transaction: { preconditions: [], changes: [] } };
 
-  const Variables = withinLimits([...variables.values()]);
+  const reverted = revertedVariables(variables, stored, base);
+  const revertedByName = new Map(reverted.map((removal) => [removal.Name, removal]));
+  const Variables = withinLimits([...new Map([...variables, ...revertedByName]).values()]);
   const object: StackVariables = {
     ...(stored ?? initialMeta(view, now)),
     ID,
@@ -112,10 +114,11 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     Spec: { Stack: stack, Generation },
     Internal: { Revision: 0, Variables },
   };
-  const staleCopies = changed.flatMap((name) => staleCopyWarning(name, before.get(name), variables, base) ?? []);
+  const replaced = changed.filter((name) => !revertedByName.has(name));
+  const staleCopies = replaced.flatMap((name) => staleCopyWarning(name, before.get(name), variables, base) ?? []);
   return {
     changed,
-    warnings: [...warnings, ...staleCopies],
+    warnings: [...warnings, ...reverted.map(revertWarning), ...staleCopies],
     transaction: {
       preconditions: [
         stored ? unchanged('stackVariables', stored) : { kind: 'absent', table: 'stackVariables', id: ID },
@@ -123,6 +126,28 @@ export function decideVariableChange(view: View, stack: string, change: Variable
       changes: [{ kind: 'put', table: 'stackVariables', object, newVersion: true }],
     },
   };
+}
+
+/**
+ * Returns the new removals of stored values for which the running revision has a line in its `.env`. A deployment drops the
+ * lines that it overrides, so such a value has never been deployed, or has been rolled back. Each removal gets the
+ * generation of the running revision, so that it counts as deployed and leaves the line in place.
+ */
+function revertedVariables(
+  updated: ReadonlyMap<string, StackVariable>,
+  stored: StackVariables | undefined,
+  base: RevisionContent | undefined,
+): StackVariable[] {
+  const dotenv = deployedDotenv(base);
+  return (stored?.Internal.Variables ?? [])
+    .filter(({ Name, Value }) => Value !== undefined && dotenv.has(Name))
+    .flatMap(({ Name }) => updated.get(Name) ?? [])
+    .filter(({ Value }) => Value === undefined)
+    .map((removal) => ({ ...removal, Generation: base?.Inputs?.VariablesGeneration ?? 0 }));
+}
+
+function revertWarning({ Name }: StackVariable): string {
+  return `${Name} now comes from the deployed ${DOTENV}; to remove that too, run "ruche env rm ${Name}" again`;
 }
 
 /**
