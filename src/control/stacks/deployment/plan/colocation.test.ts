@@ -50,7 +50,7 @@ function plan(services: object, hosts?: ReadonlyMap<NodeId, HostState>) {
   const notes = findings.filter(({ severity }) => severity === 'note').map(({ message }) => message);
   const warnings = [
     ...findings.filter(({ severity }) => severity === 'warning'),
-    ...planRegrouping(world.view, 'shop', changes).warnings,
+    ...planRegrouping(proposed, changes).findings,
   ];
   return {
     groups: notes.map((note) => note.replace(/, because.*/, '').replaceAll('shop_', '')),
@@ -275,9 +275,9 @@ test('a rollback says that a group stays with its moved data', () => {
   world.startMove('db');
   world.work(60);
   deploy({ db: { ...loopback(1), ...db, environment: ['A=b'] } });
-  expect(messagesOf(world.startRollback(1), 'placement')).toEqual([
-    expect.stringContaining('stays with the data on host4'),
-  ]);
+  const plan = world.startRollback(1);
+  expect(plan.notes.map(({ message }) => message)).toContain('shop_db stays with the data on host4');
+  expect(messagesOf(plan, 'placement')).toEqual([]);
 });
 
 test('the plan of a regrouping counts the tasks that move, and starts no completed service', () => {

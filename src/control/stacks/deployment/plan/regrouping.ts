@@ -8,10 +8,11 @@ import { compareText, formatList } from '../../../../base/index.ts';
 import { hasGroupNode, isJob, nameOf, pinnedHostname, type ServiceSpec } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { locateInStore, type Presence } from '../../../placement/affinity/index.ts';
-import { type Warning, warningsAbout } from '../../../runtime/write-context.ts';
+import { type Finding, findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
 import type { GroupMove, ServiceChange } from '../revisions/compare.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
 import { GroupBuilder, type NodeGroup } from './group-builder.ts';
+import type { ProposedRevision } from './proposed-revision.ts';
 import { findNeeds, listensOnHost, listNames } from './single-host-needs.ts';
 
 /** A member of a group that has active tasks. */
@@ -24,12 +25,11 @@ interface RunningMember {
 
 /** Adds `move` to the changes of the services whose tasks join their group. A warning with the code `regrouped` needs confirmation. */
 export function planRegrouping(
-  view: View,
-  stack: string,
+  { view, stack, origin }: ProposedRevision,
   changes: readonly ServiceChange[],
-): { readonly changes: readonly ServiceChange[]; readonly warnings: readonly Warning[] } {
+): { readonly changes: readonly ServiceChange[]; readonly findings: readonly Finding[] } {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
-  if (view.count('node') < 2 || !specs.some(hasGroupNode)) return { changes, warnings: [] };
+  if (view.count('node') < 2 || !specs.some(hasGroupNode)) return { changes, findings: [] };
   const groups = new GroupBuilder(view, stack, specs);
   const running = runningMembers(view, changes);
   // Ask for confirmation only for the groups that the deployment forms by itself. A user who names the node of any
@@ -45,13 +45,15 @@ export function planRegrouping(
     for (const [name, move] of movesOf(members, hostname)) moves.set(name, move);
     if (group.some((spec) => assumingOneMachine.has(spec))) regrouped.push(describeTies(tied, group, hostname, moves));
   }
-  const placement = describeOverriddenPins(groups, specs);
   return {
     changes: changes.map((change) => {
       const move = moves.get(change.name);
       return move === undefined ? change : { ...change, move };
     }),
-    warnings: warningsAbout(stack, { regrouped, outage: describeAbandonedPorts(running, moves), placement }),
+    findings: [
+      ...warningsAbout(stack, { regrouped, outage: describeAbandonedPorts(running, moves) }),
+      ...specs.flatMap((spec) => describeOverriddenPin(groups, spec, { stack, origin })),
+    ],
   };
 }
 
@@ -122,11 +124,19 @@ function describeAbandonedPorts(running: readonly RunningMember[], moves: Readon
   });
 }
 
-function describeOverriddenPins(groups: GroupBuilder, specs: readonly ServiceSpec[]): string[] {
-  return specs.flatMap((spec) => {
-    const written = pinnedHostname(spec);
-    const [dataHost] = groups.dataHostsOf(groups.of(spec));
-    if (written === undefined || dataHost === undefined || dataHost === written) return [];
-    return `${spec.Name} stays with the data on ${dataHost}, although ruche.placement.node names ${written}; move the data with "ruche volume move"`;
-  });
+function describeOverriddenPin(
+  groups: GroupBuilder,
+  spec: ServiceSpec,
+  { stack, origin }: Pick<ProposedRevision, 'stack' | 'origin'>,
+): Finding[] {
+  const written = pinnedHostname(spec);
+  const [dataHost] = groups.dataHostsOf(groups.of(spec));
+  if (written === undefined || dataHost === undefined || dataHost === written) return [];
+  const outcome = `${spec.Name} stays with the data on ${dataHost}`;
+  // The label of an earlier revision only says where the data was then, and a deployment may have added it.
+  if (origin === 'rollback') return findingsAbout('note', stack, { placement: [outcome] });
+  const placement = [
+    `${outcome}, although ruche.placement.node names ${written}; move the data with "ruche volume move"`,
+  ];
+  return warningsAbout(stack, { placement });
 }

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { toReplicas } from '../../../../../test/support/control/specs.ts';
 import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { payloadOf, type StackRequest } from '../../../../model/index.ts';
+import { recordCopy } from '../../../cluster/image-catalog/index.ts';
 import { runSteps } from '../../../runtime/steps.ts';
 import { payloadCreation, payloadRemoval, serviceCreation } from '../../../services/writes/index.ts';
 import { stackLoop } from '../rollout/loop.ts';
@@ -302,4 +303,21 @@ test('a manual rollback undoes a release that has changed only the number of rep
   world.updateService(world.named('web').ID, toReplicas(3));
   world.run(10);
   expect(world.rollBack().CopyOf).toBe(2);
+});
+
+test('a rollback is refused if no manager has its image, unless a service runs that image', () => {
+  const world = new StackWorld();
+  const [old, shared, current] = ['1', '2', '3'].map((digit) => `sha256:${digit.repeat(64)}`) as [
+    string,
+    string,
+    string,
+  ];
+  for (const image of [old, shared, current]) world.deploy([service('web', image), service('worker', shared)]);
+  const [node = expect.unreachable()] = world.view.list('node');
+  const report = { kind: 'failed', reason: 'no node has it' } as const;
+  for (const id of [old, shared])
+    world.apply([recordCopy(world.view, id, node.ID, report, world.clock.now()) ?? expect.unreachable()]);
+
+  expect(() => world.startRollback(1)).toThrow(`no available manager has the image ${old} of shop_web`);
+  expect(world.rollBack(2).State).toBe('succeeded');
 });

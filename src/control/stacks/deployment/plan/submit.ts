@@ -41,7 +41,7 @@ import { planRegrouping } from './regrouping.ts';
 import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, newRevisions, revisionCreation } from './revision-history.ts';
-import { convertedDataWarnings, repeatedRunWarnings } from './rollback-warnings.ts';
+import { convertedDataWarnings, missingImageRefusals, repeatedRunWarnings } from './rollback-warnings.ts';
 
 export interface SubmitOptions extends WriteContext {
   readonly user: string | undefined;
@@ -107,7 +107,7 @@ export function decideSubmission(
   if (origin === 'removal') checkNoRuns(view, name);
 
   const compared = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
-  const { changes, warnings: regroupings } = planRegrouping(view, name, compared);
+  const { changes, findings: regroupings } = planRegrouping(proposed, compared);
   const tracksData = origin === 'deploy' && !proposed.kept?.size;
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
@@ -212,6 +212,7 @@ function checkRevision(proposed: ProposedRevision, changes: readonly ServiceChan
   checkDistinctRoutes(content.Services);
   if (origin === 'deploy') checkAuthServices(stack, specs);
   const findings = [...proposed.findings, ...findUnusableData(view, changes)];
+  if (origin === 'rollback') findings.push(...missingImageRefusals(proposed, changes));
   const refusal = findings.find(({ severity }) => severity === 'refusal');
   if (refusal !== undefined) throw controlError('stack-conflict', { reason: refusal.message });
 }
