@@ -23,6 +23,7 @@ import {
   outageOf,
   poolHealthOf,
   type StandbyGroup,
+  servicesOfRecord,
   stackOf,
   standbyNodeOf,
   timeOfDay,
@@ -230,7 +231,9 @@ function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeR
   const primary = view.get('node', record.NodeID);
   const isDown = primary?.Status.State === 'down';
   const advice = isDown ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue with it,';
-  const Message = `the data of ${volumes} on ${host} is not available, and the standby ${remedy.Node} has a copy; ${advice} run: ${commandOf(remedy)}`;
+  const isUsed = group.records.some((each) => servicesOfRecord(view, each).length > 0);
+  const usage = isUsed ? '' : ', which no service uses,';
+  const Message = `the data of ${volumes} on ${host}${usage} is not available, and the standby ${remedy.Node} has a copy; ${advice} run: ${commandOf(remedy)}`;
   return { Key: `failover/${ID}`, Message, Remedies: [remedy], ...(Stack && { Stack }) };
 }
 

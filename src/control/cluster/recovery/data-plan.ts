@@ -93,7 +93,10 @@ export function planRecoveries(
     }
   }
   const recoveries = [...groups.values()];
-  const ofStacks = recoveries.flatMap((recovery) => [...spreadWarnings(recovery), ...laterJobWarnings(view, recovery)]);
+  const ofStacks = recoveries.flatMap((recovery) => [
+    ...spreadWarnings(view, recovery),
+    ...laterJobWarnings(view, recovery),
+  ]);
   return { recoveries, warnings: [...warnings, ...ofStacks] };
 }
 
@@ -136,8 +139,10 @@ function matchPeers(
   return matchOlderBackup(newest, chosen, previous === undefined ? [] : [previous]);
 }
 
-function spreadWarnings({ Stack, Volumes }: PlannedRecovery): Warning[] {
-  const spread = describeSpread(Volumes.flatMap(({ Snapshot }) => Snapshot ?? []));
+function spreadWarnings(view: View, { Stack, Volumes }: PlannedRecovery): Warning[] {
+  // A volume that no service writes to gets no new backups, and cannot make the services disagree.
+  const written = Volumes.filter(({ RecordID }) => view.get('volumeRecord', RecordID)?.Claims.length);
+  const spread = describeSpread(written.flatMap(({ Snapshot }) => Snapshot ?? []));
   if (Stack === undefined || spread === undefined) return [];
   return [warning('backup-doubtful', Stack, `the backups of the stack ${Stack} are ${spread}`)];
 }

@@ -2,7 +2,7 @@
 import type { Instant } from '../../../base/index.ts';
 import { describeVolumes, type Node, nameOf, type Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { replicasOf } from '../../replicas/state/index.ts';
+import { type ReplicaState, replicasOf } from '../../replicas/state/index.ts';
 import { type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import {
@@ -128,7 +128,7 @@ export function affectedServices(
 
   const isFailing = (service: Service) => {
     if (users.has(service) || displaced.includes(service)) return false;
-    return needsNode(service) || statesOf(service).some(({ state }) => state === 'failed');
+    return needsNode(service) || statesOf(service).some(failsToStart);
   };
   const affected = [...new Set([...dependentServices(view, records), ...displaced])];
   const failing = affected.filter(isFailing);
@@ -138,4 +138,11 @@ export function affectedServices(
     NeedNode: namesOf(displaced),
     Failing: namesOf(failing),
   };
+}
+
+/** A replica that waits for a missing image fails rarely or never, so it does not count as a crash loop. */
+function failsToStart(replica: ReplicaState): boolean {
+  if (replica.state !== 'waiting') return replica.state === 'failed';
+  const { reason, task, lastExit } = replica;
+  return reason === 'starting' && (lastExit !== undefined || task?.Status.Err !== undefined);
 }

@@ -777,3 +777,29 @@ describe('a service with ruche.volume.rebuild', () => {
     expect(unreadyServices(world.view, world.clock.now())).toEqual([]);
   });
 });
+
+test('a service whose image is missing was failing already, even before its third attempt', () => {
+  const world = new RecoveryWorld([stateful('db', ['data'], onSsd), web]);
+  const node = world.loseNodeOf('db');
+  world.updateService(world.named('web').ID, (spec) => ({
+    ...spec,
+    UpdateConfig: { Parallelism: 1, FailureAction: 'continue', Order: 'stop-first' },
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { Image: 'missing:1' }, RestartPolicy: { Delay: 600e9 } },
+  }));
+  world.run(30);
+  expect(affectedServices(world.view, node, world.clock.now()).Failing).toEqual(['shop_web']);
+});
+
+test('only the volumes in use can have backups that disagree', () => {
+  const world = new RecoveryWorld([stateful('db', ['old', 'data'], onSsd)]);
+  world.save('db', 'files', 'old');
+  world.run(60);
+  world.save('db', 'files', 'data');
+  const plan = () => planRecoveries(world.view, [...world.view.list('volumeRecord')], world.snapshots);
+  const spreads = () => plan().warnings.filter(({ message }) => message.includes('may disagree'));
+  expect(spreads()).toHaveLength(1);
+
+  world.deploy([stateful('db', ['data'], onSsd)]);
+  expect(plan().recoveries.flatMap(({ Volumes }) => Volumes)).toHaveLength(2);
+  expect(spreads()).toEqual([]);
+});
