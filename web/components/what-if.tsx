@@ -71,9 +71,11 @@ export function ResilienceCard() {
 function WeakNodes() {
   const { nodes, services } = useCluster();
   const readyNodes = nodes.filter(({ State }) => State === 'ready').length;
+  // A failover finishes after its node is down, so the analysis is repeated when the missing tasks have started.
+  const shortServices = services.filter(({ RunningTasks, DesiredTasks }) => RunningTasks < DesiredTasks).length;
   const { data, error } = useApi(v1('GET /resilience'), {
     everyMs: RESILIENCE_MS,
-    version: `${readyNodes} ${services.length}`,
+    version: `${readyNodes} ${services.length} ${shortServices}`,
   });
   if (data === undefined || error) return <Loading error={error} />;
   const rows = data.Nodes.flatMap((node) =>
