@@ -46,6 +46,7 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
   if (flags.cancel) return printPlain(await cancel());
 
   const body = { CopiesFiles: flags.files === true, ...(flags.acceptSize && { AcceptsSize: true }) };
+  const earlier = flags.detach ? undefined : await savedSnapshotIds(daemon);
   const started = await fetchApi(daemon, v1('POST /services/{id}/backup', { id: service, body }));
   // A backup that has already ended is reported as usual, because it may have failed.
   if (flags.detach && started.PendingRequest !== undefined) {
@@ -55,7 +56,7 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
   const status = await cancelOnInterrupt(cancel, () => follow(daemon, started));
   if (flags.json) printJson(status);
   const results = await withPeers(daemon, status);
-  if (!flags.json) for (const saved of results.filter(({ State }) => State !== 'failed')) printSaved(saved);
+  if (!flags.json) for (const result of results) printAttempt(result, earlier);
   const failure = results.find(({ State }) => State === 'failed');
   if (failure !== undefined)
     throw volumeCliError('volume-backup-failed', { service: failure.Name, reason: printable(failure.Problem ?? '') });
@@ -66,6 +67,20 @@ async function withPeers(daemon: DaemonAddress, status: BackupStatus): Promise<B
   const { SavedWith = [] } = status;
   const peers = await Array.fromAsync(SavedWith, (id) => fetchApi(daemon, v1('GET /services/{id}/backup', { id })));
   return [status, ...peers];
+}
+
+async function savedSnapshotIds(daemon: DaemonAddress): Promise<ReadonlySet<string>> {
+  const statuses = await fetchApi(daemon, v1('GET /backups'));
+  return new Set(statuses.flatMap(({ Snapshots }) => Snapshots.map(({ ID }) => ID)));
+}
+
+/** A failed backup may have saved a part of the data. Its status also lists the snapshots of `earlier` attempts. */
+function printAttempt(status: BackupStatus, earlier: ReadonlySet<string> | undefined): void {
+  if (status.State !== 'failed') printSaved(status);
+  else if (earlier !== undefined) {
+    const Snapshots = status.Snapshots.filter(({ ID }) => !earlier.has(ID));
+    printPlain(...describeSavedSnapshots({ ...status, Snapshots }));
+  }
 }
 
 function printSaved(status: BackupStatus): void {
@@ -91,6 +106,7 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
   const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(({ Stack }) => isSaved(Stack));
   const allServices = await fetchApi<Service[]>(daemon, '/services');
   const services = allServices.filter(({ Spec }) => isSaved(Spec.Labels?.[STACK_LABEL]));
+  const earlier = await savedSnapshotIds(daemon);
   const failed: string[] = [];
   const handled = new Set<string>();
   const reportFailure = (name: string, problem: string | undefined) => {
@@ -101,8 +117,8 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
     try {
       for (const status of await withPeers(daemon, await follow(daemon, await fetchApi(daemon, start)))) {
         handled.add(status.Name);
+        printAttempt(status, earlier);
         if (status.State === 'failed') reportFailure(status.Name, status.Problem);
-        else printSaved(status);
       }
     } catch (error) {
       reportFailure(name, messageOf(error));
@@ -174,20 +190,32 @@ export async function listBackups(flags: ConnectionOptions & ListFlags): Promise
   const unprotected = await findUnprotected(daemon, statuses);
   if (flags.json) return printJson([...statuses, ...unprotected]);
   if (flags.quiet) return printPlain(...statuses.filter(({ ServiceID }) => ServiceID).map(({ Name }) => Name));
-  const rows = statuses.map(
-    ({ ServiceID, Name, Schedule = '-', State, PendingRequest, SucceededAt, NextAt, Snapshots }) => [
+  const records = await fetchApi(daemon, v1('GET /volume-records'));
+  const rows = statuses.map((status) => {
+    const { ServiceID, Name, Schedule = '-', State, PendingRequest, NextAt } = status;
+    const { volumes, savedAt } = savedDataOf(status, records);
+    return [
       ServiceID === undefined ? '(cluster state)' : Name,
-      formatList([...new Set(Snapshots.flatMap(({ Volumes }) => Volumes))]) || '-',
+      formatList([...new Set(volumes)]) || '-',
       Schedule,
       PendingRequest === undefined ? State : 'requested',
-      ageOf(SucceededAt),
+      ageOf(savedAt),
       formatUtcTime(NextAt),
-    ],
-  );
+    ];
+  });
   printTable(['SERVICE', 'VOLUMES', 'SCHEDULE', 'STATE', 'AGE', 'NEXT'], rows);
   printPlain(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
   printWarnings(statuses);
   printUnprotected(unprotected);
+}
+
+/** A service that was created again, as from the trash, has taken no backup yet. The oldest backup of its volumes counts then. */
+function savedDataOf({ Name, State, SucceededAt, Snapshots }: BackupStatus, records: readonly VolumeRecordInfo[]) {
+  if (State !== 'none' || SucceededAt !== undefined)
+    return { volumes: Snapshots.flatMap(({ Volumes }) => Volumes), savedAt: SucceededAt };
+  const saved = records.filter((record) => record.LastBackup !== undefined && usersOf(record).includes(Name));
+  const [savedAt] = saved.flatMap(({ LastBackup }) => LastBackup?.Time ?? []).sort();
+  return { volumes: saved.map((record) => record.Name), savedAt };
 }
 
 /** A volume or a host path that a recovery would lack, or whose backup only gets older. */
