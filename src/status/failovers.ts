@@ -212,9 +212,10 @@ function adviseOnRefusal(view: View, group: StandbyGroup, { Standby }: VolumeRec
     const Remedies: Remedy[] = [{ Kind: 'command', Command: rejoined.command }, ...fallback.Remedies];
     return { advice: `${rejoined.advice}; otherwise, ${fallback.advice}`, Remedies };
   }
-  // A removed node cannot bring its data back.
+  // Neither a removed node nor one that runs without the data can bring it back.
   const primary = view.get('node', group.nodeId);
-  const lead = primary === undefined ? 'to continue,' : `to lose nothing, ${describeRepair(view, primary)}, or else`;
+  const canReturn = primary !== undefined && (primary.Status.State !== 'ready' || outageOf(primary) !== undefined);
+  const lead = canReturn ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue,';
   return { ...fallback, advice: `${lead} ${fallback.advice}` };
 }
 

@@ -3,10 +3,19 @@
 import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { type BackupSnapshot, DEFAULT_RETENTION, type Node, type VolumeOperation } from '../../../model/index.ts';
+import { trashedCopy } from '../../../../test/support/trashed-copy.ts';
+import {
+  type BackupSnapshot,
+  chooseFromTrash,
+  DEFAULT_RETENTION,
+  keptCopyId,
+  keptVolumeName,
+  type Node,
+  type VolumeOperation,
+} from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import { holdCreation, START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
-import { findOperation, volumeCheckJob } from '../../volumes/records/index.ts';
+import { dataRelocation, describeRecordProblem, findOperation, volumeCheckJob } from '../../volumes/records/index.ts';
 import { backupJob, repositoryUpdate } from '../backups/index.ts';
 import { loadStart, operationCancellation, operationCreation, planRestore } from './index.ts';
 
@@ -168,6 +177,34 @@ test('expects a mark that the node lacks if a reversal is abandoned, so that no 
   expect(cancel).toThrow('--yes');
   cancel(true);
   expect([records(), world.view.count('volumeHold')]).toMatchObject([[{ Generation: 3, State: 'marked' }], 0]);
+});
+
+test.each([1, 2])('leads to the data that was in use last if restore number %i is abandoned', (count) => {
+  const { world, home, apply, plan, begin, reach, fail, cancel, records, stored } = deploy();
+  const record = () => records()[0] ?? expect.unreachable();
+  const trash: BackupSnapshot[] = [];
+  const setAside = () => trash.push(trashedCopy(record().ID, record().Generation, 'replaced', 'node1', trash.length));
+  if (count === 2) {
+    setAside();
+    const relocated = plan().spec.Volumes.map(({ Volume }) => ({ volume: Volume, record: record(), branch: {} }));
+    const context = { now: world.clock.now(), random: world.random };
+    apply(dataRelocation(world.view, { nodeId: home.ID, relocated, slots: [] }, context));
+  }
+  setAside();
+  begin();
+  reach('loading');
+  world.loseNode(home.ID);
+  reach('reverting');
+  fail();
+  cancel(true);
+  expect(record().Branches).toHaveLength(count);
+  expect(chooseFromTrash(trash, records())).toBe(trash.at(-1));
+
+  const Status = { ...stored().Status, KeptVolumes: [keptVolumeName('shop_data', 'r')] };
+  apply({ preconditions: [], changes: [{ kind: 'put', table: 'volumeOperation', object: { ...stored(), Status } }] });
+  expect(describeRecordProblem(world.view, { ...record(), Problem: 'replaced' })).toContain(
+    `from the trash: ruche volume restore --snapshot ${keptCopyId('shop_data', 'r').slice(0, 8)}`,
+  );
 });
 
 test('reaches a service that was renamed since the backup', () => {

@@ -14,17 +14,20 @@
 
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
+  hasFeatureLevel,
+  LEVEL_0_6,
   rebuildsVolumes,
   sourceAs,
   type Task,
   type VolumeOperation,
   type VolumeRecord,
   volumesOfOperation,
+  withBranch,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { describeReplica, replicaState } from '../../replicas/state/index.ts';
 import { isAssigned, isLive } from '../../replicas/tasks/index.ts';
-import type { WriteContext } from '../../runtime/write-context.ts';
+import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
 import { emptyOtherCopies, findVolumeRecord, oldCopyOf, RecordWrites } from '../../volumes/records/index.ts';
 import type { Verdict } from './steps.ts';
@@ -142,6 +145,12 @@ export function recordReversal(
     if (!isReverted || Problem !== undefined) return 'marked';
     return State === 'new' ? 'new' : 'unmarked';
   };
+  // Without a reversal, the previous data stays in the trash, where commands find it by the branch that has replaced it.
+  // That branch starts from the previous data, because no service has ever used the dump.
+  const startsBranch = !isReverted && hasFeatureLevel(view, LEVEL_0_6);
+  const At = timeOfDay(view, context.now);
+  const branchesOf = ({ Branches, Generation: previous }: VolumeRecord) =>
+    withBranch(Branches, { Generation: previous + 1, At, From: { Time: At, Generation: previous } });
   for (const record of loaded.filter(({ ID }) => !FormerRecords.some((former) => former.ID === ID))) {
     if (isReverted) writes.remove(record);
     else writes.update(record, { Generation, State: 'marked' });
@@ -157,6 +166,7 @@ export function recordReversal(
       OldCopies,
       FormerPrimaries,
       ...(wasSwapped && { Generation, State: stateOf(former) }),
+      ...(wasSwapped && startsBranch && { Branches: branchesOf(former) }),
     } as const;
     if (isDisplaced(former)) writes.create(restored);
     else writes.update(former, { Released: undefined, Branches: undefined, ...restored });

@@ -6,9 +6,12 @@ import {
   describeVolumes,
   nameOf,
   type Permissions,
+  undoCommandOf,
   type VolumeRecord,
+  volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { listOperations } from './operations.ts';
 import { canRebuild, replicatingService } from './rebuild.ts';
 import { hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
 import { trashedRecordsOf, trashedStacks } from './trashed-stacks.ts';
@@ -38,11 +41,15 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
     return canRebuild(view, record)
       ? `${volume} was on ${host}, which was removed, and is not rebuilt yet; if no node is free for it, run: ruche node add`
       : `${volume} was on ${host}, which was removed; it is rebuilt when another replica is ready, or after a restore`;
+  const undo = Problem === 'replaced' ? abandonedRestoreUndo(view, record) : undefined;
+  if (undo !== undefined)
+    return `${volume} on ${host} is left from a restore that was abandoned; get the previous data back from the trash: ${undo}`;
   // A backup or a reset would lose more than the standby's copy does.
   const holder = view.get('node', copyHolderOf(record) ?? '');
-  if (holder !== undefined && (isOnRemovedNode || Problem === 'missing')) {
+  if (holder !== undefined && (isOnRemovedNode || Problem === 'missing' || Problem === 'replaced')) {
     const standby = nameOf('node', holder);
-    const loss = isOnRemovedNode ? `was on ${host}, which was removed` : `is missing on ${host}`;
+    const onNode = Problem === 'missing' ? `is missing on ${host}` : `on ${host} is not the one that had the data`;
+    const loss = isOnRemovedNode ? `was on ${host}, which was removed` : onNode;
     return `${volume} ${loss}; continue with the copy on its standby: ruche volume move ${argument} ${standby} --accept-data-loss`;
   }
   if (isOnRemovedNode)
@@ -64,6 +71,15 @@ function unfinishedRestoreCommand(view: View, { ID, Stack, Generation }: VolumeR
   const isSameData = (trashed: VolumeRecord) => trashed.ID === ID && trashed.Generation === Generation;
   const removal = trashedStacks(view, Stack).findLast((each) => trashedRecordsOf(each).some(isSameData));
   return removal && `ruche restore ${formatShellArgument(Stack)} --from-trash --at ${removal.removedAt}`;
+}
+
+/** Returns the command that brings back the data which the last operation on a volume has replaced, if that has failed. */
+function abandonedRestoreUndo(view: View, { Name, NodeID }: VolumeRecord): string | undefined {
+  const last = listOperations(view)
+    .filter((operation) => operation.Spec.Target.NodeID === NodeID && volumesOfOperation(operation).includes(Name))
+    .sort((a, b) => a.Version.Index - b.Version.Index)
+    .at(-1);
+  return last?.Spec.Source.Kind === 'dump' && last.Status.Phase === 'failed' ? undoCommandOf(last) : undefined;
 }
 
 function describeDivergence(name: string, host: string, standby: string | undefined): string {
