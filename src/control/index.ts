@@ -146,6 +146,7 @@ export {
   currentStandbyObstacle,
   type FailoverGroup,
   failoverGroupsOn,
+  findFailoverGroup,
   findStandbyGroup,
   mainWriterOf,
   nameOfGroup,

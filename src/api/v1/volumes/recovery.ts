@@ -8,6 +8,7 @@ import {
   controlError,
   copiesOfNode,
   type DataPlan,
+  findFailoverGroup,
   findRepository,
   imagesToReplicate,
   nodeRecovery,
@@ -310,7 +311,12 @@ async function recoverNode(
 
 /** The plan already says why it does not use the copy on a standby, so this leaves out the volumes that have one. */
 function replacedByBackups(view: View, { recoveries }: Pick<DataPlan, 'recoveries'>): Replacement[] {
-  const hasStandby = (id: string) => copyHolderOf(view.get('volumeRecord', id) ?? {}) !== undefined;
+  // The plan advises on a standby's copy for its whole group. Advice for only some volumes would mix two times.
+  const hasStandby = (id: string) => {
+    const record = view.get('volumeRecord', id);
+    const group = record && (findFailoverGroup(view, record)?.records ?? [record]);
+    return group?.some((member) => copyHolderOf(member) !== undefined) === true;
+  };
   return recoveries
     .flatMap(({ Volumes }) => Volumes)
     .filter(({ RecordID }) => !hasStandby(RecordID))

@@ -75,3 +75,16 @@ test.each([
   expect([promotions.length, recoveries.length]).toEqual([0, 2]);
   expect(warnings[0]?.message).toContain(reason);
 });
+
+test.each([
+  ['an abandoned restore', 0, 2],
+  ['a restore of an earlier state', -3_600_000, 0],
+])('after %s, uses a copy only if the data continues it', (_event, offsetMs, count) => {
+  const { world, node, sources } = loseNode();
+  const At = timeOfDay(world.view, world.clock.now());
+  const From = { Generation: 1, Time: timeOfDay(world.view, world.clock.now() + offsetMs) };
+  const restored = { Generation: 3, Branches: [{ Generation: 2, At, From }] };
+  const records = [...world.view.list('volumeRecord')];
+  world.apply(records.map((record) => putIfUnchanged('volumeRecord', { ...record, ...restored })));
+  expect(planNodeRecovery(world.view, node, sources).promotions).toHaveLength(count);
+});

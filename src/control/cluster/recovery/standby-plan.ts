@@ -9,6 +9,7 @@ import {
   newId,
   type StandbyInventory,
   type Timestamp,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import {
@@ -88,11 +89,21 @@ function planPromotion(
   const isNewer = ({ Time }: BackupSnapshot) => Date.parse(Time) > Date.parse(copiedAt);
   if (group.records.every((record) => snapshotsOfRecord(record, snapshots).some(isNewer)))
     return { refusal: `its copy is from ${formatTimestamp(copiedAt)}, and the backups are newer` };
-  if (group.records.some(({ Generation }, at) => Generation !== copy.generations[at]))
+  if (!group.records.every((record, at) => continuesCopy(record, copy.generations[at], copiedAt)))
     return {
       refusal: `its copy is from ${formatTimestamp(copiedAt)}, before a restore or a move; to use it anyway, first run "ruche volume move --accept-data-loss"`,
     };
   return { group, holder, failover, copiedAt };
+}
+
+/**
+ * Reports whether the data of a record continues a copy. After a restore, it does so only if the new branch starts from
+ * a later state of the copy's generation, as that of an abandoned restore does.
+ */
+function continuesCopy({ Generation, Branches }: VolumeRecord, generation: number | undefined, copiedAt: Timestamp) {
+  if (Generation === generation) return true;
+  const start = Branches?.at(-1)?.From;
+  return start !== undefined && start.Generation === generation && Date.parse(start.Time) >= Date.parse(copiedAt);
 }
 
 /**
