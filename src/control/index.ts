@@ -423,6 +423,7 @@ export {
   locateData,
   mayBeSameHost,
   nameOfReplica,
+  nodesWithNewerData,
   planCopyReview,
   type Replica,
   recordHandover,

@@ -1110,6 +1110,7 @@ export {
   type Holder,
   IMPLICIT_VOLUME_LABEL,
   MAX_ADOPTED_GENERATION,
+  nextGenerationOf,
   type VolumeCheck,
   type VolumeClaim,
   type VolumeOrigin,

@@ -84,6 +84,13 @@ export interface VolumeRecord extends Meta {
   readonly Stack?: string;
   /** It starts at 1, and each move or restore raises it. */
   readonly Generation: number;
+  /**
+   * The nodes with a volume of a generation that the store has never assigned to them. The cluster has then been
+   * restored to a state from before a failover or a move, and two histories continue from the same data.
+   */
+  readonly NewerOn?: readonly NodeId[] | undefined;
+  /** The highest generation that those nodes have reported. The record skips it, because it stands for other data. */
+  readonly SkippedGeneration?: number;
   /** The restores, imports and failovers that have discarded writes, oldest first. */
   readonly Branches?: readonly Branch[] | undefined;
   readonly State: VolumeState;
@@ -157,6 +164,11 @@ export interface VolumeCheck {
   readonly isPooled?: true;
 }
 
+/** Returns the generation for the next data of a record. */
+export function nextGenerationOf({ Generation, SkippedGeneration = 0 }: VolumeRecord): number {
+  return Math.max(Generation, SkippedGeneration) + 1;
+}
+
 /** Returns the unique name of a record in the store. The store ignores the case of names, but engines do not. */
 export function volumeRecordName(nodeId: NodeId, name: string): string {
   return `${nodeId}/${name.replaceAll(/[\p{Lu}^]/gu, '^$&')}`;
@@ -190,7 +202,8 @@ export const volumeRecordKind: Kind<
   'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'holder' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
   level: LEVEL_0_5,
-  features: ({ Hostnames, Branches, FormerHolders, ClaimedBy }) => [
+  features: ({ Hostnames, Branches, FormerHolders, ClaimedBy, SkippedGeneration }) => [
+    ...(SkippedGeneration ? [{ name: 'the newer copies of a volume', level: LEVEL_0_6 } as const] : []),
     ...((FormerHolders ?? ClaimedBy) ? [{ name: 'the holders of a volume', level: LEVEL_0_6 } as const] : []),
     ...(Hostnames === undefined ? [] : [{ name: 'the hostname of a replica', level: LEVEL_0_6 } as const]),
     ...(Branches === undefined ? [] : [{ name: "the branches of a volume's history", level: LEVEL_0_6 } as const]),

@@ -114,6 +114,15 @@ function findDivergence(
   return DivergedFrom >= expected.Generation ? { problem: 'diverged', generation: DivergedFrom } : undefined;
 }
 
+/**
+ * Returns the result for a `new` volume that exists. The managers also check in this way whether a node that is not the
+ * primary has a generation of which they know nothing.
+ */
+function reportGeneration(mark: VolumeMark | undefined, fingerprint: string, expected: ExpectedVolume): VolumeCheck {
+  if (mark?.Fingerprint !== fingerprint || mark.ID !== expected.ID || mark.IsSuperseded) return {};
+  return { generation: mark.Generation };
+}
+
 /** The I/O of `VolumeMarks`. A write is durable when it resolves. */
 export interface MarkStorage {
   read(name: string): Promise<VolumeMark | undefined>;
@@ -155,7 +164,7 @@ export class VolumeMarks {
       const expectsRetired = isKnown && mark.IsRetired && State !== 'new';
       if (Fingerprint === undefined) return { problem: expectsRetired ? 'superseded' : 'missing' };
       if (isMarkedVolume && mark.IsSuperseded && !hasReturned) return { problem: 'superseded' };
-      if (State === 'new') return {};
+      if (State === 'new') return reportGeneration(mark, Fingerprint, expected);
       const divergence = findDivergence(mark, Fingerprint, expected);
       if (divergence !== undefined) return divergence;
       if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };

@@ -420,9 +420,9 @@ test(
       IsRequired: true,
       StartsEmpty: true,
     } as const;
-    expect(await host.checkForTask(expectedVolume, never)).toEqual({});
+    expect(await host.checkForTask(expectedVolume, never)).toEqual({ generation: 1 });
     await writeFile(join(pathOf(volume.Name), 'copied'), '');
-    expect(await host.checkForTask(expectedVolume, never)).toEqual({});
+    expect(await host.checkForTask(expectedVolume, never)).toEqual({ generation: 1 });
     expect(await readdir(pathOf(volume.Name))).toEqual(['copied']);
     expect(await readdir(pathOf('ruche-trash-next-shop_data'))).toEqual(['old']);
   },

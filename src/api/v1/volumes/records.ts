@@ -12,6 +12,7 @@ import {
   isOutdatedMark,
   jobWarnings,
   mayBeSameHost,
+  nodesWithNewerData,
   recordHandover,
   recordRemoval,
   replicatingService,
@@ -188,7 +189,7 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   const describeLoss = async () => [
     `Give up the recorded data of ${what}. No files are deleted there, and its backups stay.`,
     await withTimeout(clock, deadline, (inner) => describeReplacement(ports, view, record, target, inner)),
-    ...describeStandbyLoss(view, record),
+    ...describeStandbyLoss(view, record, target),
     ...(isDataUnreachable(view, record) ? await describeNewerCopies(ports, exchange, view, record) : []),
   ];
   const steps = [
@@ -235,7 +236,8 @@ function describeHandover(view: View, record: VolumeRecord, target: Node): strin
 }
 
 /** A reset ends the assignment of the standby. For lost data, `describeNewerCopies` says what that node has. */
-function describeStandbyLoss(view: View, record: VolumeRecord): string[] {
+function describeStandbyLoss(view: View, record: VolumeRecord, target: Node | undefined): string[] {
+  if (nodesWithNewerData(view, record).some(({ ID }) => ID === target?.ID)) return [];
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder === undefined || isDataUnreachable(view, record)) return [];
   const host = nameOf('node', holder);

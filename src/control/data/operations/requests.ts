@@ -10,7 +10,13 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
-import { activeOperations, findOperation, requireUnlocked } from '../../volumes/records/index.ts';
+import {
+  activeOperations,
+  describeNewerData,
+  findOperation,
+  nodesWithNewerData,
+  requireUnlocked,
+} from '../../volumes/records/index.ts';
 import { requireRepository } from '../backups/index.ts';
 import { withStorage } from './conversion.ts';
 import { impossible, operationError } from './errors.ts';
@@ -43,6 +49,7 @@ export function operationCreation(
   const Spec = withStorage(view, spec, node);
   const locks = locksOf({ Spec });
   requireUnlocked(view, locks);
+  requireNoNewerData(view, Spec);
   if (rejection !== undefined) throw impossible(rejection);
   const QuotaLock = freeQuotaLock(view, Spec.Stack);
   const operation: VolumeOperation = {
@@ -60,6 +67,14 @@ export function operationCreation(
     ...(repository === undefined ? [] : [putIfUnchanged('backupRepository', repository)]),
     { preconditions: [{ kind: 'locksFree', table: put.table, locks: [...locks, QuotaLock] }], changes: [put] },
   ]);
+}
+
+/** An operation would replace the newer data that its target has, so the user must first choose which data continues. */
+function requireNoNewerData(view: View, { Volumes, Target }: VolumeOperation['Spec']): void {
+  for (const record of Volumes.flatMap(({ Volume }) => [...view.find('volumeRecord', 'volume', Volume.Name)])) {
+    const node = nodesWithNewerData(view, record).find(({ ID }) => ID === Target.NodeID);
+    if (node !== undefined) throw impossible(describeNewerData(view, record, node));
+  }
 }
 
 /** Reports whether a loop that plans an operation should try again later. */

@@ -23,7 +23,13 @@ import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
-import { findVolumeRecord, hasVolumeHost, isLeftBehind, RecordWrites } from '../../volumes/records/index.ts';
+import {
+  findVolumeRecord,
+  hasVolumeHost,
+  isLeftBehind,
+  nodesWithNewerData,
+  RecordWrites,
+} from '../../volumes/records/index.ts';
 import { admitsNode, type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
 import { outageOf, poolHealthOf } from './outage.ts';
 
@@ -230,6 +236,8 @@ function findMisfit(
       (other) => other.ID !== ID && other.Standby?.NodeID === node.ID,
     );
   };
+  const newer = records.find((record) => nodesWithNewerData(view, record).some(({ ID }) => ID === node.ID));
+  if (newer !== undefined) return `has newer data of volume ${newer.Name}`;
   const taken = records.find(isNameTaken);
   if (taken !== undefined) return `has other data under the name of volume ${taken.Name}`;
   const rejection = findRejection(view, node, tasks, { ignored });

@@ -1,16 +1,25 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { globalWeb, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
+import type { VolumeCheck } from '../../../model/index.ts';
 import { acceptServiceSpec, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
-import { dataRelocation, findVolumeRecord, volumeCheckJob } from '../../volumes/records/index.ts';
+import {
+  dataRelocation,
+  findVolumeRecord,
+  RecordWrites,
+  volumeCheckJob,
+  volumeRecordProblems,
+} from '../../volumes/records/index.ts';
 import {
   handoverProgress,
   operationCreation,
   phaseCompletion,
+  planFailover,
   planImport,
   planManualFailover,
+  planMove,
   snapshotHoldJob,
 } from '../operations/index.ts';
 import {
@@ -88,6 +97,64 @@ test('refuses the label where a standby could not have the data', () => {
     accepting(specOf('db', { ...STANDBY, 'ruche.volume.ignore': '/files' }, [volume('data'), hostPath])),
   ).not.toThrow();
   expect(accepting(specOf('db', { 'ruche.volume.standby': '10ms' }, [volume('data')]))).toThrow('from 1s to 1h');
+});
+
+describe('a node with a generation that the store has forgotten', () => {
+  function fork() {
+    const cluster = start();
+    const { world, record, addNode, finishSync, context } = cluster;
+    const standby = addNode();
+    finishSync();
+    const report = (check: VolumeCheck) => {
+      const job = volumeCheckJob({ check: unused, supersede: unused });
+      expect(job.input(world.view, standby)?.foreign).toMatchObject([{ ID: record().ID, State: 'new' }]);
+      const write = job.record(world.view, standby, { kind: 'succeeded', result: [check] }, context());
+      world.apply(write === undefined ? [] : [write]);
+    };
+    const relocate = (nodeId: NodeId) => {
+      const relocated = [{ volume: { Name: 'data', Labels: {}, IsPooled: true as const }, record: record() }];
+      world.apply([dataRelocation(world.view, { nodeId, relocated, slots: [] }, context())]);
+    };
+    const problems = () => volumeRecordProblems(world.view, undefined).map(({ Message }) => Message);
+    return { ...cluster, standby, report, relocate, problems };
+  }
+
+  test('is reported, and gets neither a move nor a failover, even after it has ceased to be the standby', () => {
+    const { world, db, standby, record, report, problems, addNode, finishSync, context } = fork();
+    report({ generation: 2 });
+    const target = world.node(standby);
+    const group = findStandbyGroup(world.view, record()) ?? expect.unreachable();
+    const failover = planFailover(world.view, group, target);
+    expect(failover.rejection).toContain('has newer data');
+    const successor = addNode();
+    world.run(320);
+    finishSync();
+    expect(record().Standby).toEqual({ NodeID: successor, HasCopy: true });
+    report({ generation: 2 });
+    expect(problems()).toEqual([expect.stringMatching(/has newer data of volume data.*volume reset data --to/)]);
+    const move = planMove(world.view, { service: world.service(db), slot: undefined, target });
+    expect(() => operationCreation(world.view, 'op', move, context().now)).toThrow('has newer data');
+  });
+
+  test('keeps that generation to itself, also after its volume has been removed', () => {
+    const { primary, record, report, relocate, problems } = fork();
+    report({ generation: 3 });
+    report({ problem: 'missing' });
+    expect(problems()).toEqual([]);
+    relocate(primary);
+    expect(record().Generation).toBe(4);
+  });
+
+  test('is not confused with a former primary', () => {
+    const { world, primary, standby, record, relocate, report, problems, context } = fork();
+    relocate(standby);
+    relocate(primary);
+    const writes = new RecordWrites(world.view, context());
+    writes.update(record(), { OldCopies: [] });
+    world.apply(writes.transactions());
+    report({ generation: 2 });
+    expect(problems()).toEqual([]);
+  });
 });
 
 test('chooses one node on which all services of the group could run', () => {

@@ -8,6 +8,9 @@ import {
   checkedVolumeOf,
   type ExpectedVolume,
   expectedVolumeOf,
+  hasFeatureLevel,
+  holdersOf,
+  LEVEL_0_6,
   locksOf,
   MAX_ADOPTED_GENERATION,
   type Node,
@@ -46,12 +49,14 @@ interface CheckInput {
   readonly nodeId: NodeId;
   readonly current: readonly ExpectedVolume[];
   readonly superseded: readonly ExpectedVolume[];
+  /** The volumes that the store has on other nodes. Their results follow those of `current`. */
+  readonly foreign: readonly ExpectedVolume[];
 }
 
 /**
  * Compares the records of each node with its volumes, after every change and once a minute. That marks adopted, moved
  * and restored volumes, and it finds a volume that was deleted while no task used it. A node can affect only its own
- * records.
+ * records, apart from a warning that it has newer data of a volume of which it is or was a holder.
  */
 export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonly VolumeCheck[]> {
   return {
@@ -74,27 +79,38 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
       if (node?.Status.State !== 'ready' || !hasVolumeHost(node)) return undefined;
       const current = checkedRecords(view, id).map(checkedVolumeOf);
       const superseded = supersededRecords(view, id).map(expectedVolumeOf);
-      return current.length + superseded.length === 0 ? undefined : { nodeId: node.ID, current, superseded };
+      // The check of a new volume marks nothing.
+      const foreign = foreignRecords(view, id).map((record) => ({
+        ...expectedVolumeOf(record),
+        State: 'new' as const,
+      }));
+      const isEmpty = current.length + superseded.length + foreign.length === 0;
+      return isEmpty ? undefined : { nodeId: node.ID, current, superseded, foreign };
     },
     dueAt(view, id, lastSuccessAt) {
       if (lastSuccessAt === undefined) return 0;
       // Syncs also fail when the node has found that a volume has diverged from its standby's copy.
       const hasProblem = checkedRecords(view, id).some(({ Problem, Standby }) => Problem ?? Standby?.PassError);
-      return lastSuccessAt + (hasProblem ? PROBLEM_INTERVAL_MS : CHECK_INTERVAL_MS);
+      const hasNewerData = foreignRecords(view, id).some(({ NewerOn }) => NewerOn?.some((other) => other === id));
+      return lastSuccessAt + (hasProblem || hasNewerData ? PROBLEM_INTERVAL_MS : CHECK_INTERVAL_MS);
     },
-    async perform({ nodeId, current, superseded }, signal) {
+    async perform({ nodeId, current, superseded, foreign }, signal) {
       if (superseded.length > 0) await io.supersede(nodeId, superseded, signal);
-      return await io.check(nodeId, current, signal);
+      return await io.check(nodeId, [...current, ...foreign], signal);
     },
     record(view, id, outcome, context) {
       if (outcome.kind === 'failed') return undefined;
-      const checks = checkedRecords(view, id).flatMap((record, at) => {
+      const superseded = supersededRecords(view, id);
+      const checks = [...checkedRecords(view, id), ...foreignRecords(view, id)].flatMap((record, at) => {
         const writes = new RecordWrites(view, context);
         const check = outcome.result[at];
-        if (check !== undefined) recordCheck(writes, record, check);
+        // A transaction changes a record only once. Marking the old copy starts another check.
+        if (check === undefined || superseded.includes(record)) return [];
+        if (record.NodeID === id) recordCheck(writes, record, check);
+        else recordForeignCheck(writes, record, id, check);
         return writes.transactions();
       });
-      const marked = supersededRecords(view, id).map((record) =>
+      const marked = superseded.map((record) =>
         putIfUnchanged('volumeRecord', {
           ...record,
           OldCopies: (record.OldCopies ?? []).filter((other) => other !== id),
@@ -112,7 +128,7 @@ export function hasVolumeHost({ Description }: Node): boolean {
 }
 
 function nodesOf(record: VolumeRecord | undefined): NodeId[] {
-  return record === undefined ? [] : [record.NodeID, ...(record.OldCopies ?? [])];
+  return record === undefined ? [] : [...holdersOf(record).map(({ NodeID }) => NodeID), ...(record.OldCopies ?? [])];
 }
 
 function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
@@ -139,6 +155,38 @@ function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
     const isAwaited = State === 'new' && (Claims.length > 0 || Replaces !== undefined);
     return !isAwaited && findLockHolder(view, [volumeLock(nodeId, Name)]) === undefined;
   });
+}
+
+/**
+ * Returns the records of other nodes of which a node is or was a holder. A failover may have made it their primary
+ * without this store knowing, as after `ruche init --force-new-cluster` on a manager that was cut off.
+ */
+function foreignRecords(view: View, nodeId: string): VolumeRecord[] {
+  if (!hasFeatureLevel(view, LEVEL_0_6)) return [];
+  return sortedById(view.find('volumeRecord', 'holder', nodeId)).filter(
+    ({ NodeID, State, IsPooled, NewerOn }) => NodeID !== nodeId && State !== 'new' && (IsPooled ?? NewerOn),
+  );
+}
+
+function recordForeignCheck(
+  writes: RecordWrites,
+  record: VolumeRecord,
+  id: string,
+  { generation = 0 }: VolumeCheck,
+): void {
+  const { NewerOn = [], SkippedGeneration = 0 } = record;
+  const roles = holdersOf(record).filter(({ NodeID }) => NodeID === id);
+  const assigned = roles.find(({ Role }) => Role === 'primary')?.Generation ?? 0;
+  const others = NewerOn.filter((other) => other !== id);
+  // A record that has come back from the trash has forgotten its former primaries, but it is ahead of all of them.
+  const isNewer = generation > assigned && (generation >= record.Generation || others.length < NewerOn.length);
+  const [holder] = roles;
+  if (!isNewer || holder === undefined) writes.update(record, { NewerOn: others });
+  else
+    writes.update(record, {
+      NewerOn: [...others, holder.NodeID].sort(compareText),
+      SkippedGeneration: Math.max(SkippedGeneration, Math.min(generation, MAX_ADOPTED_GENERATION)),
+    });
 }
 
 function recordCheck(

@@ -5,6 +5,7 @@ import {
   type Node,
   type NodeId,
   nameOf,
+  nextGenerationOf,
   type Service,
   stackId,
   type VolumeRecord,
@@ -142,7 +143,7 @@ function checkReset(view: View, record: VolumeRecord, target: Node | undefined):
  * as after the restore of a disk image. A sync of the same generation would overwrite that copy instead of keeping it.
  */
 function nextGeneration(record: VolumeRecord, node: Node) {
-  return { State: 'unmarked', Generation: record.Generation + 1, Standby: standbyAfter(record, node) } as const;
+  return { State: 'unmarked', Generation: nextGenerationOf(record), Standby: standbyAfter(record, node) } as const;
 }
 
 /** Shuts down the tasks that use a volume, and creates their replacements. */

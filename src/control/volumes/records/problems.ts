@@ -1,9 +1,10 @@
-import { formatShellArgument } from '../../../base/index.ts';
+import { compareText, formatShellArgument } from '../../../base/index.ts';
 import {
   type ClusterProblem,
   copyHolderOf,
   describeVolumeProblem,
   describeVolumes,
+  type Node,
   nameOf,
   type Permissions,
   undoCommandOf,
@@ -13,7 +14,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { listOperations } from './operations.ts';
 import { canRebuild, replicatingService } from './rebuild.ts';
-import { hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
+import { findVolumeRecord, hostnameOfData, isInRecovery, isLeftBehind } from './records.ts';
 import { trashedRecordsOf, trashedStacks } from './trashed-stacks.ts';
 
 /** Describes the data that is lost or was left behind, for `ruche status`. It scans the records. */
@@ -22,9 +23,33 @@ export function volumeRecordProblems(view: View, permissions: Permissions | unde
     const { ID, Stack } = record;
     // This data is being restored after the loss of its node, and the status has separate lines for that.
     if (isInRecovery(view, record) && view.get('node', record.NodeID) === undefined) return [];
-    const Message = permissions?.views(Stack) === false ? undefined : describeRecordProblem(view, record);
-    return Message === undefined ? [] : [{ Key: `volume/${ID}`, Message, ...(Stack && { Stack }) }];
+    if (permissions?.views(Stack) === false) return [];
+    const problems = [
+      { Key: `volume/${ID}`, Message: describeRecordProblem(view, record) },
+      ...nodesWithNewerData(view, record).map((node) => ({
+        Key: `newer-data/${ID}/${node.ID}`,
+        Message: describeNewerData(view, record, node),
+      })),
+    ];
+    return problems.flatMap(({ Key, Message }) => (Message ? { Key, Message, ...(Stack && { Stack }) } : []));
   });
+}
+
+/** Returns the nodes with data of a record that is newer than the store. It no longer counts once it has its own record. */
+export function nodesWithNewerData(view: View, { Name, NewerOn = [] }: VolumeRecord): Node[] {
+  return NewerOn.flatMap((id) => (findVolumeRecord(view, id, Name) === undefined && view.get('node', id)) || []);
+}
+
+/** Says that a node has newer data, and how to choose. The commands cover the whole stack, whose volumes must match. */
+export function describeNewerData(view: View, record: VolumeRecord, node: Node): string {
+  const [host, other] = [hostnameOfData(view, record), nameOf('node', node)];
+  const names = [...view.find('volumeRecord', 'node', record.NodeID)]
+    .filter((each) => each.Stack === record.Stack && nodesWithNewerData(view, each).includes(node))
+    .map(({ Name }) => formatShellArgument(Name))
+    .sort(compareText);
+  const resets = names.map((name) => `ruche volume reset ${name} --to ${other}`).join(' && ');
+  const problem = `${other} has newer data of volume ${record.Name}, from a failover or a move that the cluster has forgotten, and ${host} lacks those writes`;
+  return `${problem}; continue on ${other} with "${resets}", which leaves the data on ${host} behind, or move the newer data to the trash with "ruche volume rm ${names.join(' ')} --node ${other}"; to look at it first, run: ruche volume export ${formatShellArgument(record.Name)} FILE --node ${other}`;
 }
 
 export function describeRecordProblem(view: View, record: VolumeRecord): string | undefined {

@@ -166,6 +166,7 @@ export class RecordWrites {
       IsPooled,
       Standby,
       Branches,
+      NewerOn,
       FormerHolders: _holders,
       ...rest
     } = { ...before, ...change };
@@ -178,6 +179,7 @@ export class RecordWrites {
       ...(IsPooled && { IsPooled }),
       ...(Standby && { Standby }),
       ...(Branches && { Branches }),
+      ...(NewerOn?.length && { NewerOn }),
     };
     if (equalCanonical(before, after)) return before;
     const write = putIfUnchanged('volumeRecord', after);

@@ -5,6 +5,7 @@ import {
   LEVEL_0_6,
   type Node,
   type NodeId,
+  nextGenerationOf,
   type OldCopy,
   type ReplicaHostname,
   STACK_LABEL,
@@ -85,7 +86,7 @@ function recordRelocation(
   isPromotion: boolean,
   time: Timestamp,
 ): void {
-  const Generation = Math.max(record?.Generation ?? 0, formerGeneration) + 1;
+  const Generation = Math.max(record === undefined ? 1 : nextGenerationOf(record), formerGeneration + 1);
   const startsBranch = branch !== undefined && hasFeatureLevel(writes.view, LEVEL_0_6);
   const arrived = {
     ...placeOf(node),
