@@ -187,7 +187,7 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
     case 'missing':
       return `${volume} is missing on ${node}; restore it, or start without its data: ${reset}`;
     case 'replaced':
-      return `${volume} on ${node} is not the one that had the data; restore it, or accept it as it is: ${reset}`;
+      return `${volume} on ${node} is not the one that had the data; restore a copy from "ruche volume snapshot ls ${formatShellArgument(name)}", or accept it as it is: ${reset}`;
     case 'superseded':
       return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "ruche volume rm", or choose the copy to use: ${reset} --to NODE`;
     case 'diverged':
