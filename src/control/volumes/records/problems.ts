@@ -45,11 +45,11 @@ export function describeNewerData(view: View, record: VolumeRecord, node: Node):
   const [host, other] = [hostnameOfData(view, record), nameOf('node', node)];
   const names = [...view.find('volumeRecord', 'node', record.NodeID)]
     .filter((each) => each.Stack === record.Stack && nodesWithNewerData(view, each).includes(node))
-    .map(({ Name }) => formatShellArgument(Name))
+    .map(({ Name }) => Name)
     .sort(compareText);
-  const resets = names.map((name) => `ruche volume reset ${name} --to ${other}`).join(' && ');
+  const resets = names.map((name) => `ruche volume reset ${formatShellArgument(name)} --to ${other}`).join(' && ');
   const problem = `${other} has newer data of volume ${record.Name}, from a failover or a move that the cluster has forgotten, and ${host} lacks those writes`;
-  return `${problem}; continue on ${other} with "${resets}", which leaves the data on ${host} behind, or move the newer data to the trash with "ruche volume rm ${names.join(' ')} --node ${other}"; to look at it first, run: ruche volume export ${formatShellArgument(record.Name)} FILE --node ${other}`;
+  return `${problem}; continue on ${other} with "${resets}", which leaves the data on ${host} behind, or move the newer data to the trash with "ruche volume rm ${names.map(formatShellArgument).join(' ')} --node ${other}"; to look at it first, run: ruche volume export ${formatShellArgument(record.Name)} FILE --node ${other}`;
 }
 
 export function describeRecordProblem(view: View, record: VolumeRecord): string | undefined {
