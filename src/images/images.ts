@@ -124,8 +124,11 @@ export class Images {
     return id;
   }
 
-  /** Requests a URL with the proxies and certificate authorities that registries use, and follows redirects. */
-  download(url: URL, signal: AbortSignal): Promise<HttpResponse> {
+  /**
+   * Requests a URL with the proxies and certificate authorities that registries use, and follows redirects. An untrusted
+   * URL is treated like one that a registry refers to, so it reaches neither loopback nor a container network.
+   */
+  download(url: URL, { isUntrusted, signal }: { isUntrusted: boolean; signal: AbortSignal }): Promise<HttpResponse> {
     const credentials = Buffer.from(`${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`);
     const headers: Record<string, string> = {};
     if (url.username !== '') headers.authorization = `Basic ${credentials.toString('base64')}`;
@@ -133,7 +136,7 @@ export class Images {
     return this.#transport.send({
       method: 'GET',
       url: address,
-      registry: url.origin,
+      registry: isUntrusted ? undefined : url.origin,
       headers,
       isInsecure: false,
       signal,

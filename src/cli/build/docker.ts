@@ -26,7 +26,7 @@ export async function buildImage(
   builder: Builder,
   { key, build }: Target,
   platform: string,
-  { stack, repository, reader, signal, log }: Omit<BuildRequest, 'build' | 'platform'>,
+  { stack, images, repository, reader, signal, log }: Omit<BuildRequest, 'build' | 'platform'>,
 ): Promise<string> {
   const failure = (reason: string) => deployBuildError('deploy-build-failed', { service: key, reason });
   const architecture = architectureOf(platform);
@@ -36,6 +36,7 @@ export async function buildImage(
   const reportedId = await run(builder, {
     build,
     stack,
+    images,
     repository,
     reader,
     platform: isImplied ? undefined : platform,

@@ -81,6 +81,7 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
     cache.receivedBytes = 0;
     await requestBuild(await choose(), {
       log,
+      images: [],
       build,
       stack: 'shop',
       reader: new ContextReader(),

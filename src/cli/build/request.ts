@@ -24,6 +24,8 @@ const MAX_CHUNKS_PER_QUERY = 1000;
 export interface BuildRequest {
   readonly build: StackBuild;
   readonly stack: string;
+  /** The images that the same deployment has built already. */
+  readonly images: ReadonlyArray<{ readonly id: string }>;
   /** Determines the modes of the files that it tracks. */
   readonly repository?: Repository | undefined;
   readonly reader: ContextReader;
@@ -81,6 +83,7 @@ async function sendBuild(builder: Builder, request: BuildRequest, upload: Upload
     ['forcerm', '1'],
     ['stack', stack],
   ]);
+  for (const id of new Set(request.images.map((image) => image.id))) query.append('earlierimage', id);
   if (platform !== undefined) query.set('platform', platform);
   if (secrets.length > 0) query.set('secretsbytes', String(secrets.length));
   if (upload.cached !== undefined) query.set('chunked', '1');

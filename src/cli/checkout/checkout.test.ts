@@ -773,6 +773,34 @@ test.each([
   expect((await plan('ci', ...rita)).Unchanged).toBe(true);
 });
 
+const OPTIONAL_FILE = 'env_file: [{path: app.env, required: false}]';
+
+test.each<[string, (olga: string[]) => Promise<unknown>]>([
+  ['a stored variable', (olga) => env('rm', 'STORED', ...olga)],
+  ['a line of .env', async () => write('laptop', { '.env': 'OTHER=1' })],
+  ['all lines of .env', async () => write('laptop', { '.env': '' })],
+  ['a line of an env_file', async () => write('laptop', { 'app.env': 'OTHER=1' })],
+  ['an env_file', async () => write('laptop', { 'compose.yaml': 'services: {web: {image: busybox}}' })],
+])('an operator who removes %s steers a privileged deployment only with --trust', async (_title, remove) => {
+  const olga = await asOperator('olga');
+  const web = `image: busybox, ${OPTIONAL_FILE}, command: "\${STORED:-} \${LINE:-} \${OTHER:-}"`;
+  write('laptop', {
+    'compose.yaml': `services: {web: {${web}}}`,
+    '.env': 'LINE=1\nOTHER=1',
+    'app.env': 'A=1\nOTHER=1',
+  });
+  write('ci', { 'compose.yaml': `services: {web: {${web}, cap_add: [SYS_ADMIN]}}` });
+  await env('set', 'STORED=1');
+  await deploy('laptop', '--yes');
+  await plan('ci');
+
+  await remove(olga);
+  await deploy('laptop', '--yes', ...olga);
+  await expect(run('ci', '--yes')).rejects.toThrow(/olga supplied .*capability:SYS_ADMIN/);
+  await deploy('ci', '--yes', '--trust', 'olga');
+  expect((await plan('ci')).Unchanged).toBe(true);
+});
+
 test('an operator cannot hide a removal behind many others, and an administrator can confirm it', async () => {
   const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
   const change = (names: string[], Value: string | null) =>

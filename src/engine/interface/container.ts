@@ -110,6 +110,8 @@ export interface ContainerInspect {
   readonly Created: string;
   /** The file that receives the container's output. It is empty if there is none. */
   readonly LogPath?: string;
+  /** The file that is mounted at `/etc/hostname`. Its directory belongs to the container alone. */
+  readonly HostnamePath?: string;
   /** `Data.UpperDir` is the writable layer. Docker's containerd image store does not report it. */
   readonly GraphDriver?: { readonly Name: string; readonly Data?: Readonly<Record<string, string>> | null } | null;
   readonly Image: string;

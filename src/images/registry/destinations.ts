@@ -85,7 +85,7 @@ async function findObjection(
   const isIn = (list: BlockList) => list.check(address, familyOf(address));
   if (isIn(linkLocal)) return 'it is a link-local address';
   if (isIn(metadata)) return "it is a cloud's metadata service";
-  if (isReferred && isIn(loopback)) return 'the registry refers to a loopback address';
+  if (isReferred && isIn(loopback)) return 'it is a loopback address that a registry or a preview refers to';
   const isThisHost = isIn(loopback) || isIn(ownAddresses());
   if ((isReferred || !isThisHost) && isRoutedToContainer(address, await settings.readRoutes()))
     return 'it is in a container network of this node';

@@ -36,7 +36,7 @@ export interface HttpRequest {
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT';
   readonly url: string;
   /** The base URL of the registry that the user or an administrator named. Other servers are trusted less. */
-  readonly registry: string;
+  readonly registry: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
   /** A function is called each time that the request is sent. */
   readonly body?: string | (() => AsyncIterable<Buffer>);
@@ -92,7 +92,7 @@ export class HttpTransport {
   async #sendOnce(request: HttpRequest): Promise<HttpResponse> {
     try {
       const url = new URL(request.url);
-      const isFromRegistry = isSameServer(url, new URL(request.registry));
+      const isFromRegistry = request.registry !== undefined && isSameServer(url, new URL(request.registry));
       const dispatcher = await this.#dispatcherFor({ url, isReferred: !isFromRegistry }, request.isInsecure);
       const response = await dispatcher.request({
         origin: url.origin,

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import type { ContainerInspect } from '../../engine/index.ts';
 import { type ContainerId, SERVICE_NAME_LABEL, STACK_LABEL } from '../../model/index.ts';
 import type { TrashedVolume } from '../../volumes/host/marks.ts';
 import { previewFiles } from './preview-files.ts';
@@ -38,6 +39,18 @@ function createVolume(Name: string) {
   writeFileSync(join(Mountpoint, 'file'), randomBytes(MIB));
   return { Name, Mountpoint, Driver: 'local', Labels: {}, Options: {}, Scope: 'local' as const, CreatedAt: '' };
 }
+
+test("counts what a preview's container writes to its /etc/hostname", async () => {
+  const Labels = { [SERVICE_NAME_LABEL]: `${PREVIEW}_web`, [STACK_LABEL]: PREVIEW };
+  const inspected = { Id: 'web', HostnamePath: join(createVolume('files').Mountpoint, 'file') } as ContainerInspect; // Only paths are read.
+  const files = previewFiles(
+    { inspectContainer: async () => inspected, removeContainer: async () => undefined },
+    { list: async () => [], listContainers: async () => [{ Id: 'web' as ContainerId, Labels, Mounts: [] }] },
+    { ...NO_COPIES, purge: async () => [] },
+  );
+  const [preview = expect.unreachable()] = await files.list(signal);
+  expect(await preview.measure(60_000, signal)).toBeGreaterThanOrEqual(MIB);
+});
 
 test('counts the mounted files and the trash of a preview, and purges only its own trash', async () => {
   const content = `ruche-files-${'a'.repeat(32)}`;

@@ -62,8 +62,10 @@ export function previewFiles(
   }
 
   async function directoriesOf(id: ContainerId, signal: AbortSignal): Promise<string[]> {
-    const { GraphDriver, LogPath } = (await engine.inspectContainer(id, signal)) ?? {};
-    return [GraphDriver?.Data?.UpperDir ?? '', LogPath ? dirname(LogPath) : ''];
+    const { GraphDriver, LogPath, HostnamePath } = (await engine.inspectContainer(id, signal)) ?? {};
+    // A container can also write to its /etc/hostname, /etc/hosts and /etc/resolv.conf, which share a directory.
+    const directories = [LogPath, HostnamePath].map((path) => (path ? dirname(path) : ''));
+    return [GraphDriver?.Data?.UpperDir ?? '', ...directories];
   }
 
   return { list };

@@ -125,4 +125,27 @@ describe('stacks on one cluster', requiresDockerd, () => {
     expect(await docker('images -q cache:7')).toBe(before);
     expect(await inside('node1', 'toy_web', 'cat /b')).toBe('marker');
   });
+
+  test("a preview's build reaches neither the images of other stacks nor the node's loopback address", async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'ruche-stacks-'));
+    onTestFinished(() => rm(directory, { recursive: true }));
+    const deploy = async (dockerfile: string) => {
+      const common = { command: 'sleep 1000', stop_signal: 'KILL' };
+      const base = { ...common, image: 'own', build: { dockerfile_inline: 'FROM busybox\nRUN echo own > /a' } };
+      const web = { ...common, build: { dockerfile_inline: dockerfile } };
+      await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services: { base, web } }));
+      return ruche(`deploy --name blog --builder cluster --detach -f ${directory}/compose.yaml --preview a`);
+    };
+    expect(await ruche('stack previews enable blog')).toMatchObject({ status: 0 });
+    const name = await docker('service inspect toy_web -f {{.Spec.TaskTemplate.ContainerSpec.Image}}');
+    const id = await docker(`image inspect -f {{.Id}} ${name}`);
+    for (const reference of [name, id, id.slice('sha256:'.length, 'sha256:'.length + 6)]) {
+      const { stderr } = await deploy(`FROM busybox\nCOPY --from=${reference} /b /b`);
+      expect(stderr).toContain(`a preview cannot use the image ${reference}`);
+    }
+    expect((await deploy('FROM busybox\nADD http://127.0.0.1:9/ /b')).stderr).toContain('it is a loopback address');
+
+    const { status, stderr } = await deploy('FROM own\nRUN cp /a /b');
+    expect(status, stderr).toBe(0);
+  });
 });

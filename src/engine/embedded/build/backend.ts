@@ -12,6 +12,7 @@ import {
 } from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { readTar } from '../../../images/tar/index.ts';
+import { hasBuildTag, parentStackOf } from '../../../model/index.ts';
 import type { Build } from './build.ts';
 import type { BuildContext } from './context.ts';
 import { readsContext, writeCopyLayer } from './copy-step.ts';
@@ -19,6 +20,8 @@ import type { BuildBackend, MakeLayer, PreparedStep, SourceLayers, StepResult } 
 import type { Snapshot } from './plan.ts';
 import { MOUNT_ENTRY, type PreparedFiles, writeRunLayer } from './run-step.ts';
 import type { CopyStep, FileStep, RunStep } from './steps.ts';
+
+const FULL_ID = /^(sha256:)?[0-9a-f]{64}$/;
 
 /** The parts of a request that pulls need. */
 export interface BuildClient {
@@ -58,10 +61,25 @@ export class Backend implements BuildBackend {
       const RegistryAuth = selectRegistryAuth(this.#client.registryConfig, parseReference(name).domain);
       const onProgress = this.#client.emit;
       image = await images.pull(name, { credentials: { RegistryAuth }, platform, onProgress, signal });
-    } else if (platform !== '') images.requirePlatform(name, platform);
+    } else {
+      this.#checkOwner(name, image.id);
+      if (platform !== '') images.requirePlatform(name, platform);
+    }
     const snapshot = { ...store.useImage(image.id), isStored: true };
     this.#images.set(key, snapshot);
     return snapshot;
+  }
+
+  /**
+   * Keeps the unreviewed Dockerfile of a preview from the images of other stacks. Those have no name on a node except
+   * for their ID and their build tag, and both appear in logs.
+   */
+  #checkOwner(name: string, id: string): void {
+    const { images, options } = this.#build;
+    if (parentStackOf(options.stack) === undefined || options.earlierImages.includes(id)) return;
+    const isSharedName = !hasBuildTag(name) && !FULL_ID.test(name) && images.describeName(name)?.id === id;
+    if (!isSharedName)
+      throw new Error(`a preview cannot use the image ${name}, which may belong to another stack; use an image's name`);
   }
 
   async cached(inputs: unknown, makeLayer?: MakeLayer): Promise<StepResult> {

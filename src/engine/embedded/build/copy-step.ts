@@ -4,6 +4,7 @@ import { chmod, mkdir, mkdtemp, rm, symlink, utimes, writeFile } from 'node:fs/p
 import { basename, join } from 'node:path';
 import type { Digest, SpooledFile } from '../../../images/index.ts';
 import { encodeHeader, readTar } from '../../../images/tar/index.ts';
+import { parentStackOf } from '../../../model/index.ts';
 import type { JailMount } from '../../../os/index.ts';
 import type { CopyOperation, CopySource } from '../archive/helper/protocol.ts';
 import { type ConfinedTree, runArchiveHelper } from '../archive/run-helper.ts';
@@ -107,9 +108,10 @@ async function provideSource(build: Build, source: StepSource, path: string): Pr
 }
 
 /** Downloads and verifies a file, and returns the last name in its URL. */
-async function download({ images, signal }: Build, source: UrlSource, path: string): Promise<string> {
+async function download({ images, options, signal }: Build, source: UrlSource, path: string): Promise<string> {
   const url = new URL(source.url);
-  const { status, headers, body } = await images.download(url, signal);
+  const isUntrusted = parentStackOf(options.stack) !== undefined;
+  const { status, headers, body } = await images.download(url, { isUntrusted, signal });
   if (status !== 200) {
     await body.dump();
     throw new Error(`the server responded with status ${status}`);

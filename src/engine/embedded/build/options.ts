@@ -29,8 +29,10 @@ export interface BuildOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** The lowercase name of the last stage to build, or an empty string. */
   readonly target: string;
-  /** The stack that owns the cache mounts and the results of `RUN`, or an empty string. This parameter and the next two are Ruche's own. */
+  /** The stack that owns the cache mounts and the results of `RUN`, or an empty string. This parameter and the next three are Ruche's own. */
   readonly stack: string;
+  /** The IDs of the images that the same deployment has built already. */
+  readonly earlierImages: readonly string[];
   /** The length of the secrets at the start of the body. See `receiveSecrets`. */
   readonly secretsBytes: number;
   /** Whether the context has the format that `assembleChunks` reads. */
@@ -84,6 +86,7 @@ export function parseBuildOptions(query: URLSearchParams): BuildOptions {
     labels: parseDocument(textMap, json('labels', '{}'), 'labels'),
     target,
     stack: get('stack'),
+    earlierImages: query.getAll('earlierimage'),
     secretsBytes,
     isChunked: isSet('chunked'),
     isQuiet: isSet('q'),

@@ -47,6 +47,8 @@ const variableTextKey = (path: string) => `text ${path}`;
 /** Starts the key for those who have changed or removed a line of the deployed `.env`. The name of the variable follows. */
 const REPLACED_LINE_PREFIX = 'line ';
 const MAX_REPLACED_LINES = 1000;
+/** The key for those who have removed a whole file of variables other than `.env`. */
+const REMOVED_FILES_KEY = 'removed files';
 const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Path} ${Image}`;
 
 /** Returns the authors of a revision's inputs by their keys. */
@@ -179,6 +181,7 @@ class Attribution {
     this.#addVariableFiles();
     this.#addVariableTexts();
     this.#addReplacedLines();
+    this.#addRemovedFiles();
     this.#addPayloads();
     this.#addDirectories();
     this.#addBuilds();
@@ -195,14 +198,19 @@ class Attribution {
 
   #addStoredVariables(): void {
     const { view, stack } = this.#proposed;
-    const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)))?.Internal.Variables;
-    const byName = new Map(stored?.map((variable) => [variable.Name, variable]));
-    for (const name of new Set(this.#request.Variables?.Names)) {
+    const { Variables } = this.#request;
+    if (Variables === undefined) return;
+    const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)))?.Internal.Variables ?? [];
+    const byName = new Map(stored.map((variable) => [variable.Name, variable]));
+    // A removal steers a deployment as a value does, because a default or an empty text takes its place.
+    const removals = stored.filter(({ Value, Authors }) => Value === undefined && Authors.length > 0);
+    for (const name of new Set([...(Variables.Names ?? []), ...removals.map(({ Name }) => Name)])) {
       const variable = byName.get(name);
       if (variable === undefined) throw invalidStack(`the stack has no variable ${name}; run the command again`);
       const key = variableKey(variable);
       const authors = this.#before.get(key) ?? variable.Authors;
-      this.#after.set(key, this.#inherit({ kind: 'variables', name: `the variable ${name}`, authors }));
+      const phrase = variable.Value === undefined ? `the removal of the variable ${name}` : `the variable ${name}`;
+      this.#after.set(key, this.#inherit({ kind: 'variables', name: phrase, authors }));
     }
   }
 
@@ -211,7 +219,7 @@ class Attribution {
     const files = Object.keys(record.VariableFiles ?? {}).map((path) => ({
       path,
       key: variableFileKey(path),
-      isUnchanged: addsNothing(record, this.#base?.Checkout ?? {}, path),
+      isUnchanged: isSameFile(record, this.#base?.Checkout ?? {}, path),
     }));
     for (const { path, key, isUnchanged } of files.filter((file) => this.#keptPaths.has(file.path))) {
       const authors = this.#inherit({ kind: 'variables', name: `the file ${path}`, authors: this.#authorsBefore(key) });
@@ -243,7 +251,7 @@ class Attribution {
     const keptFiles = paths.filter((path) => this.#keptPaths.has(path));
     const keptWriters = (path: string) => this.#withTrust(writersOf(this.#before, path));
     const findWriters = (path: string): readonly Author[] => {
-      const isUnchanged = addsNothing(record, this.#base?.Checkout ?? {}, path);
+      const isUnchanged = isSameFile(record, this.#base?.Checkout ?? {}, path);
       if (this.#keptPaths.has(path)) return isUnchanged ? keptWriters(path) : [...keptWriters(path), ...this.#user];
       if (this.#request.Checkout === undefined) return writersOf(this.#before, path);
       if (isUnchanged && writersOf(this.#before, path).length === 0) return [];
@@ -270,16 +278,20 @@ class Attribution {
     const earlier = this.#base?.Checkout ?? {};
     const sendsDotenv = this.#request.Checkout?.VariableFiles?.[DOTENV] !== undefined && !this.#keptPaths.has(DOTENV);
 
-    const lines = new Map<string, readonly Author[]>();
-    for (const [name, authors] of replacedLines(this.#before))
-      lines.set(name, sendsDotenv ? this.#user : this.#withTrust(authors));
-    for (const name of Object.keys(earlier.VariableFiles?.[DOTENV] ?? {})) {
-      const isUnchanged = hasLineOf(earlier, record, DOTENV, name) && hasLineOf(record, earlier, DOTENV, name);
-      if (!isUnchanged) lines.set(name, [...(lines.get(name) ?? []), ...this.#user]);
-    }
     // A change with `ruche env` takes the place of the line, and has authors of its own.
     const stored = view.get('stackVariables', stackVariablesId(inputStackOf(stack)));
-    for (const { Name } of currentVariables(stored, this.#base)) lines.delete(Name);
+    const overridden = new Set(currentVariables(stored, this.#base).map(({ Name }) => Name));
+
+    const lines = new Map<string, readonly Author[]>();
+    for (const [name, authors] of replacedLines(this.#before)) {
+      if (overridden.has(name)) continue;
+      const phrase = `the change of ${name} in ${DOTENV}`;
+      lines.set(name, sendsDotenv ? this.#user : this.#inheritChange(phrase, authors));
+    }
+    for (const name of Object.keys(earlier.VariableFiles?.[DOTENV] ?? {})) {
+      const isUnchanged = hasLineOf(earlier, record, DOTENV, name) && hasLineOf(record, earlier, DOTENV, name);
+      if (!isUnchanged && !overridden.has(name)) lines.set(name, [...(lines.get(name) ?? []), ...this.#user]);
+    }
 
     const ofUsers = [...lines].filter(([, authors]) => authors.length > 0);
     // Forgetting the oldest ones instead would let a user hide one line behind many others.
@@ -288,6 +300,22 @@ class Attribution {
         `operators may change or remove ${MAX_REPLACED_LINES} lines of ${DOTENV}; ask an administrator to deploy that file once`,
       );
     for (const [name, authors] of ofUsers) this.#after.set(`${REPLACED_LINE_PREFIX}${name}`, authors);
+  }
+
+  /** Records who has removed a file of variables, which a later client would have used if it is optional. Only `--trust` ends the record. */
+  #addRemovedFiles(): void {
+    const remaining = this.#proposed.content.Checkout?.VariableFiles ?? {};
+    const earlierPaths = Object.keys(this.#base?.Checkout?.VariableFiles ?? {});
+    const removesFile = earlierPaths.some((path) => path !== DOTENV && !Object.hasOwn(remaining, path));
+    const earlier = this.#inheritChange('the removal of an env_file', this.#before.get(REMOVED_FILES_KEY) ?? []);
+    const authors = removesFile ? [...earlier, ...this.#user] : earlier;
+    if (authors.length > 0) this.#after.set(REMOVED_FILES_KEY, authors);
+  }
+
+  /** Returns the authors of an earlier change of variables, and lists it for the authorization if the request has read variables. */
+  #inheritChange(name: string, authors: readonly Author[]): readonly Author[] {
+    const isRelevant = this.#request.Variables !== undefined && authors.length > 0;
+    return isRelevant ? this.#inherit({ kind: 'variables', name, authors }) : this.#withTrust(authors);
   }
 
   #addPayloads(): void {
@@ -408,6 +436,14 @@ class Attribution {
   #isByAdministrator(key: string): boolean {
     return this.#authorsBefore(key).length === 0;
   }
+}
+
+/**
+ * Reports whether a file of variables has the same values and references as in the earlier record. Only `.env` may have lost
+ * lines, because stored variables replace them. Each of its lines has a record of who removed it.
+ */
+function isSameFile(record: CheckoutRecord, earlier: CheckoutRecord, path: string): boolean {
+  return addsNothing(record, earlier, path) && (path === DOTENV || addsNothing(earlier, record, path));
 }
 
 /** Reports whether all values and references of a file of variables are in the earlier record too. */
