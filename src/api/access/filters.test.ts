@@ -9,3 +9,11 @@ test('a viewer does not get the password of a mount from the error of a containe
   });
   expect(redact(documentWith('confidential'))).toEqual(documentWith('***'));
 });
+
+test('hides the digests of layers', () => {
+  const digest = 'a'.repeat(64);
+  const GraphDriver = { Name: 'overlay2', Data: { LowerDir: `/layers/${digest}` } };
+  const visible = JSON.stringify(redact({ RootFS: { Layers: [`sha256:${digest}`] }, GraphDriver }));
+  expect(visible).toContain('overlay2');
+  expect(visible).not.toContain(digest);
+});

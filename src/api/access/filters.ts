@@ -48,17 +48,24 @@ async function documentOf(response: ApiResponse): Promise<unknown> {
 /** The fields whose maps hold the options of a volume, network, IPAM, log, secret or storage driver, or of an external CA. */
 const optionFields = new Set(['Options', 'DriverOpts', 'StorageOpt']);
 
-/** Copies a document without environment values and the values of driver options, which can have passwords. */
+/** The objects whose only map has the options of a log driver, or the directories of layers, which are named after their digests. */
+const driverFields = new Set(['LogConfig', 'GraphDriver']);
+
+/**
+ * Copies a document without environment values and the values of driver options, which can have passwords. It also hides the
+ * digests of layers, because an image that lists them gets their content from the node.
+ */
 export function redact(value: unknown, parent = ''): unknown {
   // The error of a container quotes the options of a mount that has failed.
   if (typeof value === 'string' && (parent === 'Error' || parent === 'Err')) return maskPasswords(value);
   if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value) && parent === 'Layers') return value.map(() => REDACTED);
   if (Array.isArray(value))
     return value.map((item) => (parent === 'Env' ? String(item).replace(/=.*/s, `=${REDACTED}`) : redact(item)));
   if (parent === 'Labels') return redactHooks(value);
   if (optionFields.has(parent)) return redactValues(value);
   const copy: Record<string, unknown> = { ...value };
-  for (const key in copy) copy[key] = parent === 'LogConfig' ? redactValues(copy[key]) : redact(copy[key], key);
+  for (const key in copy) copy[key] = driverFields.has(parent) ? redactValues(copy[key]) : redact(copy[key], key);
   return copy;
 }
 

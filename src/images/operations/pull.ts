@@ -14,7 +14,7 @@ import type { HttpTransport } from '../registry/transport.ts';
 import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { SingleFlight } from '../store/single-flight.ts';
-import { nameKey, withNamedImage } from './find.ts';
+import { imageNames, nameKey, withNamedImage } from './find.ts';
 import { LayerProgress, type ProgressCallback } from './progress.ts';
 
 /** Docker's default. More concurrent downloads do not speed up a single image. */
@@ -72,7 +72,7 @@ export class Puller {
     onProgress({ status: `Pulling from ${reference.path}`, id: reference.digest ?? reference.tag ?? DEFAULT_TAG });
     const manifest = await resolveImageManifest(client, fetched, request);
     lease.pin(manifest.config.digest);
-    const config = await this.#fetchConfig(client, manifest.config, signal);
+    const config = await this.#fetchConfig(client, reference, manifest.config, signal);
     if (config.diffIds.length !== manifest.layers.length) {
       const reason = `it lists ${config.diffIds.length} layers, but its manifest lists ${manifest.layers.length}`;
       throw imageError('image-document-invalid', { where: 'the image configuration', reason });
@@ -92,9 +92,20 @@ export class Puller {
     return manifest.config.digest;
   }
 
-  async #fetchConfig(client: RepositoryClient, descriptor: Descriptor, signal: AbortSignal): Promise<ImageConfig> {
-    const { blobs } = this.#content;
-    if (blobs.sizeOf(descriptor.digest) !== undefined)
+  /**
+   * Uses the stored configuration only if it came from the same repository. Its digest is the image's ID, which appears in logs,
+   * so any registry could otherwise claim a private image of this node. The layers' digests are only in the configuration.
+   */
+  async #fetchConfig(
+    client: RepositoryClient,
+    { domain, path }: Reference,
+    descriptor: Descriptor,
+    signal: AbortSignal,
+  ): Promise<ImageConfig> {
+    const { blobs, state } = this.#content;
+    const sources = imageNames(state, descriptor.digest).digests;
+    const isFromRepository = sources.some((source) => source.domain === domain && source.path === path);
+    if (isFromRepository && blobs.sizeOf(descriptor.digest) !== undefined)
       return parseImageConfig(await blobs.read(descriptor.digest, MAX_CONFIG_BYTES));
     const bytes = await client.fetchDocument(descriptor, MAX_CONFIG_BYTES, signal);
     const config = parseImageConfig(bytes);

@@ -109,6 +109,15 @@ describe('pulling an image', () => {
     expect(progress.at(-3)).toMatchObject({ status: 'Already exists' });
   });
 
+  test('a registry cannot claim an image of the store by its ID alone', async () => {
+    const { id } = registry.addImage('v1', [buildLayer([member('private')])]);
+    await pull('private:v1');
+    registry.intercept = (request, response) =>
+      request.url?.includes('/blobs/') === true && sendRegistryError(response, 404, 'BLOB_UNKNOWN', 'no such blob');
+    await expect(pull('thief:v1')).rejects.toThrow('no such blob');
+    expect(images.inspect(id).RepoTags).toEqual([`${registry.host}/private:v1`]);
+  });
+
   test('reports a newer image when the name is new or has moved, even if the layers are present', async () => {
     const layer = buildLayer([member('a')]);
     registry.addImage('v1', [layer]);
