@@ -6,6 +6,7 @@ import type { Static, TSchema } from 'typebox';
 import { messageOf } from '../../base/index.ts';
 import { findViolation } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
+import { checkPlainMessagePack } from './plain-message-pack.ts';
 import { bytes as binary, isRecord } from './schema.ts';
 import { sanitize } from './untrusted-text.ts';
 
@@ -23,10 +24,7 @@ const FORMAT_VERSION = 1;
 const packOptions = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
 const packr = new Packr(packOptions);
 
-// Structured cloning lets a few bytes reference one value many times, which makes validation take exponential time.
-const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, structuredClone: false });
-// msgpackr compiles a function for each record definition, which costs one CPU second for half a megabyte of them.
-Object.assign(unpackr, { structures: Object.freeze([]) });
+const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
 /** Passes bytes through. The decoded bytes are a view of a larger buffer, so copy them to retain them. */
 export const opaque: Codec<Uint8Array> = { schema: binary, encode: (bytes) => bytes, decode: (bytes) => bytes };
@@ -75,6 +73,7 @@ export function validated<Schema extends TSchema>(schema: Schema, value: unknown
 /** Decodes untrusted MessagePack in linear time. Throws `message-malformed`. */
 export function unpack(body: Uint8Array): unknown {
   try {
+    checkPlainMessagePack(body);
     return unpackr.unpack(body);
   } catch (cause) {
     throw rpcError('message-malformed', { at: 'message', problem: `can't be read: ${messageOf(cause)}`, cause });
