@@ -23,8 +23,10 @@ test('a replacement shows the error of its predecessor, which only --all lists',
   expect(list([crashed, {}], { all: true })).toMatchObject([{ Status: 'running' }, { Status: 'failed' }]);
 });
 
-test('lists a failed task without a replacement, but no replica that was scaled away', () => {
-  expect(list([crashed, { Slot: 2, DesiredState: 'remove' }])).toMatchObject([{ Status: 'failed' }]);
+test('lists a failed task without a replacement, and a replica that was scaled away until it has stopped', () => {
+  const removed = { Slot: 2, DesiredState: 'remove' } as const;
+  expect(list([crashed, removed])).toMatchObject([{ Status: 'failed' }, { Status: 'stopping' }]);
+  expect(list([crashed, { ...removed, State: 'shutdown' }])).toMatchObject([{ Status: 'failed' }]);
 });
 
 test('a task that cannot serve does not look healthy', () => {

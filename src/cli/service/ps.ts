@@ -96,7 +96,9 @@ export function withTasks(inventory: Inventory, services: readonly ServiceSummar
         Status: statusOf(inventory, task),
         PreviousError: history[at + 1]?.Error,
       }));
-      return described.filter((task, at) => flags.all || shouldRun(task) || (at === 0 && isUnreplaced(task)));
+      return described.filter(
+        (task, at) => flags.all || shouldRun(task) || task.Status === 'stopping' || (at === 0 && isUnreplaced(task)),
+      );
     });
     return { ...service, Tasks };
   });
@@ -104,7 +106,7 @@ export function withTasks(inventory: Inventory, services: readonly ServiceSummar
 
 const shouldRun = ({ DesiredState }: TaskSummary) => DesiredState !== 'shutdown' && DesiredState !== 'remove';
 
-/** The newest task of a replica stays in the list while it stops, and if it has ended on its own. */
+/** The newest task of a replica stays in the list if it has ended on its own, or if its node is down. */
 const isUnreplaced = ({ State, DesiredState }: TaskSummary) => DesiredState === 'shutdown' && State !== 'shutdown';
 
 function statusOf({ objects }: Inventory, task: TaskSummary): string {

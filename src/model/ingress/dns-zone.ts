@@ -96,8 +96,9 @@ export function withNameServers(before: SwarmSpec, after: SwarmSpec, allNodes: I
  */
 function checkDelegatedServerRemains(before: DnsZone | undefined, after: DnsZone | undefined, nodes: readonly Node[]) {
   if (before === undefined || before.Name !== after?.Name) return;
-  // Any report counts, so that one name server cannot prevent its own replacement.
-  const delegated = nodes.flatMap((node) => zoneReportOf(node, before.Name)?.Delegation ?? []);
+  // The report of any name server counts, so that one of them cannot prevent its own replacement.
+  const reporters = nodes.filter(({ ID }) => before.Nodes.some((node) => node.ID === ID && node.IsNameServer));
+  const delegated = reporters.flatMap((node) => zoneReportOf(node, before.Name)?.Delegation ?? []);
   const delegatedServers = ({ Nodes }: DnsZone) => {
     const servers = Nodes.filter(
       ({ IsNameServer, Addresses }) => IsNameServer && Addresses.some((address) => delegated.includes(address)),

@@ -16,6 +16,8 @@ export interface VolumeHold extends Meta {
     readonly AllowsLoading?: true;
     /** Replaces all waiting tasks when their service changes, whatever the pace of its update. */
     readonly UpdatesTasks?: true;
+    /** Stops each task only after the held tasks that depend on it. A failover cannot wait for those, because they may hang. */
+    readonly StopsInOrder?: true;
     /** Completes the status of a waiting task, "waiting for …". */
     readonly Reason: string;
   };

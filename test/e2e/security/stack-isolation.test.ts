@@ -136,7 +136,7 @@ describe('stacks on one cluster', requiresDockerd, () => {
       await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services: { base, web } }));
       return ruche(`deploy --name blog --builder cluster --detach -f ${directory}/compose.yaml --preview a`);
     };
-    expect(await ruche('stack previews enable blog')).toMatchObject({ status: 0 });
+    expect(await ruche('stack previews enable blog --yes')).toMatchObject({ status: 0 });
     const name = await docker('service inspect toy_web -f {{.Spec.TaskTemplate.ContainerSpec.Image}}');
     const id = await docker(`image inspect -f {{.Id}} ${name}`);
     for (const reference of [name, id, id.slice('sha256:'.length, 'sha256:'.length + 6)]) {

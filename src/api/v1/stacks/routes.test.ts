@@ -277,6 +277,22 @@ test("an operator's rotation does not replace the file of a service that gains p
   expect((await plan(project('original', hostRoot))).Warnings).toEqual([...kept, optedOut]);
 });
 
+test('a file with retired content never brings back a rotation that a deployment has replaced', async () => {
+  const project = (content: string) => ({
+    ...web({ Configs: [{ ConfigName: 'shop_init', File: { Name: '/init.sh' } }] }),
+    Configs: [{ Name: 'shop_init', Labels, Data: btoa(content) }],
+  });
+  const plan = (content: string) => api.root('POST', `${SHOP}/deploy?dry-run=true`, project(content));
+  const rotate = (content: string) => api.root('POST', '/ruche/v1/configs/shop_init/rotate', { Data: btoa(content) });
+  await deployAsRoot(project('first'));
+  await rotate('hotfix');
+  await deployAsRoot(project('second'));
+  await expect(plan('first')).rejects.toThrow('ruche config rotate shop_init FILE');
+
+  await rotate('first');
+  expect((await plan('first')).Warnings).toEqual([]);
+});
+
 test('the routes of a host name and of a deployment are limited, because each is compared with the others', async () => {
   /** Returns services that have 20 routes each. */
   const routed = (count: number, hostsOf: (service: number) => string) => ({

@@ -3,11 +3,13 @@ import {
   hasHttpRoutes,
   isJob,
   probesOf,
+  type RevisionService,
   readySince,
   runningSince,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
+  type StoredStack,
   stackId,
   stackRevisionId,
   type Task,
@@ -42,23 +44,38 @@ export function ranWithoutDependency(view: View, service: Service, task: Task): 
   });
 }
 
+/** Returns the names of the services that depend on a service, directly or not. They stop first, so that they can finish their work. */
+export function dependentsOf(view: View, stack: StoredStack, name: string): string[] {
+  const dependsOn = declaredDependencies(view, stack);
+  return [...dependsOn.keys()].filter((other) => reachedFrom(dependsOn, other).some(({ Service }) => Service === name));
+}
+
+type Dependencies = ReadonlyMap<string, RevisionService['DependsOn']>;
+
+/** Returns the `depends_on` of each service in the running revision, by the service's name. */
+function declaredDependencies(view: View, stack: StoredStack): Dependencies {
+  const revision = stack.Current ?? stack.History.findLast(({ Origin }) => Origin !== 'removal')?.Number ?? 0;
+  const declared = view.get('stackRevision', stackRevisionId(stack.Spec.Name, revision))?.Internal.Content.Services;
+  return new Map(declared?.map(({ Spec, DependsOn }) => [Spec.Name ?? '', DependsOn]));
+}
+
+function reachedFrom(dependsOn: Dependencies, start: string): RevisionService['DependsOn'] {
+  const reached = new Set(dependsOn.get(start));
+  for (const { Service: name } of reached) for (const next of dependsOn.get(name) ?? []) reached.add(next);
+  return [...reached];
+}
+
 /** Returns the direct and indirect dependencies, other than jobs. It has none while a deployment changes the service. */
 function dependenciesOf(
   view: View,
   { Spec }: Service,
 ): Array<{ readonly dependency: Service; readonly isChecked: boolean }> {
   const stack = view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''));
-  const revision = stack?.Current ?? stack?.History.at(-1)?.Number;
-  if (stack === undefined || revision === undefined) return [];
+  if (stack === undefined) return [];
   const { Phase, Services } = stack.Deployment;
   if (Phase === 'rollout' && Services.some(({ Name, Action }) => Name === Spec.Name && Action !== 'none')) return [];
 
-  const declared =
-    view.get('stackRevision', stackRevisionId(stack.Spec.Name, revision))?.Internal.Content.Services ?? [];
-  const dependsOn = new Map(declared.map((each) => [each.Spec.Name, each.DependsOn]));
-  const reached = new Set(dependsOn.get(Spec.Name));
-  for (const { Service: name } of reached) for (const next of dependsOn.get(name) ?? []) reached.add(next);
-  return [...reached].flatMap(({ Service: name, Condition }) => {
+  return reachedFrom(declaredDependencies(view, stack), Spec.Name ?? '').flatMap(({ Service: name, Condition }) => {
     const [dependency] = view.byName('service', name);
     if (dependency === undefined || isJob(dependency.Spec)) return [];
     // The condition reveals a health check in the image, which the managers do not know.

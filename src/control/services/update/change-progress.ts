@@ -1,4 +1,4 @@
-import type { Instant } from '../../../base/index.ts';
+import { type Instant, plural } from '../../../base/index.ts';
 import { clockOffsetMs, desiredSlots, parseInstant, type Service } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
@@ -10,7 +10,7 @@ import {
   type ReplicaState,
   replicasOf,
 } from '../../replicas/state/index.ts';
-import { describeMissingPrimary, isPaused, isReplicated, isRolling } from '../../replicas/tasks/index.ts';
+import { describeMissingPrimary, isKnownToRun, isPaused, isReplicated, isRolling } from '../../replicas/tasks/index.ts';
 import { updateObstacle } from './budget.ts';
 import { describeFailedUpdate } from './failure.ts';
 
@@ -75,10 +75,20 @@ function outcomeOf(
   if (failed !== undefined)
     return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
   if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
+  // The user may go on to copy a volume or to turn off a machine.
+  const stopping = kind === 'scale' ? countRemovedTasks(view, service) : 0;
+  if (stopping > 0) return { state: 'waiting', message: `waiting for ${plural(stopping, 'task')} to stop` };
   const missingPrimary = describeMissingPrimary(view, service);
   if (missingPrimary !== undefined) return { state: 'waiting', message: missingPrimary };
   if (replicas.every(isUp)) return { state: 'succeeded' };
   return { state: 'succeeded', message: 'a replica that exits at intervals is between two runs' };
+}
+
+/** Counts the tasks that have been scaled away and that still run. */
+function countRemovedTasks(view: View, service: Service): number {
+  const tasks = [...view.tasksOfService(service.ID)];
+  const keptSlots = new Set(tasks.filter(({ DesiredState }) => DesiredState !== 'remove').map(({ Slot }) => Slot));
+  return tasks.filter((task) => isKnownToRun(view, task) && !keptSlots.has(task.Slot)).length;
 }
 
 function isDown(service: Service, replica: ReplicaState): boolean {

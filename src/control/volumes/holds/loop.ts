@@ -1,10 +1,12 @@
-import { isJob, isTerminal, STACK_LABEL, type Task, type VolumeHold } from '../../../model/index.ts';
+import { isJob, isTerminal, STACK_LABEL, stackId, type Task, type VolumeHold } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { dependentsOf } from '../../replicas/state/index.ts';
 import {
   createTask,
   isAssigned,
   isDirty,
   isInCurrentIteration,
+  isKnownToRun,
   isLive,
   newestOf,
   PENDING_MESSAGE,
@@ -38,6 +40,8 @@ export function holdLoop(): Loop {
   /** The services that may be held. The changes of all other tasks are ignored. */
   const tracked = new Set<string>();
   const stacks = new Set<string>();
+  /** The slots whose tasks keep running until their dependents have stopped. */
+  const deferred = new Set<SlotKey>();
 
   const track = (view: View, hold: VolumeHold) => {
     for (const key of slotsOfHold(view, hold)) {
@@ -52,6 +56,7 @@ export function holdLoop(): Loop {
   const trackAll = (view: View) => {
     tracked.clear();
     stacks.clear();
+    deferred.clear();
     return eachInSteps(view.list('volumeHold'), (hold) => track(view, hold));
   };
 
@@ -66,10 +71,17 @@ export function holdLoop(): Loop {
         holds.mark('changed');
       const task = tracked.size > 0 && changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
       if (task !== undefined && tracked.has(task.ServiceID)) keys.mark(slotKeyOf(task));
+      const mayEndWait =
+        ['node', 'stack'].includes(changed.table) || (task !== undefined && tracked.has(task.ServiceID));
+      if (mayEndWait) for (const key of deferred) keys.mark(key);
     },
     decide(view, key, context) {
       const hold = findHold(view, key);
-      return hold === undefined ? settled : decideSlot(view, key, hold, context);
+      deferred.delete(key);
+      if (hold === undefined) return settled;
+      if (!awaitsDependents(view, key, hold)) return decideSlot(view, key, hold, context);
+      deferred.add(key);
+      return settled;
     },
   });
   return {
@@ -83,6 +95,19 @@ export function holdLoop(): Loop {
     },
     nextDeadline: () => earliest(holds.nextDeadline(), keys.nextDeadline()),
   };
+}
+
+/** Reports whether a slot has a running task that other tasks of its hold still need, while they stop. */
+function awaitsDependents(view: View, key: SlotKey, hold: VolumeHold): boolean {
+  if (!hold.Spec.StopsInOrder) return false;
+  const { serviceId, slotRef } = parseSlotKey(key);
+  const { Name = '', Labels } = view.get('service', serviceId)?.Spec ?? {};
+  const stack = view.get('stack', stackId(Labels?.[STACK_LABEL] ?? ''));
+  const isRunning = tasksInSlot(view, serviceId, slotRef).some((task) => isLive(task) && isKnownToRun(view, task));
+  if (stack === undefined || !isRunning) return false;
+  const dependents = dependentsOf(view, stack, Name).flatMap((name) => view.byName('service', name));
+  const tasks = dependents.flatMap(({ ID }) => [...view.tasksOfService(ID)]);
+  return tasks.some((task) => isKnownToRun(view, task) && hold.Spec.Slots.includes(slotKeyOf(task)));
 }
 
 function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopContext): Decision {

@@ -39,7 +39,7 @@ import { controlError } from '../../../errors.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { type Finding, findingsAbout, warningsAbout } from '../../../runtime/write-context.ts';
-import { payloadsOf, successorOf } from '../../../services/rotated/index.ts';
+import { isReplaced, type Payload, payloadsOf, successorOf } from '../../../services/rotated/index.ts';
 import {
   acceptSwarmNetwork,
   findNetworkExact,
@@ -371,6 +371,7 @@ class Resolver {
       const chosen = chooseVersion(this.#view, Kind, spec, versions.get(Name) ?? [], this.#context);
       const { object, transaction } = chosen;
       if (chosen.overridesFile) {
+        this.#checkRotationIsCurrent(Kind, Name, object.ID, versions.get(Name) ?? []);
         this.#warnings.push(
           `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one`,
         );
@@ -378,6 +379,20 @@ class Resolver {
       if (transaction !== undefined) this.#prepare(transaction);
       this.#payloads.set(`${Kind} ${Name}`, { Kind, ID: object.ID, Name: object.Spec.Name ?? '' });
     }
+  }
+
+  /**
+   * Refuses a file whose content a rotation has retired, if a later deployment has replaced that rotation too. The services
+   * would otherwise get content that is neither in the file nor running.
+   */
+  #checkRotationIsCurrent(kind: PayloadKind, name: string, rotatedId: string, versions: readonly Payload[]): void {
+    const services = [...servicesOfStack(this.#view, this.#stack).values()];
+    const used = new Set(services.flatMap(({ Spec }) => payloadsOf(this.#view, Spec)).map(({ ID }) => ID));
+    const hasOtherContent = versions.some(({ ID }) => used.has(ID) && !isReplaced(this.#view, kind, ID));
+    if (used.has(rotatedId) || !hasOtherContent) return;
+    throw conflict(
+      `the file of the ${kind} ${name} has content that a rotation has retired; to return to it, run "ruche ${kind} rotate ${name} FILE" and deploy again`,
+    );
   }
 
   keepPayload(payload: RevisionPayload, revision: number): void {

@@ -58,6 +58,13 @@ test('protects all services with data as one group, and leaves the others free',
   expect([warnings, moves]).toEqual([[], []]);
 });
 
+test('a job gets backups only for data that no other service saves', () => {
+  const job = (volumes: string[]) => ({ ...service(volumes, { mode: 'replicated-job' }), restart: 'no' });
+  const { labels, warnings } = plan({ app, nightly: job(['files:/files']), report: job(['cache:/out']) }, ALL);
+  expect(labels).toEqual({ app: '10s 48h @daily', nightly: '10s 48h -', report: '10s 48h @daily' });
+  expect(warnings).toEqual([]);
+});
+
 test('backups alone form no group', () => {
   expect(plan({ app, db }, { backup: '@daily', standby: 'off' })).toMatchObject({
     labels: { app: '- - @daily', db: '- - @daily' },

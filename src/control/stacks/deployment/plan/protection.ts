@@ -11,6 +11,7 @@ import {
   hasBackupSchedule,
   hasSnapshots,
   hasStandby,
+  isJob,
   OFF,
   pinnedHostname,
   potentialDataMounts,
@@ -34,6 +35,7 @@ import type { Need } from './single-host-needs.ts';
 
 const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
 const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
+const hasDump = (spec: ServiceSpec) => spec.Labels?.['ruche.backup.command'] !== undefined;
 const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
 
 /** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */
@@ -48,13 +50,17 @@ export function withProtectionLabels(
   const live = [...servicesOfStack(proposed.view, proposed.stack)];
   const others = live.flatMap(([name, { Spec }]) => (!selected.has(name) && keepsService(request, name) ? Spec : []));
   const obstacles = findGroupObstacles([...specsOf(proposed), ...others]);
+  const savedNames = volumesSavedByServices([...specsOf(proposed), ...others]);
   const Services = proposed.content.Services.map((service) => {
     const { Spec } = service;
+    // The backup of a job would repeat that of another service, and it would fail until the job's first run.
+    const isCovered =
+      isJob(Spec) && !hasDump(Spec) && potentialDataMounts(Spec).every((mount) => savedNames.has(dataNameOf(mount)));
     const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);
     const values = [
       [protectionLabels.standby, isMember ? protection.Standby : undefined],
       [protectionLabels.snapshots, isMember ? protection.Snapshots : undefined],
-      [protectionLabels.backup, canBackUp(Spec) ? protection.Backup : undefined],
+      [protectionLabels.backup, canBackUp(Spec) && !isCovered ? protection.Backup : undefined],
     ];
     const added = Object.fromEntries(values.filter(([, value]) => isSet(value)));
     return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
@@ -63,6 +69,14 @@ export function withProtectionLabels(
   // Otherwise, `withProtectionWarnings` names the services that lack what the others have.
   const hasNoMember = requiresGroup(protection) && ![...specsOf(labeled), ...others].some(hasSnapshots);
   return hasNoMember ? withFindings(labeled, warnAboutObstacles(obstacles)) : labeled;
+}
+
+/** Returns the names of the volumes whose files the backups of `x-ruche` save through a service that is not a job. */
+function volumesSavedByServices(specs: readonly ServiceSpec[]): Set<string> {
+  const saving = specs.filter(
+    (spec) => !isJob(spec) && !hasDump(spec) && spec.Labels?.[protectionLabels.backup] !== OFF,
+  );
+  return new Set(saving.flatMap(potentialDataMounts).map(dataNameOf));
 }
 
 function warnAboutObstacles(obstacles: ReadonlyMap<ServiceSpec, string>): Finding[] {

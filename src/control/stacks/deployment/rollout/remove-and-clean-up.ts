@@ -17,6 +17,7 @@ import {
   type VolumeRecord,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
+import { dependentsOf } from '../../../replicas/state/index.ts';
 import { timeOfDay } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
 import { payloadRemoval, serviceRemoval, unusedNetworkRemoval } from '../../../services/writes/index.ts';
@@ -32,14 +33,26 @@ import { stoppingTasks } from './stopping-tasks.ts';
 import type { Batch } from './write-batch.ts';
 import { hasStopped } from './write-service.ts';
 
-/** One step of the `removal` phase. It removes the services that are not in the revision, and waits for their tasks. */
+/**
+ * One step of the `removal` phase. It removes the services that are not in the revision, and waits for their tasks. A service
+ * stays until those that depend on it have stopped or are overdue, so that their last writes succeed. A preview's data does not matter.
+ */
 export function removeServices(view: View, stack: StoredStack, batch: Batch, now: Instant): StoredStack {
   const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const isLate = isOverdue(stack.Deployment, now, stoppingTasks(view, stack).graceMs);
+  const isPending = ({ Action, State }: ServiceProgress) =>
+    Action === 'remove' && State !== 'done' && State !== 'failed';
+  const pending = new Set(activeProgress(stack).flatMap((entry) => (isPending(entry) ? entry.Name : [])));
+  const keepsOrder = !isLate && stack.Preview === undefined;
+
   const entries = activeProgress(stack).map((entry): ServiceProgress => {
-    if (entry.Action !== 'remove' || entry.State === 'done' || entry.State === 'failed') return entry;
+    if (!isPending(entry)) return entry;
     if (entry.RemovedID !== undefined) return hasStopped(view, entry.RemovedID) ? withState(entry, 'done') : entry;
     const live = liveServices.get(entry.Name);
     if (live === undefined) return withState(entry, 'done');
+    const dependents = keepsOrder ? dependentsOf(view, stack, entry.Name).filter((name) => pending.has(name)) : [];
+    if (dependents.length > 0)
+      return withState(entry, 'waiting', { message: `waiting for ${formatList(dependents)} to stop` });
     if (batch.isFull) return entry;
     batch.add(serviceRemoval(batch.view, live, now));
     return { ...withState(entry, 'rolling', { message: 'the tasks are stopping' }), RemovedID: live.ID };
@@ -48,7 +61,8 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
   const stopping = entries.filter(({ State }) => State === 'waiting' || State === 'rolling').map(({ Name }) => Name);
   const result = latestRecord(stack).State === 'rolling-back' ? 'rolled-back' : 'succeeded';
   if (stopping.length === 0) return monitorRemaining(view, updated, now) ?? withResult(updated, result);
-  if (!batch.isEmpty || !isOverdue(stack.Deployment, now, stoppingTasks(view, stack).graceMs)) return updated;
+  if (!batch.isEmpty) return withDeployment(updated, { ProgressAt: now });
+  if (!isLate) return updated;
   return withResult(withNote(updated, `The tasks of ${formatList(stopping)} have not stopped yet.`), result);
 }
 
