@@ -914,6 +914,7 @@ export {
   type FailureLog,
   isInProgress,
   KEPT_REVISIONS,
+  liveRevisionOf,
   progressStates,
   type RevisionOrigin,
   type RevisionRecord,

@@ -195,3 +195,8 @@ export const stackKind: Kind<StoredStack, 'parent'> = {
   },
   countInMetrics: true,
 };
+
+/** Returns the revision that describes the live services. A stack has no current one during its first deployment and its removal. */
+export function liveRevisionOf({ Current, History }: StoredStack): number | undefined {
+  return Current ?? History.findLast(({ Origin }) => Origin !== 'removal')?.Number;
+}

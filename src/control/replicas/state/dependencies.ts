@@ -2,6 +2,7 @@
 import {
   hasHttpRoutes,
   isJob,
+  liveRevisionOf,
   probesOf,
   type RevisionService,
   readySince,
@@ -54,7 +55,7 @@ type Dependencies = ReadonlyMap<string, RevisionService['DependsOn']>;
 
 /** Returns the `depends_on` of each service in the running revision, by the service's name. */
 function declaredDependencies(view: View, stack: StoredStack): Dependencies {
-  const revision = stack.Current ?? stack.History.findLast(({ Origin }) => Origin !== 'removal')?.Number ?? 0;
+  const revision = liveRevisionOf(stack) ?? 0;
   const declared = view.get('stackRevision', stackRevisionId(stack.Spec.Name, revision))?.Internal.Content.Services;
   return new Map(declared?.map(({ Spec, DependsOn }) => [Spec.Name ?? '', DependsOn]));
 }

@@ -4,6 +4,7 @@
  */
 import {
   hasSnapshots,
+  liveRevisionOf,
   type Node,
   type ServiceSpec,
   type StoredStack,
@@ -56,11 +57,13 @@ export function isPooledByStack(view: View, name: string | undefined, volume: Pl
 }
 
 /** Returns the revisions whose services may be missing only for now. After a failure, the user can choose either one. */
-function pendingRevisions({ History, Current }: StoredStack): number[] {
+function pendingRevisions(stack: StoredStack): number[] {
+  const { History, Current } = stack;
   const latest = History.at(-1);
   if (latest === undefined || latest.State === 'succeeded' || latest.State === 'rolled-back') return [];
   const current = Current === undefined ? [] : [Current];
   // A removal must not copy the data of the service that happens to go last.
-  if (latest.Origin === 'removal' || latest.State === 'rolling-back') return current;
+  if (latest.Origin === 'removal') return [liveRevisionOf(stack) ?? latest.Number];
+  if (latest.State === 'rolling-back') return current;
   return latest.State === 'deploying' ? [latest.Number] : [latest.Number, ...current];
 }
