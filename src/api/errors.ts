@@ -15,6 +15,11 @@ export const apiError = defineErrors({
     message: ({ required, actual }: { required: string; actual: string }) =>
       `pruning only anonymous volumes requires Docker Engine API ${required}, but this node's engine supports ${actual}: prune all unused volumes (--all), or upgrade the engine`,
   },
+  'route-certificate-unusable': {
+    kind: 'invalid',
+    message: ({ source, host, problem }: { source: string; host: string; problem: string }) =>
+      `ruche.http.tls cannot use ${source} for ${host}: ${problem}`,
+  },
   'api-no-such-exec': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
   'not-a-container': {
     kind: 'notFound',

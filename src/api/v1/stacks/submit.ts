@@ -20,6 +20,7 @@ import { authorizeNetworks, authorizeProposedRevision } from '../../access/stack
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
+import { checkDeployedCertificates } from '../../manager/route-certificates.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
 import { checkDataRollback } from './data-rollback.ts';
@@ -117,6 +118,10 @@ async function submit(
 
   // The first plan authorizes the request, and finds the services that change. Only those get requests.
   const draft = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
+  if (request.kind === 'deploy') {
+    const specs = draft.proposed.content.Services.map(({ Spec }) => Spec);
+    checkDeployedCertificates(draft.proposed.view, specs, requireManager(swarm).storeNow());
+  }
   const running = comparesRelease ? await examineRunningRelease(ports, draft, signal) : undefined;
   const planned =
     running === undefined ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), running);
