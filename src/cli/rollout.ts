@@ -75,7 +75,7 @@ export async function followRollout(daemon: DaemonAddress, change: Change): Prom
       if (Rollout !== undefined) print(paint('green', printable(Rollout.Message)));
       return true;
     }
-    const wait = Rollout?.Obstacle === undefined ? '' : `, but waiting: ${Rollout.Obstacle}`;
+    const wait = Message === '' ? '' : ` (${Message})`;
     const line = `${Current.Ready} ready with ${Current.Image}, ${Previous?.Tasks ?? 0} left to replace${wait}`;
     if (line !== lastLine) print(printable(line));
     lastLine = line;

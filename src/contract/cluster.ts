@@ -336,8 +336,23 @@ const rolloutStatusSchema = named('RolloutStatus', {
   PromotesAt: optional(time('When the canary is promoted if its tasks keep running.')),
   Current: versionStatus,
   Previous: optional(versionStatus),
+  DependsOn: optional(
+    list(
+      named('RolloutDependency', { Service: text(), Restart: flag('Whether this service restarts after that one.') }),
+      "The `depends_on` of the service in its stack's running revision.",
+    ),
+  ),
 });
 export type RolloutStatus = Type.Static<typeof rolloutStatusSchema>;
+
+export const entryPointResponseSchema = named('EntryPointResponse', {
+  Service: text("The service's name."),
+  Name: text('The name of the route, or a colon and the port of the container.'),
+  Address: text(),
+  Status: optional(integer('The HTTP status.')),
+  Error: optional(text('What happened instead of a response.')),
+});
+export type EntryPointResponse = Type.Static<typeof entryPointResponseSchema>;
 
 const changeProgressSchema = named('ChangeProgress', {
   State: oneOf('waiting', 'succeeded', 'failed'),
@@ -762,6 +777,12 @@ export const clusterOperations = {
     summary: 'Compare the new and the previous version of a service',
     permission: ['service', 'read'],
     response: rolloutStatusSchema,
+  },
+  'GET /services/{id}/responses': {
+    id: 'getServiceResponses',
+    summary: "Send the requests of a release check to a ready task, and get the task's responses",
+    permission: ['service', 'read'],
+    response: named('ServiceResponses', { Responses: list(entryPointResponseSchema) }),
   },
   'GET /services/{id}/progress': {
     id: 'getChangeProgress',

@@ -23,6 +23,7 @@ export {
   type DnsZoneStatus,
   type DomainForecast,
   type DrainEffect,
+  type EntryPointResponse,
   type Explanation,
   errorSchema,
   explanationSchema,

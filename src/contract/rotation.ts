@@ -1,5 +1,6 @@
-import type * as Type from 'typebox';
+import * as Type from 'typebox';
 import { rotationRequestSchema } from '../model/index.ts';
+import { entryPointResponseSchema } from './cluster.ts';
 import { flag, list, named, text } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { warningProperties } from './warnings.ts';
@@ -8,8 +9,19 @@ const rotationResultSchema = named('RotationResult', {
   ID: text('The version that has the new content.'),
   Name: text(),
   Services: list(
-    named('RotatedService', { ID: text(), Name: text(), IsJob: flag('A job is not run again.') }),
+    named('RotatedService', {
+      ID: text(),
+      Name: text(),
+      IsJob: flag('A job is not run again.'),
+      IsMounted: flag('False if only its routes use the secret, so that it keeps its tasks.'),
+    }),
     'The services that use this version. Their rolling updates have only started.',
+  ),
+  Responses: Type.Optional(
+    list(
+      entryPointResponseSchema,
+      'How these services, and the others of their stacks, responded before the rotation.',
+    ),
   ),
   ...warningProperties,
 });

@@ -353,6 +353,7 @@ export {
   type ProposedRevision,
   planBaselineExamination,
   planDeployment,
+  planResponseExamination,
   predictFit,
   previewsOf,
   projectFileUpdates,

@@ -2,7 +2,9 @@
 
 import type { RequestOptions } from 'node:https';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type AccessApi, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';
+import { routeLabels } from '../../../test/support/ingress/records.ts';
+import { createRoot, newSigningRequest, signEndpointCertificate } from '../../ca/index.ts';
 
 const hostRoot = { Mounts: [{ Type: 'bind', Source: '/', Target: '/host' }] };
 
@@ -83,4 +85,35 @@ test('an operator cannot rotate content into a privileged spec that a rollback w
   const { Version } = await api.root('GET', '/services/shop_root');
   await api.root('POST', `/services/shop_root/update?version=${Version.Index}`, stackService('shop_root'));
   expect((await rotate('shop_data')).raw).toMatch(/an earlier spec of service shop_root.*bind:/);
+});
+
+test('neither a deployment nor a rotation gives a route a certificate that it cannot serve', async () => {
+  const now = api.clock.now();
+  const root = await createRoot(now, 'test');
+  const issue = async (host: string) => {
+    const { request, privateKey } = await newSigningRequest();
+    const validity = { now, expiresAt: now + 86_400_000 };
+    return { chain: await signEndpointCertificate(root, request, { hosts: [host] }, validity), privateKey };
+  };
+  const [first, second, other] = [await issue('shop.test'), await issue('shop.test'), await issue('other.test')];
+  const bundle = ({ chain, privateKey }: typeof first) => `${chain}\n${privateKey}`;
+  const unusable = [first.chain, bundle({ ...first, privateKey: second.privateKey }), bundle(other)];
+  const Labels = { ...inStack('shop'), ...routeLabels({ host: 'shop.test', port: '80', tls: 'secret:shop_tls' }) };
+  const Spec = { ...stackService('shop_site'), Labels };
+  const secret = (pem: string) => ({ Name: 'shop_tls', Labels: inStack('shop'), Data: btoa(pem) });
+  const plan = (pem: string) =>
+    api.root('POST', '/ruche/v1/stacks/shop/deploy?dry-run=true', { Services: [{ Spec }], Secrets: [secret(pem)] });
+  const rotateTo = (pem: string) => api.root('POST', '/ruche/v1/secrets/shop_tls/rotate', { Data: btoa(pem) });
+
+  for (const pem of unusable) await expect(plan(pem)).rejects.toThrow('cannot use the secret shop_tls for shop.test');
+  await plan(bundle(first));
+  await api.root('POST', '/secrets/create', secret(bundle(first)));
+  await api.root('POST', '/services/create', Spec);
+  for (const pem of unusable) await expect(rotateTo(pem)).rejects.toThrow('cannot use the new content for shop.test');
+  expect(await rotateTo(bundle(second))).toMatchObject({ Name: 'shop_tls.v2', Services: [{ IsMounted: false }] });
+});
+
+test('an operator cannot send requests to the tasks of another stack', async () => {
+  const responsesOf = (name: string) => api.send(operator, 'GET', `/ruche/v1/services/${name}/responses`);
+  expect([(await responsesOf('shop_web')).status, (await responsesOf('blog_web')).status]).toEqual([200, 404]);
 });

@@ -1,16 +1,22 @@
 import type { Command } from 'commander';
 import { formatList } from '../../base/index.ts';
-import { fetchApi } from '../../client/index.ts';
-import { type ServiceSummary, v1 } from '../../contract/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type RolloutStatus, type ServiceSummary, v1 } from '../../contract/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
-import { pickServices, readInventory } from '../inventory.ts';
+import { type Inventory, pickServices, readInventory } from '../inventory.ts';
 import { parseSeconds } from '../options.ts';
 import { printable, printNote, printPlain } from '../output.ts';
 import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
+import { type Dependencies, hasDependent, planRestarts, type RestartStep } from './restart-order.ts';
 import { type ChangeFlags, readRollout, waitForChange, withChangeOptions } from './wait.ts';
+
+interface RestartPlan {
+  readonly steps: readonly RestartStep[];
+  readonly dependencies: Dependencies;
+}
 
 export function registerRestart(program: Command): void {
   withChangeOptions(program.command('restart [services...]'))
@@ -21,29 +27,64 @@ export function registerRestart(program: Command): void {
 }
 
 const isRestartable = ({ Mode, DesiredTasks }: ServiceSummary) => !Mode.endsWith('job') && DesiredTasks > 0;
-const formatNames = (services: readonly ServiceSummary[]) => printable(formatList(services.map(({ Name }) => Name)));
+const formatNames = (names: readonly string[]) => printable(formatList(names));
+const namesOf = (steps: readonly RestartStep[]) => steps.map(({ name }) => name);
 
-/** Restarts one service at a time, so that a failure spares the others. */
 async function restart(names: readonly string[], flags: ChangeFlags & { readonly yes?: true }): Promise<void> {
   const timeoutSeconds = parseSeconds('--timeout', flags.timeout);
   const stack = names.length > 0 ? undefined : await requireStack(flags.stack, 'a service');
   const daemon = await resolveDaemon(flags);
-  const selected = pickServices(await readInventory(daemon, ['service']), names, stack);
-  const remaining = selected.filter(isRestartable);
-  const skipped = selected.filter((service) => !isRestartable(service));
-  if (remaining.length === 0 || (stack === undefined && skipped.length > 0))
+  const inventory = await readInventory(daemon, ['service']);
+  const selected = pickServices(inventory, names, stack);
+  const requested = selected.filter(isRestartable).map(({ Name }) => Name);
+  const skipped = selected.filter((service) => !isRestartable(service)).map(({ Name }) => Name);
+  if (requested.length === 0 || (stack === undefined && skipped.length > 0))
     throw cliError('restart-without-replicas', { names: formatNames(skipped) });
-  if (stack !== undefined && !flags.yes) await confirm(`Restart ${formatNames(remaining)}?`);
+  const plan = await readRestartPlan(daemon, inventory, { requested });
+  if (stack !== undefined && !flags.yes) await confirm(`Restart ${formatNames(namesOf(plan.steps))}?`);
+  await restartInOrder(daemon, plan, { detach: flags.detach, timeoutSeconds });
+}
 
+/** Reads the dependencies in the stacks of some services, and plans the restarts as `planRestarts` does. */
+export async function readRestartPlan(
+  daemon: DaemonAddress,
+  inventory: Inventory,
+  names: Parameters<typeof planRestarts>[2],
+): Promise<RestartPlan> {
+  const all = pickServices(inventory, []);
+  const named = new Set([...(names.requested ?? []), ...(names.replaced ?? [])]);
+  const stacks = new Set(all.filter(({ Name }) => named.has(Name)).map(({ Stack }) => Stack));
+  const dependencies = new Map<string, RolloutStatus['DependsOn']>();
+  for (const { ID, Name, Stack } of all)
+    if (Stack && stacks.has(Stack)) dependencies.set(Name, (await readRollout(daemon, ID)).DependsOn);
+  const restartable = new Set(all.filter(isRestartable).map(({ Name }) => Name));
+  return { dependencies, steps: planRestarts(dependencies, (name) => restartable.has(name), names) };
+}
+
+/**
+ * Restarts one service at a time, so that a failure spares the others. With `detach`, it only waits for those that a later
+ * one depends on.
+ *
+ * @throws {RucheError} If a restart is refused or fails. The services that remain have then been printed.
+ */
+export async function restartInOrder(
+  daemon: DaemonAddress,
+  { steps, dependencies }: RestartPlan,
+  { detach, timeoutSeconds }: { readonly detach: true | undefined; readonly timeoutSeconds: number },
+): Promise<void> {
+  const remaining = namesOf(steps);
   const describeRest = () => (remaining.length === 0 ? '' : `Not restarted: ${formatNames(remaining)}`);
   const stopListening = detachOnInterrupt(() => `Detached. The current restart continues. ${describeRest()}`);
   try {
-    for (let service = remaining.shift(); service !== undefined; service = remaining.shift()) {
-      const { Version } = await readRollout(daemon, service.ID);
-      const request = v1('POST /services/{id}/restart', { id: service.ID, query: { version: Version } });
+    for (const { name, trigger } of steps) {
+      remaining.shift();
+      const { ServiceID, Version } = await readRollout(daemon, name);
+      const request = v1('POST /services/{id}/restart', { id: ServiceID, query: { version: Version } });
       const started = await fetchApi(daemon, request);
-      printPlain(`Restarting ${service.Name}.`);
-      if (!flags.detach) await waitForChange(daemon, { kind: 'update', started }, timeoutSeconds);
+      const reason = trigger === undefined ? '' : `, because it depends on ${trigger} with "restart: true"`;
+      printPlain(`Restarting ${name}${reason}.`);
+      if (!detach || hasDependent(dependencies, name, remaining))
+        await waitForChange(daemon, { kind: 'update', started }, timeoutSeconds);
     }
   } finally {
     stopListening();

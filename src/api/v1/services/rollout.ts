@@ -10,7 +10,7 @@ import {
   serviceRestart,
   serviceRollback,
 } from '../../../control/index.ts';
-import { isUp, replicaState } from '../../../control/replicas/state/index.ts';
+import { dependsOnOf, isUp, replicaState } from '../../../control/replicas/state/index.ts';
 import { isKnownToRun, isLive, isOutdated } from '../../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
@@ -34,6 +34,7 @@ import { findObject, findSubject } from '../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { readResponses } from './responses.ts';
 
 export function rolloutHandlers(ports: ApiPorts) {
   const { swarm } = ports;
@@ -56,6 +57,11 @@ export function rolloutHandlers(ports: ApiPorts) {
   };
   return {
     'GET /services/{id}/rollout': respond,
+    'GET /services/{id}/responses': async (exchange) => {
+      const view = await consistentView(swarm, exchange.signal);
+      const service = findObject(view, 'service', exchange.param('id'));
+      return json({ Responses: await readResponses(ports, view, [service], exchange.signal) });
+    },
     'GET /services/{id}/progress': async (exchange) => {
       const change = parseChange(exchange);
       const view = await consistentView(swarm, exchange.signal);
@@ -121,6 +127,7 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
   const { Rollout, DesiredTasks } = summarizeService(view, service);
   const promoteAt = promotionTime(view, service);
   const hasPrevious = service.Internal.Canary !== undefined || previous.some(isLive);
+  const DependsOn = dependsOnOf(view, service).map(({ Service, Restart = false }) => ({ Service, Restart }));
   return {
     ServiceID: service.ID,
     ServiceName: nameOf('service', service),
@@ -130,5 +137,6 @@ function rolloutStatus(view: View, service: Service): RolloutStatus {
     ...(promoteAt !== undefined && { PromotesAt: timestamp(promoteAt + offsetMs) }),
     Current: describe(service.Spec, current),
     ...(hasPrevious && { Previous: describe(service.PreviousSpec, previous) }),
+    ...(DependsOn.length > 0 && { DependsOn }),
   };
 }

@@ -51,6 +51,12 @@ export function dependentsOf(view: View, stack: StoredStack, name: string): stri
   return [...dependsOn.keys()].filter((other) => reachedFrom(dependsOn, other).some(({ Service }) => Service === name));
 }
 
+/** Returns the `depends_on` of a service in the running revision of its stack. */
+export function dependsOnOf(view: View, { Spec }: Service): RevisionService['DependsOn'] {
+  const stack = view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''));
+  return (stack && declaredDependencies(view, stack).get(Spec.Name ?? '')) ?? [];
+}
+
 type Dependencies = ReadonlyMap<string, RevisionService['DependsOn']>;
 
 /** Returns the `depends_on` of each service in the running revision, by the service's name. */

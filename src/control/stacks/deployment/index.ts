@@ -10,7 +10,7 @@
  * secret or a config. `trash.ts` brings a removed stack back.
  */
 
-export { planBaselineExamination } from './comparison/baseline.ts';
+export { planBaselineExamination, planResponseExamination } from './comparison/baseline.ts';
 export { type ExamineNode, examineServices } from './comparison/examine.ts';
 export { releaseVerdictJob } from './comparison/verdict.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/accept-request.ts';

@@ -13,6 +13,7 @@ import {
   type ReleaseBaseline,
   type ReleaseCheck,
   type RequestHistory,
+  type Service,
   type ServiceSpec,
   servedRoutes,
   severityOf,
@@ -21,6 +22,7 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
+import { servicesOfStack, stackOfSpec } from '../revisions/lookup.ts';
 import { type EntryPoint, entryPointsOf, routesOfSpecs } from './entry-points.ts';
 import {
   type EntryPointExamination,
@@ -65,6 +67,18 @@ export function planBaselineExamination(view: View, changes: readonly ServiceCha
     return needsTaskRule || entryPoints.length > 0 ? { service: live, entryPoints } : [];
   });
   return planExamination(view, subjects, BRIEF_TIMEOUT_MS);
+}
+
+/** Returns the queries that show how services respond at their entry points now, outside of a deployment. */
+export function planResponseExamination(view: View, services: readonly Service[]): ExaminationPlan {
+  const compared = hasFeatureLevel(view, LEVEL_0_6) ? services.filter(({ Spec }) => isCompared(Spec)) : [];
+  const subjects = compared.flatMap((service) => {
+    const ofStack = servicesOfStack(view, stackOfSpec(service.Spec) ?? '');
+    const neighbors = routesOfSpecs([...new Set([service, ...ofStack.values()])].map(({ Spec }) => Spec));
+    const entryPoints = entryPointsOf(service.Spec, neighbors, servedRoutes(service));
+    return entryPoints.some(({ request }) => request !== undefined) ? { service, entryPoints } : [];
+  });
+  return { ...planExamination(view, subjects, BRIEF_TIMEOUT_MS), proxies: [] };
 }
 
 export function observationsOf(running: Examinations): Observation[] {

@@ -373,7 +373,7 @@ class Resolver {
       if (chosen.overridesFile) {
         this.#checkRotationIsCurrent(Kind, Name, object.ID, versions.get(Name) ?? []);
         this.#warnings.push(
-          `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one`,
+          `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one; to return to that, run: ruche ${Kind} rotate ${Name} FILE`,
         );
       }
       if (transaction !== undefined) this.#prepare(transaction);
