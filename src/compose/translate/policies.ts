@@ -7,6 +7,7 @@ import type {
   RestartPolicy,
   ServiceMode,
   ServiceSpec,
+  TaskSpec,
   UpdateConfig,
 } from '../../model/index.ts';
 import { quote, suggestion } from '../diagnostics.ts';
@@ -70,6 +71,17 @@ export function translateRestart(service: ComposeService, isAwaited: boolean, pl
   }
   at.note(`This becomes the restart policy "${Condition}".`);
   return compact<RestartPolicy>({ Condition, MaxAttempts: Number(attempts) || undefined });
+}
+
+/** Compose only marks a container as unhealthy, and lets it recover. A task is stopped, so it needs a successor. */
+export function warnAboutFinalHealthCheck({ RestartPolicy, ContainerSpec }: TaskSpec, place: Place): void {
+  const [test = 'NONE'] = ContainerSpec?.Healthcheck?.Test ?? [];
+  if (RestartPolicy?.Condition !== 'none' || test === 'NONE') return;
+  place
+    .key('healthcheck')
+    .warn(
+      'Unlike under Compose, a container that becomes unhealthy is stopped, and this restart policy starts no other. To let the service recover, use the policy "on-failure".',
+    );
 }
 
 function conditionOf(word: string | undefined): RestartPolicy['Condition'] {

@@ -32,6 +32,7 @@ import {
   translateResources,
   translateRestart,
   translateRollouts,
+  warnAboutFinalHealthCheck,
 } from './policies.ts';
 import { translatePorts } from './ports.ts';
 import type { RelativeMounts, SingleFile } from './relative-mounts.ts';
@@ -118,6 +119,7 @@ export function translateService(
     // The file can also set these labels by itself, as it must for `docker stack deploy`.
     usesDevices: DEVICE_LABELS.some((label) => own(TaskTemplate.ContainerSpec?.Labels, label) !== undefined),
   };
+  if (!rolloutInputs.isJob) warnAboutFinalHealthCheck(TaskTemplate, place);
   const Name = serviceNameOf(stackName, key);
   if (Name !== `${stackName}_${key}`)
     place.note(`The service is named ${Name}. Other services still reach it as ${key}.`);

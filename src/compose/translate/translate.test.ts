@@ -331,3 +331,12 @@ test.each([
 ])('a hook cannot have more privileges than its container: %s', (keys) => {
   expect(problems(serviceCase(keys))).toHaveLength(1);
 });
+
+test.each([
+  ['restart: "no"', 1],
+  ['deploy: {restart_policy: {condition: none}}', 1],
+  ['restart: on-failure', 0],
+])('a health check with %s has %i warnings that it can stop the service for good', (policy, count) => {
+  const { notes } = stackOf(single(`services: {app: {image: a, healthcheck: {test: check}, ${policy}}}`));
+  expect(notes.filter(({ message }) => message.includes('starts no other'))).toHaveLength(count);
+});
