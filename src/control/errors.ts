@@ -321,6 +321,11 @@ export const controlError = defineErrors({
     message: ({ name, revision }: { name: string; revision: number }) =>
       `revision ${revision} of stack ${name} is still in progress: wait for it with "ruche stack wait ${name}", or end it with "ruche stack cancel ${name}"`,
   },
+  'stack-has-canary': {
+    kind: 'conflict',
+    message: ({ name, revision, service }: { name: string; revision: number; service: string }) =>
+      `revision ${revision} of stack ${name} is still in progress, and ${service} has a canary: continue with "ruche rollout promote ${service}", or end it with "ruche stack cancel ${name}"`,
+  },
   'stack-revision-unknown': {
     kind: 'notFound',
     message: ({ name, number, kept }: { name: string; number: string; kept: string }) =>

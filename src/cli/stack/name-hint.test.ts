@@ -4,13 +4,11 @@ import { type Service, STACK_LABEL } from '../../model/index.ts';
 import { createProgram } from '../program.ts';
 import { hintForClone } from './name-hint.ts';
 
-const servicesOf = (stack: string) =>
-  ['web', 'db'].map(
-    (key) => ({ Spec: { Name: `${stack}_${key}`, Labels: { [STACK_LABEL]: stack } } }) as unknown as Service,
-  );
+const servicesOf = (stack: string, keys: readonly string[]) =>
+  keys.map((key) => ({ Spec: { Name: `${stack}_${key}`, Labels: { [STACK_LABEL]: stack } } }) as unknown as Service);
 
-function hint(command: Command, { stacks = ['wiki'], isNamedByDirectory = true } = {}) {
-  const services = new Map(['web', 'db'].map((key) => [key, `copy_${key}`]));
+function hint(command: Command, { stacks = ['wiki'], isNamedByDirectory = true, keys = ['web', 'db'] } = {}) {
+  const services = new Map(keys.map((key) => [key, `copy_${key}`]));
   return hintForClone(command, {
     localProject: async () => ({
       stack: 'copy',
@@ -20,7 +18,7 @@ function hint(command: Command, { stacks = ['wiki'], isNamedByDirectory = true }
       volumeName: () => undefined,
       ownsVolume: () => false,
     }),
-    listServices: async () => stacks.flatMap(servicesOf),
+    listServices: async () => stacks.flatMap((stack) => servicesOf(stack, keys)),
   });
 }
 
@@ -47,4 +45,8 @@ test('there is no hint if the name of the directory cannot be the cause', async 
   expect(await hint(commandOf('deploy'), { stacks: ['wiki', 'copy'] })).toBeUndefined();
   expect(await hint(commandOf('deploy'), { isNamedByDirectory: false })).toBeUndefined();
   expect(await hint(commandOf('deploy').setOptionValue('projectName', 'staging'))).toBeUndefined();
+});
+
+test('one service without data does not identify an application', async () => {
+  expect(await hint(commandOf('deploy'), { keys: ['web'] })).toBeUndefined();
 });

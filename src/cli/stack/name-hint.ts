@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { type DaemonAddress, fetchApi, withoutFailover } from '../../client/index.ts';
 import type { Stack } from '../../compose/index.ts';
-import { parsePreviewStack, type Service, STACK_LABEL } from '../../model/index.ts';
+import { dataMounts, parsePreviewStack, type Service, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { localProject } from '../project.ts';
 
@@ -15,6 +15,8 @@ function findNamesake(services: readonly Service[], stack: string, keys: readonl
   if (byStack.has(stack)) return undefined;
   for (const [name, ofStack] of byStack) {
     if (name === undefined || parsePreviewStack(name) !== undefined || ofStack.length !== keys.length) continue;
+    // Many projects consist of one service named `web`, so that match counts only if data is at stake.
+    if (keys.length === 1 && ofStack.every(({ Spec }) => dataMounts(Spec).length === 0)) continue;
     const names = new Set(ofStack.map(({ Spec }) => Spec.Name));
     if (keys.every((key) => names.has(`${name}_${key}`))) return name;
   }

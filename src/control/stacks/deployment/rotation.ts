@@ -24,8 +24,8 @@ import { unchanged } from '../../runtime/writes.ts';
 import { contentDigest, isReplaced, type Payload, referenceTo, replacePayload } from '../../services/rotated/index.ts';
 import { mayKeepPreviousSpec } from '../../services/update/index.ts';
 import { payloadCreation, payloadRemoval, serviceUpdate } from '../../services/writes/index.ts';
-import { about } from './revisions/errors.ts';
-import { contentOf, latestRecord, nameOfSpec, stackOfSpec } from './revisions/lookup.ts';
+import { about, busyStack } from './revisions/errors.ts';
+import { contentOf, nameOfSpec, stackOfSpec } from './revisions/lookup.ts';
 import { nextVersionName, seriesName } from './revisions/payload-versions.ts';
 import { Batch } from './rollout/write-batch.ts';
 
@@ -87,9 +87,7 @@ export function decideRotation(
   const keptSpecs = [...kept.flatMap(({ specs }) => specs), ...previousUses(view, outdated, rewrite)];
   options.authorize({ created: creation?.object, replaced, services: [...outdated, ...current], keptSpecs });
   const stacks = new Set([...kept.map(({ stack }) => stack), ...outdated.flatMap((each) => stackOf(view, each) ?? [])]);
-  for (const stack of stacks)
-    if (stack.Deployment.Phase !== 'ended')
-      throw controlError('stack-busy', { name: stack.Spec.Name, revision: latestRecord(stack).Number });
+  for (const stack of stacks) if (stack.Deployment.Phase !== 'ended') throw busyStack(view, stack);
 
   const batch = new Batch(view);
   const withSuccessor = new StagedView(view);

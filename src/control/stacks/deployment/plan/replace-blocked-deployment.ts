@@ -6,12 +6,12 @@
 import { formatList, type Instant } from '../../../../base/index.ts';
 import type { RevisionRecord, ServiceProgress, StoredStack } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { controlError } from '../../../errors.ts';
 import { AvailabilityBudget } from '../../../replicas/budget/index.ts';
 import { isRolling } from '../../../replicas/tasks/index.ts';
 import { timeOfDay, type Warning, warning } from '../../../runtime/write-context.ts';
 import { updateObstacle } from '../../../services/update/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
+import { busyStack } from '../revisions/errors.ts';
 import { latestRecord, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
 import { stopDeployment } from '../rollout/fail-deployment.ts';
 import { activeProgress } from '../rollout/progress.ts';
@@ -20,7 +20,7 @@ import { activeProgress } from '../rollout/progress.ts';
  * Returns the history to which a new deployment is added. If the deployment in progress has made all its writes, and
  * only waits for availability budgets, it is recorded as failed. Its updates continue without it.
  *
- * @throws {RucheError} `stack-busy` during any other deployment.
+ * @throws {RucheError} `stack-busy` or `stack-has-canary` during any other deployment.
  */
 export function endBlockedDeployment(
   view: View,
@@ -38,7 +38,7 @@ export function endBlockedDeployment(
     State === 'waiting' ? Action !== 'none' : State !== 'done',
   );
   if (stack.Deployment.Phase !== 'rollout' || remaining.length === 0 || !remaining.every(isBlocked))
-    throw controlError('stack-busy', { name: stack.Spec.Name, revision });
+    throw busyStack(view, stack);
 
   const update = `the update of ${formatList(remaining.map(({ Name }) => Name))}`;
   const failure = { Message: `a newer deployment replaced it while ${update} was waiting` };

@@ -1,7 +1,19 @@
 import { plainMessageOf, RucheError } from '../../../../base/index.ts';
+import type { StoredStack } from '../../../../model/index.ts';
+import type { View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
+import { latestRecord, servicesOfStack } from './lookup.ts';
 
 export const invalidStack = (reason: string) => controlError('stack-invalid', { reason });
+
+/** Returns the error for a change during a deployment. Waiting is no remedy if the deployment itself waits for a promotion. */
+export function busyStack(view: View, stack: StoredStack): RucheError {
+  const params = { name: stack.Spec.Name, revision: latestRecord(stack).Number };
+  const [service] = [...servicesOfStack(view, params.name)].find(([, { Internal }]) => Internal.Canary) ?? [];
+  return service === undefined
+    ? controlError('stack-busy', params)
+    : controlError('stack-has-canary', { ...params, service });
+}
 
 /** Runs a check, and adds the name of its object to the message of an error for the user. */
 export function about<Result>(subject: string, check: () => Result): Result {

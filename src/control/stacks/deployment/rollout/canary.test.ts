@@ -29,6 +29,10 @@ test('a deployment waits for a canary without a deadline, and holds back the ser
   expect(world.images).toEqual({ api: 'api:2', web: 'web:2' });
 });
 
+test('a deployment during the wait is refused with the command that ends the wait', () => {
+  expect(() => waiting().start(shop(3))).toThrow('continue with "ruche rollout promote shop_api"');
+});
+
 test('an aborted canary fails the deployment', () => {
   const world = waiting();
   world.rollBackService(world.named('api').ID);
