@@ -80,8 +80,9 @@ export type {
   SessionRetry,
   Trust,
 } from './protocol/messages.ts';
-export { isSameAssignment, MAX_RECORD_DIGESTS } from './protocol/messages.ts';
+export { isSameAssignment, MAX_BATCH_STATUSES, MAX_RECORD_DIGESTS } from './protocol/messages.ts';
 export type { CallMethod, StreamMethod } from './protocol/method.ts';
+export { MAX_STATUS_PORTS } from './protocol/model-schemas.ts';
 export { type RecordDecoder, sharedRecordDecoder } from './protocol/record-codec.ts';
 export { digestRecords, updateDigest } from './protocol/record-digest.ts';
 export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';

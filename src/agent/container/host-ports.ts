@@ -7,6 +7,7 @@ import {
   type TaskTemplate,
   yieldsPorts,
 } from '../../model/index.ts';
+import { MAX_STATUS_PORTS } from '../../rpc/index.ts';
 import type { HostPortBinding } from '../dependencies.ts';
 
 /** The values that an engine reports for a port that is published on all addresses. */
@@ -74,7 +75,10 @@ export function withPortsLabel(create: ContainerCreate): ContainerCreate {
 /** Returns the published host ports of a running container, in the format of the task status, which has no addresses. */
 export function reportedPorts(container: ContainerInspect): readonly PortConfig[] {
   const ports = publishedPorts(container).map(({ HostIp: _address, ...port }) => port);
-  return [...new Map(ports.map((port) => [`${portKey(port)} ${port.TargetPort}`, port])).values()];
+  return [...new Map(ports.map((port) => [`${portKey(port)} ${port.TargetPort}`, port])).values()].slice(
+    0,
+    MAX_STATUS_PORTS,
+  );
 }
 
 /** Returns the published host ports of a running container. A restarted daemon publishes them again from this. */

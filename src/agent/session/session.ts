@@ -7,17 +7,18 @@ import {
   TASK_LEASE_MS,
   type TaskId,
 } from '../../model/index.ts';
-import type {
-  AgentConnection,
-  Assignments,
-  ClusterLevel,
-  Fence,
-  ManagerMessage,
-  RecordDigest,
-  RemoteManager,
-  SessionRetry,
-  Transport,
-  Trust,
+import {
+  type AgentConnection,
+  type Assignments,
+  type ClusterLevel,
+  type Fence,
+  MAX_BATCH_STATUSES,
+  type ManagerMessage,
+  type RecordDigest,
+  type RemoteManager,
+  type SessionRetry,
+  type Transport,
+  type Trust,
 } from '../../rpc/index.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
@@ -59,8 +60,6 @@ const QUIET_AFTER_RECORDS_MS = 2500;
 const QUIET_BROADCAST_PAUSES = 2;
 /** Interval between checks for a changed node description, in milliseconds. */
 const DESCRIPTION_CHECK_MS = 20_000;
-/** Maximum statuses per batch. A full batch fits in one message even with the longest error messages. */
-export const MAX_BATCH_STATUSES = 1024;
 /** An unacknowledged batch is resent after this many milliseconds, which is longer than a leader election takes. */
 const ACK_TIMEOUT_MS = 10_000;
 /** Delay between attempts to persist assignments before acknowledging them, in milliseconds. */

@@ -1,4 +1,5 @@
 import type { TaskId, TaskStatus } from '../../model/index.ts';
+import { MAX_STATUS_PORTS } from '../../rpc/index.ts';
 
 export interface OutboxEntry {
   readonly taskId: TaskId;
@@ -31,11 +32,13 @@ export class StatusOutbox {
     this.#onPending();
   }
 
-  /** Returns up to `limit` entries, oldest first. They stay in the outbox until they are acknowledged. */
+  /** Returns up to `limit` entries that fit in one batch, oldest first. They stay in the outbox until they are acknowledged. */
   peek(limit: number): readonly OutboxEntry[] {
     const entries: OutboxEntry[] = [];
+    let portCount = 0;
     for (const [taskId, status] of this.#pending) {
-      if (entries.length >= limit) break;
+      portCount += status.PortStatus?.Ports?.length ?? 0;
+      if (entries.length >= limit || (entries.length > 0 && portCount > MAX_STATUS_PORTS)) break;
       entries.push({ taskId, status });
     }
     return entries;

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import type { TaskId } from '../../model/index.ts';
-import { encodeAgentMessage } from '../../rpc/index.ts';
-import { MAX_BATCH_STATUSES } from '../session/session.ts';
+import { encodeAgentMessage, MAX_BATCH_STATUSES } from '../../rpc/index.ts';
 import { MAX_ERROR_CHARACTERS, truncateError } from './container-info.ts';
 
 test('a full batch of maximum-length errors fits in one message', () => {

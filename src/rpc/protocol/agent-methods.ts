@@ -8,6 +8,7 @@ import {
   encodeAgentMessage,
   encodeManagerMessage,
   MAX_DESCRIPTION_BYTES,
+  MAX_DESCRIPTION_VALUES,
   MAX_MESSAGE_BYTES,
 } from './message-codec.ts';
 import { agentMessageSchemas, managerMessageSchemas } from './messages.ts';
@@ -46,6 +47,14 @@ function envelopeCodec<Message extends { readonly kind: string }>(
   };
 }
 
+/** A host that is not a member sends nothing larger than its description. */
+const decodeFromNonMember = (bytes: Uint8Array) => decodeAgentMessage(bytes, MAX_DESCRIPTION_VALUES);
+const NON_MEMBER_LIMITS = {
+  windowBytes: 64 * 1024,
+  messageBytes: MAX_DESCRIPTION_BYTES,
+  queueBytes: 2 * MAX_DESCRIPTION_BYTES,
+};
+
 /** Join requests. Nodes may also call this method, because a removed node rejoins with its old certificate. */
 export const agentJoin = streamMethod({
   name: 'agent.join',
@@ -53,14 +62,14 @@ export const agentJoin = streamMethod({
   channel: 'control',
   maxConcurrent: 1,
   request: nothing,
-  up: envelopeCodec(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['trustRequest', 'join']),
+  up: envelopeCodec(agentMessageSchemas, encodeAgentMessage, decodeFromNonMember, ['trustRequest', 'join']),
   down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage, [
     'trust',
     'joined',
     'joinRejected',
     'sessionEnded',
   ]),
-  limits: { windowBytes: 64 * 1024, messageBytes: MAX_DESCRIPTION_BYTES, queueBytes: 2 * MAX_DESCRIPTION_BYTES },
+  limits: NON_MEMBER_LIMITS,
 });
 
 /** A random ID, chosen by the agent, that associates the streams of one session. */
@@ -78,6 +87,10 @@ export const agentSession = streamMethod({
   down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage),
   // The queue for a slow agent fits a full set of assignments, which is up to eight maximum-size messages.
   limits: { windowBytes: 256 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 8 * MAX_MESSAGE_BYTES },
+  forRemoved: {
+    up: envelopeCodec(agentMessageSchemas, encodeAgentMessage, decodeFromNonMember),
+    limits: NON_MEMBER_LIMITS,
+  },
 });
 
 /**

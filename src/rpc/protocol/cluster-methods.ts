@@ -400,6 +400,8 @@ export const nodeDuplicate = callMethod({
   timeoutMs: 5_000,
 });
 
+/** More tasks would not fit in the size limit of a report. */
+const MAX_USAGE_ENTRIES = 20_000;
 const usagePoint = { age: { ...count, maximum: MAX_USAGE_SAMPLES }, values: list(count, 16) };
 const usageStep = { stepMs: oneOf<readonly number[]>(...usageSteps) };
 
@@ -429,7 +431,7 @@ export const usageQuery = streamMethod({
     object(
       {
         points: list(object(usagePoint, { slots: list(count, 16) }), MAX_USAGE_SAMPLES),
-        latest: list(object({ ...usagePoint, id: identifier() })),
+        latest: list(object({ ...usagePoint, id: identifier() }), MAX_USAGE_ENTRIES),
       },
       usageStep,
     ),

@@ -20,6 +20,11 @@ export interface Codec<Value> {
 
 const FORMAT_VERSION = 1;
 
+/** The default limit of a payload. It fits a full batch of statuses that together report 65,536 ports. */
+export const MAX_VALUES = 450_000;
+/** For what managers send to agents, which grows with the cluster. */
+export const UNLIMITED_VALUES = Number.POSITIVE_INFINITY;
+
 // The records extension of msgpackr would make a message depend on earlier ones. Undefined fields are omitted.
 const packOptions = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
 const packr = new Packr(packOptions);
@@ -54,11 +59,11 @@ export function encodePayload(value: unknown): Uint8Array {
 }
 
 /** Decodes a payload without validating its fields. Throws `message-version` or `message-malformed`. */
-export function decodePayload(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+export function decodePayload(bytes: Uint8Array, maxValues = MAX_VALUES): Readonly<Record<string, unknown>> {
   const version = bytes[0];
   if (version !== FORMAT_VERSION)
     throw rpcError('message-version', { version: version ?? 0, supported: FORMAT_VERSION });
-  const value = unpack(bytes.subarray(1));
+  const value = unpack(bytes.subarray(1), maxValues);
   if (!isRecord(value)) throw rpcError('message-malformed', { at: 'message', problem: 'is not an object' });
   return value;
 }
@@ -71,9 +76,9 @@ export function validated<Schema extends TSchema>(schema: Schema, value: unknown
 }
 
 /** Decodes untrusted MessagePack in linear time. Throws `message-malformed`. */
-export function unpack(body: Uint8Array): unknown {
+export function unpack(body: Uint8Array, maxValues = MAX_VALUES): unknown {
   try {
-    checkPlainMessagePack(body);
+    checkPlainMessagePack(body, maxValues);
     return unpackr.unpack(body);
   } catch (cause) {
     throw rpcError('message-malformed', { at: 'message', problem: `can't be read: ${messageOf(cause)}`, cause });

@@ -4,13 +4,19 @@ import type { TSchema } from 'typebox';
 import { expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
 import { findViolation } from '../../model/index.ts';
+import { agentJoin, agentSession } from './agent-methods.ts';
 import { clusterMethods } from './cluster-methods.ts';
-import { type Codec, encodePayload } from './codec.ts';
+import { type Codec, encodePayload, MAX_VALUES } from './codec.ts';
+import { MAX_DESCRIPTION_VALUES } from './message-codec.ts';
+import { agentMessageSchemas, MAX_BATCH_STATUSES } from './messages.ts';
+import { MAX_STATUS_PORTS, taskStatus } from './model-schemas.ts';
 
 interface Schema {
   readonly type?: string;
   readonly enum?: readonly unknown[];
   readonly items?: Schema;
+  readonly maxItems?: number;
+  readonly maxProperties?: number;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly additionalProperties?: Schema;
   readonly required?: readonly string[];
@@ -90,17 +96,19 @@ function stringFields(schema: Schema, path: string): readonly StringField[] {
 /** The methods that managers call on workers. Workers send their responses. */
 const SERVED_BY_WORKERS = ['usage.query', 'image.exists', 'image.fetch', 'api.tunnel', 'node.duplicate'];
 
-const cases = clusterMethods.flatMap((method) => {
+const workerCodecs = clusterMethods.flatMap((method) => {
   const [fromCaller, fromServer] =
     method.kind === 'call' ? [[method.request], [method.response]] : [[method.request, method.up], [method.down]];
   const codecs: readonly Codec<unknown>[] = [
     ...(method.callers.some((caller) => caller !== 'manager') ? fromCaller : []),
     ...(SERVED_BY_WORKERS.includes(method.name) ? fromServer : []),
   ];
-  return codecs.flatMap((codec) =>
-    stringFields(codec.schema as Schema, method.name).map((field) => ({ ...field, codec })),
-  );
+  return codecs.map((codec) => ({ name: method.name, codec }));
 });
+
+const cases = workerCodecs.flatMap(({ name, codec }) =>
+  stringFields(codec.schema as Schema, name).map((field) => ({ ...field, codec })),
+);
 
 /** Returns the keys and strings of a decoded message, or `undefined` if the message is rejected. */
 function receivedStrings(codec: Codec<unknown>, message: unknown): readonly string[] | undefined {
@@ -154,4 +162,66 @@ test.each([
   const field = cases.find(({ path }) => path === `agent.session ${name}`);
   if (field === undefined) throw new Error(`there is no field ${name}`);
   for (const value of values) expect(receivedStrings(field.codec, field.withText(value)), value).toBeUndefined();
+});
+
+/** Returns how many values a schema allows. Throws if a list or a map has no limit. */
+function mostValues(schema: Schema, path: string): number {
+  const { items, additionalProperties, properties, 'x-kinds': kinds, maxItems, maxProperties } = schema;
+  const entry = items ?? additionalProperties;
+  if (entry === undefined)
+    return Object.entries(kinds ?? properties ?? {}).reduce(
+      (sum, [name, child]) => sum + 1 + mostValues(child, `${path}.${name}`),
+      0,
+    );
+  const limit = maxItems ?? maxProperties ?? expect.unreachable(`${path} has no limit`);
+  return limit * (1 + mostValues(entry, `${path}[]`));
+}
+
+test('limits every list and map that a worker can send', () => {
+  const counts = workerCodecs.map(({ name, codec }) => mostValues(codec.schema as Schema, name));
+  expect(counts.every(Number.isFinite)).toBe(true);
+});
+
+test('has room for the largest messages of an honest node', () => {
+  for (const kind of ['join', 'openSession'] as const)
+    expect(mostValues(agentMessageSchemas[kind] as Schema, kind)).toBeLessThan(MAX_DESCRIPTION_VALUES);
+
+  const Ports = Array.from({ length: MAX_STATUS_PORTS }, (_, port) => ({
+    Protocol: 'udp',
+    TargetPort: port,
+    PublishedPort: port,
+    PublishMode: 'host',
+  }));
+  const probe = { State: 'passing', Message: '' };
+  const status = {
+    ...(example(taskStatus as Schema) as object),
+    Err: 'failed',
+    ContainerStatus: {
+      ContainerID: 'a',
+      PID: 1,
+      ExitCode: 1,
+      UserNamespaceCaveats: Array(8).fill({ Kind: 'a', Path: '/' }),
+    },
+    Probes: {
+      Readiness: probe,
+      Liveness: probe,
+      Primary: probe,
+      Release: probe,
+      Ports: { ...probe, Open: [80], Closed: [] },
+    },
+  };
+  const statuses = Array(MAX_BATCH_STATUSES)
+    .fill({ taskId: 'a', status })
+    .with(0, { taskId: 'a', status: { ...status, PortStatus: { Ports } } });
+  const batch = encodePayload({ kind: 'statuses', sessionId: 's', batch: 1, statuses });
+  expect(agentSession.up.decode(batch)).toMatchObject({ statuses: { length: MAX_BATCH_STATUSES } });
+}, 60_000);
+
+test('counts the values of every message before decoding it, also in unknown fields', () => {
+  const flood = (values: number) => encodePayload({ kind: 'trustRequest', version: 1, unknown: Array(values).fill(0) });
+  const tooMany = flood(MAX_VALUES);
+  for (const { name, codec } of workerCodecs.filter(({ codec }) => mostValues(codec.schema as Schema, '') > 0))
+    expect(() => codec.decode(tooMany), name).toThrow(/more than \d+ values/);
+  for (const codec of [agentJoin.up, agentSession.forRemoved?.up])
+    expect(() => codec?.decode(flood(MAX_DESCRIPTION_VALUES))).toThrow(`more than ${MAX_DESCRIPTION_VALUES} values`);
 });

@@ -1,7 +1,7 @@
 import type { TSchema } from 'typebox';
 import type { EndpointRecord } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
-import { decodePayload, encodePayload, validated } from './codec.ts';
+import { decodePayload, encodePayload, MAX_VALUES, UNLIMITED_VALUES, validated } from './codec.ts';
 import { decodeCompactRecords, decodeRemovals, encodeCompactRecords, encodeRemovals } from './compact-records.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
 import { decodeRecord, decodeRecords, encodeRecords, type RecordDecoder } from './record-codec.ts';
@@ -13,6 +13,9 @@ export const MAX_MESSAGE_BYTES = 8 * 1024 * 1024;
 
 /** A node description must fit in one Raft log entry, which is written whenever the description changes. */
 export const MAX_DESCRIPTION_BYTES = 256 * 1024;
+
+/** The limit for a host that is not a member. It fits a description in which every list is full. */
+export const MAX_DESCRIPTION_VALUES = 60_000;
 
 /** Message kinds with a lower size limit. */
 const limits: Readonly<Record<string, number>> = {
@@ -31,8 +34,8 @@ export function encodeAgentMessage(message: AgentMessage): Uint8Array {
  *
  * @throws `message-version`, `message-kind`, `message-malformed` or `message-too-large`.
  */
-export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
-  const message = validate(decode(bytes), bytes.byteLength, agentMessageSchemas) as AgentMessage;
+export function decodeAgentMessage(bytes: Uint8Array, maxValues = MAX_VALUES): AgentMessage {
+  const message = validate(decode(bytes, maxValues), bytes.byteLength, agentMessageSchemas) as AgentMessage;
   return Object.assign(sanitize(agentMessageSchemas[message.kind], message), { kind: message.kind });
 }
 
@@ -48,7 +51,7 @@ export function encodeManagerMessage(message: ManagerMessage): Uint8Array {
 
 /** Like `decodeAgentMessage`, for a manager's message. */
 export function decodeManagerMessage(bytes: Uint8Array, recordDecoder: RecordDecoder = decodeRecord): ManagerMessage {
-  const message = decode(bytes);
+  const message = decode(bytes, UNLIMITED_VALUES);
   const { kind, assignments } = message;
   if (kind !== 'assignments' || !isRecord(assignments) || assignments.records === undefined)
     return validate(message, bytes.byteLength, managerMessageSchemas) as ManagerMessage;
@@ -68,9 +71,9 @@ function encode<Message extends { readonly kind: string }>(message: Message): Ui
   return bytes;
 }
 
-function decode(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+function decode(bytes: Uint8Array, maxValues: number): Readonly<Record<string, unknown>> {
   checkSize('received', bytes.byteLength);
-  return decodePayload(bytes);
+  return decodePayload(bytes, maxValues);
 }
 
 function validate(

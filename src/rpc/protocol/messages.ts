@@ -32,6 +32,10 @@ import {
 import { displayLine, pemText } from './untrusted-text.ts';
 
 export const MAX_ROOT_CERTIFICATES = 16;
+/** Maximum statuses per batch. A full batch fits in one message even with the longest error messages. */
+export const MAX_BATCH_STATUSES = 1024;
+/** An agent sends at most 1,024 records in a batch. */
+const MAX_BATCH_RECORDS = 8192;
 
 const fence = object({ epoch: count, term: count, index: count });
 /** A position in the cluster's history. An agent rejects anything computed at an older position than it has applied. */
@@ -264,9 +268,13 @@ export const agentMessageSchemas = {
   /** Requests a complete set. Requests are numbered from 1 in each session, and the manager responds to each once. */
   needComplete: object({ sessionId, request: count }),
   /** Batches are numbered from 1 in each session and acknowledged by number. */
-  statuses: object({ sessionId, batch: count, statuses: list(object({ taskId, status: taskStatus })) }),
+  statuses: object({
+    sessionId,
+    batch: count,
+    statuses: list(object({ taskId, status: taskStatus }), MAX_BATCH_STATUSES),
+  }),
   /** One batch of the logs that `openLogs` requested. It uses one batch of credit. */
-  logs: object({ sessionId, stream: count, records: list(logRecord) }),
+  logs: object({ sessionId, stream: count, records: list(logRecord, MAX_BATCH_RECORDS) }),
   /** Ends a log stream. `error` is set if the logs are incomplete. */
   logsEnded: object({ sessionId, stream: count }, { error: displayLine }),
 };

@@ -28,6 +28,8 @@ export interface StreamMethod<Request, Up, Down> extends MethodBase {
   readonly up: Codec<Up>;
   readonly down: Codec<Down>;
   readonly limits: StreamLimits;
+  /** Lower limits for a caller that has been removed from the cluster. */
+  readonly forRemoved?: { readonly up: Codec<Up>; readonly limits: StreamLimits };
 }
 
 export type Method = CallMethod<unknown, unknown> | StreamMethod<unknown, unknown, unknown>;

@@ -85,6 +85,11 @@ const MAX_RANGES = 1024;
 const MAX_PORT_CONFLICTS = 1024;
 /** A node reports one file of each kind, and a later version may know more kinds. */
 const MAX_CAVEATS = 8;
+/** Limits the ports of one status, and those of a whole batch. */
+export const MAX_STATUS_PORTS = 65_536;
+/** More would hardly fit in the size limit of a description. */
+const MAX_GENERIC_RESOURCES = 4096;
+const MAX_PLUGINS = 1024;
 /** The length of a timestamp with nanoseconds and an offset. */
 const MAX_TIMESTAMP_CHARACTERS = 35;
 
@@ -191,7 +196,9 @@ export const taskStatus = typed<TaskStatus>(
           UserNamespaceCaveats: list(caveat, MAX_CAVEATS),
         },
       ),
-      PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(object({}, { Ports: list(portStatus) })),
+      PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(
+        object({}, { Ports: list(portStatus, MAX_STATUS_PORTS) }),
+      ),
       IsFailing: oneOf(true),
       Probes: object(
         {},
@@ -301,8 +308,11 @@ export const nodeDescription = modelObject<NodeDescription>(
     {
       Hostname: hostname,
       Platform: object({}, { Architecture: displayLine, OS: displayLine }),
-      Resources: object({}, { NanoCPUs: amount, MemoryBytes: amount, GenericResources: list(genericResource) }),
-      Engine: object({}, { EngineVersion: displayLine, Labels: displayLabels, Plugins: list(plugin) }),
+      Resources: object(
+        {},
+        { NanoCPUs: amount, MemoryBytes: amount, GenericResources: list(genericResource, MAX_GENERIC_RESOURCES) },
+      ),
+      Engine: object({}, { EngineVersion: displayLine, Labels: displayLabels, Plugins: list(plugin, MAX_PLUGINS) }),
       TLSInfo: object({}, { TrustRoot: pemText, CertIssuerSubject: base64, CertIssuerPublicKey: base64 }),
       Internal: nodeInternal,
     },

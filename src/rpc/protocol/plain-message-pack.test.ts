@@ -1,6 +1,6 @@
 import { pack } from 'msgpackr';
 import { expect, test } from 'vitest';
-import { decodePayload, encodePayload, unpack } from './codec.ts';
+import { decodePayload, encodePayload, UNLIMITED_VALUES, unpack } from './codec.ts';
 
 const SIZES = [0, 15, 16, 31, 32, 255, 256, 65_535, 65_536];
 
@@ -25,6 +25,12 @@ test('refuses every extension before it is decoded', () => {
 
 test('refuses a length that the message cannot have, before anything is allocated', () => {
   const nestedArrays = Buffer.from('dd01ffffff'.repeat(1000), 'hex');
-  expect(() => unpack(nestedArrays)).toThrow('it is incomplete');
+  expect(() => unpack(nestedArrays, UNLIMITED_VALUES)).toThrow('it is incomplete');
   expect(() => unpack(Uint8Array.of(0xdb, 0xff, 0xff, 0xff, 0xff))).toThrow('it is incomplete');
+});
+
+test('limits the entries of all arrays and maps together', () => {
+  const bytes = pack([[{}, {}], new Map([['a', [1]]]), 'text']);
+  expect(unpack(bytes, 7)).toHaveLength(3);
+  expect(() => unpack(bytes, 6)).toThrow('it has more than 6 values');
 });

@@ -41,9 +41,14 @@ const FORMATS = Array.from({ length: 256 }, (_, first) => formatOf(first));
 /** msgpackr encodes `undefined` as the extension 0, with one byte of data. */
 const UNDEFINED = fixed(2);
 
-/** Throws unless the bytes start with a complete value that has no extension, apart from `undefined`. */
-export function checkPlainMessagePack(bytes: Uint8Array): void {
+/**
+ * Throws unless the bytes start with a complete value that has no extension, apart from `undefined`.
+ *
+ * @param maxValues Limits the entries of all arrays and maps together. One byte can become an object of 50 bytes or more.
+ */
+export function checkPlainMessagePack(bytes: Uint8Array, maxValues: number): void {
   let offset = 0;
+  let values = 0;
   for (let pendingValues = 1; pendingValues > 0; pendingValues--) {
     const first = bytes[offset++];
     if (first === undefined) throw new Error('it is incomplete');
@@ -53,7 +58,9 @@ export function checkPlainMessagePack(bytes: Uint8Array): void {
     let { length } = format;
     for (const end = offset + format.lengthBytes; offset < end; offset++) length = length * 256 + (bytes[offset] ?? 0);
     if (format.valuesPerUnit === BYTES) offset += length;
-    else pendingValues += length * format.valuesPerUnit;
+    else values += length;
+    if (values > maxValues) throw new Error(`it has more than ${maxValues} values`);
+    pendingValues += length * format.valuesPerUnit;
   }
   if (offset > bytes.length) throw new Error('it is incomplete');
 }

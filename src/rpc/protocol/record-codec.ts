@@ -4,7 +4,7 @@
 
 import type { EndpointRecord } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
-import { decodePayload, encodePayload, validated } from './codec.ts';
+import { decodePayload, encodePayload, UNLIMITED_VALUES, validated } from './codec.ts';
 import { endpointRecord } from './model-schemas.ts';
 
 const LENGTH_BYTES = 4;
@@ -31,7 +31,7 @@ export type RecordDecoder = (bytes: Buffer, start: number, end: number, header?:
 
 export const decodeRecord: RecordDecoder = (bytes, start, end, header) => {
   const encoded = bytes.subarray(start, end);
-  const record = header === undefined ? decodePayload(encoded) : header.join(encoded);
+  const record = header === undefined ? decodePayload(encoded, UNLIMITED_VALUES) : header.join(encoded);
   return validated(endpointRecord, record, 'assignments.assignments.records');
 };
 

@@ -8,6 +8,8 @@ import { isRecord } from './schema.ts';
 /** Limits human-readable text such as error messages. Agents truncate theirs to far less. */
 const MAX_TEXT_CHARACTERS = 16_384;
 
+const MAX_LABELS = 1024;
+
 /** The longest DNS name. */
 const MAX_HOSTNAME_CHARACTERS = 253;
 
@@ -36,6 +38,7 @@ export const hostname = sanitized('hostname', MAX_TEXT_CHARACTERS);
 export const displayLabels = Unsafe<Readonly<Record<string, string>>>({
   type: 'object',
   additionalProperties: displayLine,
+  maxProperties: MAX_LABELS,
 });
 
 /** The keywords of a JSON Schema that `sanitize` follows. */

@@ -135,18 +135,11 @@ test('disconnects an agent that sends too many statuses', async () => {
   const { join, proposer } = setUp(onNode1);
   const agent = await join('node1');
   proposer.mode = 'blocked';
+  const status = { State: 'running', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } as const;
+  const statuses = [{ taskId: 'b' as TaskId, status }];
   for (let batch = 1; batch <= 17; batch++)
-    agent.send({ kind: 'statuses', sessionId: agent.joinedSessionId, batch, statuses: [] });
+    agent.send({ kind: 'statuses', sessionId: agent.joinedSessionId, batch, statuses });
   const last = () => agent.received.at(-1);
-  agent.send({
-    kind: 'statuses',
-    sessionId: agent.joinedSessionId,
-    batch: 99,
-    statuses: Array(5_001).fill({
-      taskId: 'a',
-      status: { State: 'running', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' },
-    }),
-  });
   await settle(40);
   expect(last()).toMatchObject({ kind: 'sessionEnded', reason: 'the agent sent too many task statuses' });
 });
@@ -166,4 +159,20 @@ test.each([
   await settle();
   expect(agent.take()).toEqual(['ack 1']);
   expect(store.get('task', taskId)?.Status.Probes?.Primary?.State).toBe(stored);
+});
+
+test('stores no more ports than the task can have', async () => {
+  const port = { Protocol: 'tcp', TargetPort: 80, PublishMode: 'host' } as const;
+  const { store, join } = setUp({ ...onNode1, service: { spec: { EndpointSpec: { Ports: [port] } } } });
+  const agent = await join('node1');
+  const Ports = Array.from({ length: 1000 }, (_, index) => ({ ...port, PublishedPort: 30_000 + index }));
+  const status = { State: 'running', Message: 'm', Timestamp: '2026-01-01T00:00:00Z', PortStatus: { Ports } } as const;
+  agent.send({
+    kind: 'statuses',
+    sessionId: agent.joinedSessionId,
+    batch: 1,
+    statuses: [{ taskId: 'a' as TaskId, status }],
+  });
+  await settle();
+  expect(store.get('task', 'a')?.Status.PortStatus?.Ports).toEqual(Ports.slice(0, 2));
 });

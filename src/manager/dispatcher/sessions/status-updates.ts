@@ -5,6 +5,7 @@ import {
   hasPrimaryProbe,
   isTerminal,
   maxUnavailable,
+  publishAddressesOf,
   reportedAt,
   type Task,
   type TaskId,
@@ -14,9 +15,6 @@ import type { ManagerLog } from '../../../replication/index.ts';
 import type { Outcome, Transaction, View } from '../../../store/index.ts';
 import type { Proposer } from '../../proposer.ts';
 import type { Session } from './session.ts';
-
-/** The limit on statuses in one batch. A node would need minutes to start this many tasks. */
-export const MAX_BATCH_STATUSES = 5_000;
 
 /** The limit on unacknowledged batches per session. */
 const MAX_PENDING_BATCHES = 16;
@@ -83,7 +81,7 @@ export class StatusUpdater {
   /** Queues a batch. Returns false if the session exceeded its limits, in which case the caller must close it. */
   add(batch: StatusBatch): boolean {
     const pending = this.#pendingBySession.get(batch.session) ?? 0;
-    if (pending >= MAX_PENDING_BATCHES || batch.statuses.length > MAX_BATCH_STATUSES) return false;
+    if (pending >= MAX_PENDING_BATCHES) return false;
     this.#pendingBySession.set(batch.session, pending + 1);
     this.#batches.push(batch);
     if (!this.#isWriting) {
@@ -207,7 +205,7 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
   const { taskId, session } = report;
   const task = view.get('task', taskId);
   if (task === undefined || task.NodeID !== session.nodeId) return undefined;
-  const status = withoutForgedRole(view, task, report.status);
+  const status = withoutExtraPorts(view, task, withoutForgedRole(view, task, report.status));
   if (!shouldStore(task, status) || isSuperseded(view, session)) return undefined;
   const service = status.Probes && view.get('service', task.ServiceID);
   const hasBudget = service !== undefined && maxUnavailable(service.Spec) !== undefined;
@@ -225,6 +223,18 @@ function withoutForgedRole(view: View, task: Task, status: TaskStatus): TaskStat
   if (hasPrimaryProbe(template?.Spec.ContainerSpec)) return status;
   const { Primary: _primary, ...Probes } = status.Probes;
   return { ...status, Probes };
+}
+
+/** Drops the ports that a task cannot have, with which a worker could fill the memory of every manager. */
+function withoutExtraPorts(view: View, task: Task, status: TaskStatus): TaskStatus {
+  const reported = status.PortStatus?.Ports;
+  if (reported === undefined) return status;
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  const addressesOf = publishAddressesOf(template?.Spec.ContainerSpec);
+  const hostPorts = (template?.EndpointSpec?.Ports ?? []).filter(({ PublishMode }) => PublishMode === 'host');
+  // For a port on all addresses, Docker Engine can choose one number for IPv4 and another for IPv6.
+  const limit = hostPorts.reduce((sum, port) => sum + (addressesOf(port).length || 2), 0);
+  return reported.length <= limit ? status : { ...status, PortStatus: { Ports: reported.slice(0, limit) } };
 }
 
 /**

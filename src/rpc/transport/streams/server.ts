@@ -61,7 +61,7 @@ export class SessionServer {
       call.run(method, service, decoded, (error) => this.#finish(method, error));
       return;
     }
-    const { name, limits, up, down } = method;
+    const { name, limits, up, down } = from.caller === 'removed' ? { ...method, ...method.forRemoved } : method;
     const opened = new MessageStream({
       id: stream,
       name,
