@@ -11,6 +11,7 @@ import {
 import type { AgentLog } from '../dependencies.ts';
 import type { AbortGroup } from '../task/abort-group.ts';
 import type { StepRunner } from '../task/step-runner.ts';
+import { hasNameOfTask } from './task-name.ts';
 
 export interface ContainerIndexOptions {
   readonly nodeId: NodeId;
@@ -35,16 +36,18 @@ export class ContainerIndex {
     return this.#byTask !== undefined;
   }
 
-  /** Returns the ID of the task that owns a container, if this node's agent created the container. */
+  /** Returns the ID of the task that owns a container, according to its labels. See `hasNameOfTask`. */
   ownerOf(labels: Readonly<Record<string, string>> | undefined): TaskId | undefined {
     return labels?.[NODE_ID_LABEL] === this.#options.nodeId ? taskIdOf(labels) : undefined;
   }
 
-  replace(containers: readonly ContainerInspect[]): void {
+  /** @param knownIdOf Returns the container that a task already has. It stays the task's if a user renames it. */
+  replace(containers: readonly ContainerInspect[], knownIdOf: (taskId: TaskId) => ContainerId | undefined): void {
     this.#byTask = new Map();
     for (const container of containers) {
       const taskId = this.ownerOf(container.Config.Labels);
-      if (taskId !== undefined) this.#byTask.set(taskId, container);
+      if (taskId === undefined) continue;
+      if (hasNameOfTask(container, taskId) || container.Id === knownIdOf(taskId)) this.#byTask.set(taskId, container);
     }
   }
 

@@ -37,6 +37,7 @@ import {
 } from '../container/project-mounts.ts';
 import { type ContainerPlan, planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
+import { hasNameOfTask } from '../container/task-name.ts';
 import {
   checkExistingVolume,
   checkStackVolume,
@@ -476,7 +477,8 @@ export class StepRunner {
     }
     const label = `${TASK_ID_LABEL}=${task.ID}`;
     const deadline = { what: `finding the container of task ${task.ID}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
-    const [found] = await withDeadline(clock, deadline, (inner) => engine.listContainers(label, inner));
+    const labeled = await withDeadline(clock, deadline, (inner) => engine.listContainers(label, inner));
+    const found = labeled.find((each) => hasNameOfTask(each, task.ID));
     return found === undefined ? undefined : toContainerInfo(found);
   }
 

@@ -27,6 +27,7 @@ import type { AssignedTask, Assignments, Fence, RecordDigest } from '../../rpc/i
 import { ContainerIndex } from '../container/container-index.ts';
 import { ContainerInspector } from '../container/inspector.ts';
 import { stopGraceMs } from '../container/spec.ts';
+import { hasNameOfTask } from '../container/task-name.ts';
 import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { PullObserver } from '../images/image-puller.ts';
@@ -314,7 +315,7 @@ export class TaskManager {
     const isFirst = !this.#containers.isListed;
     const isAfterReboot = isFirst && this.#savedBootId !== this.#options.bootId;
     this.#outageReason = undefined;
-    this.#containers.replace(containers);
+    this.#containers.replace(containers, (id) => this.#entries.get(id)?.machine.status.ContainerStatus?.ContainerID);
     for (const entry of [...this.#entries.values()]) this.#dispatchListed(entry, isAfterReboot);
     this.#reports.flushDeferred();
     if (this.#hasCompleteSet) this.#removeOrphans();
@@ -328,6 +329,8 @@ export class TaskManager {
     const taskId = this.#containers.ownerOf(event.labels);
     if (taskId === undefined) return;
     const entry = this.#entries.get(taskId);
+    const current = entry?.machine.container;
+    if (current !== undefined && current.id !== event.id) return;
     if (event.kind === 'signaled') {
       if (entry !== undefined) this.#dispatch(entry, { kind: 'signaled' });
       return;
@@ -609,6 +612,7 @@ export class TaskManager {
     const cached = entry?.machine.container;
     // Ignore results for an earlier container of the same task.
     if (entry === undefined || (cached !== undefined && cached.id !== id)) return;
+    if (cached === undefined && found !== undefined && !hasNameOfTask(found, taskId)) return;
     this.#dispatch(entry, { kind: 'inspected', container: found === undefined ? undefined : toContainerInfo(found) });
   }
 

@@ -2,7 +2,7 @@ import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { RucheError, Semaphore } from '../../base/index.ts';
-import { type Engine, resolveUser } from '../../engine/index.ts';
+import { type Engine, type EngineImage, resolveUser } from '../../engine/index.ts';
 import { readTar } from '../../images/tar/index.ts';
 import type { ContainerId, FileOwner } from '../../model/index.ts';
 import type { VolumeEngine } from '../host/volume-engine.ts';
@@ -33,7 +33,7 @@ export class TaskUsers {
     if (image === undefined || user === 'root') return { uid: 0, gid: 0 };
     const key = `${image.id} ${user}`;
     const find = async () => {
-      const accounts = /^\d+:\d+$/.test(user) ? { passwd: '', group: '' } : await this.#readAccounts(image.id);
+      const accounts = /^\d+:\d+$/.test(user) ? { passwd: '', group: '' } : await this.#readAccounts(image);
       const { uid, gid } = resolveUser(user, [], accounts);
       if (this.#cache.size >= MAX_CACHED_USERS) this.#cache.clear();
       this.#cache.set(key, { uid, gid });
@@ -46,17 +46,19 @@ export class TaskUsers {
    * Reads /etc/passwd and /etc/group of an image. Engines read files only from containers, so this creates one that
    * never starts.
    */
-  async #readAccounts(Image: string): Promise<{ passwd: string; group: string }> {
+  async #readAccounts(image: EngineImage): Promise<{ passwd: string; group: string }> {
     const engine = this.#engine;
     const signal = AbortSignal.timeout(LOOKUP_TIMEOUT_MS);
     const name = 'ruche-user-lookup';
     const leftover = await engine.inspectContainer(name, signal);
     if (leftover?.Config.Labels?.[LOOKUP_LABEL] !== undefined) await engine.removeContainer(leftover.Id, signal);
+    // A container inherits the labels of its image, with which it could pose as a task. They can only be overridden.
+    const blankLabels = Object.fromEntries(Object.keys(image.labels ?? {}).map((label) => [label, '']));
     const create = {
-      Image,
+      Image: image.id,
       Entrypoint: ['true'],
       User: '0',
-      Labels: { [LOOKUP_LABEL]: '' },
+      Labels: { ...blankLabels, [LOOKUP_LABEL]: '' },
       HostConfig: { NetworkMode: 'none' },
     };
     const id = await engine.createContainer(name, create, { signal });
