@@ -46,6 +46,11 @@ test('uses the private address of a node behind NAT, and skips addresses that ar
   expect(electionOf(1, nodes).others).toEqual(['172.16.0.2']);
 });
 
+test('goes on without a candidate that reports the floating address as its own', () => {
+  const election = electionOf(1, [{}, { PrivateAddr: '192.0.2.100' }, {}]);
+  expect(placeElection(election, host, false).others).toEqual([{ address: '192.0.2.3', isOnLink: true }]);
+});
+
 test('ranks holders above the others, active nodes above drained ones, and all above an isolated node', () => {
   const nodes = Array.from({ length: MAX_CANDIDATES }, () => ({}));
   const ranking = [false, true].flatMap((isDrained) => [

@@ -89,6 +89,8 @@ export function planFailover(records: Records, nodeId: NodeId): FailoverPlan {
   const hostAddressOf = (id: NodeId) => ipv4Of(nodes.get(id)?.PrivateAddr ?? nodes.get(id)?.DataPathAddr ?? '');
   const source = hostAddressOf(nodeId);
   const addresses = new Set(Candidates.flatMap(({ ID }) => hostAddressOf(ID) ?? []));
+  // Managers refuse a floating address that a node has. A node that reports it later must not end the others' election.
+  addresses.delete(address);
   const election = {
     address,
     httpPort: HttpPort,
