@@ -24,6 +24,7 @@ import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
+import { warnAboutFormerManager } from './former-manager.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
 import { registerNodeUpdate } from './node-update.ts';
@@ -261,6 +262,7 @@ async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlag
     const node = await getNode(daemon, name);
     const confirmRemoval = async () => {
       await warnAboutTwoManagers(daemon, node);
+      await warnAboutFormerManager(daemon, node);
       await confirmSnapshotLoss(daemon, node, { yes });
     };
     await removeNode(session, daemon, node.ID, { force: force === true, moveTo, moveData, confirmRemoval });

@@ -7,6 +7,7 @@ import { getNode, updateNode } from '../provision/index.ts';
 import { announceManagers, withdrawManager } from './access/endpoint-names.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { warnAboutFormerManager } from './former-manager.ts';
 import { readInventory } from './inventory.ts';
 import { collect, collectLabel } from './options.ts';
 import { printable, printNote, printPlain } from './output.ts';
@@ -54,6 +55,7 @@ async function update(names: readonly string[], flags: UpdateFlags): Promise<voi
   for (const node of nodes.values()) {
     const name = nameOf('node', node);
     if (flags.availability === 'drain' && node.Spec.Availability !== 'drain') await confirmDrain(daemon, node, flags);
+    if (flags.role === 'worker') await warnAboutFormerManager(daemon, node);
     await updateNode(daemon, node.ID, ({ Spec }) => changedSpec(Spec, flags)).catch((cause: unknown) => {
       throw cliError('node-update-failed', { name, reason: messageOf(cause) });
     });

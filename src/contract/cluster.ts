@@ -49,6 +49,7 @@ const nodeSummary = named('NodeSummary', {
   Name: text('The hostname.'),
   Version: version,
   Role: oneOf('manager', 'worker'),
+  WasManager: optional(flag('Set on a worker that has been a manager, and may still have the CA key.')),
   Availability: oneOf('active', 'pause', 'drain'),
   State: oneOf('unknown', 'down', 'ready', 'disconnected'),
   Message: text(),

@@ -127,6 +127,11 @@ export const nodeError = defineErrors({
     message: ({ role }: { role: string }) =>
       `the swarm has replaced this node's certificate with a newer one, probably because the node was restored from an old snapshot or cloned. Run ${role === 'manager' ? '"ruche leave --force" and then ' : ''}"ruche join" with a current token to join as a new node`,
   },
+  'former-manager': {
+    kind: 'unavailable',
+    message: ({ nodeId }: { nodeId: string }) =>
+      `node ${nodeId} is no longer a manager, according to the other managers`,
+  },
   'address-in-use': { kind: 'conflict', message: () => 'Address already in use' },
   'network-not-received': {
     kind: 'unavailable',

@@ -37,6 +37,7 @@ export {
   type LoadReport,
   managerLoad,
   managerResign,
+  managerVerify,
   type NetworksChange,
   networkAttach,
   networkDescribe,

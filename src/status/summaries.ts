@@ -71,6 +71,7 @@ export function summarizeNode(view: View, node: Node): NodeSummary {
     Name: nameOf('node', node),
     Version: node.Version.Index,
     Role: node.Internal.Role,
+    ...(node.Internal.Role === 'worker' && node.Internal.ManagerCertExpiry !== undefined && { WasManager: true }),
     Availability: node.Spec.Availability ?? 'active',
     State: node.Status.State,
     Message: describeNodeState(node),

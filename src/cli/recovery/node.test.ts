@@ -24,7 +24,14 @@ async function replace(
 ) {
   const Spec = { Role: 'manager', Labels: { zone: 'a', 'ruche.ssh': 'old' } };
   const responses: Record<string, object> = {
-    '/nodes/old': { ID: 'old', Version: { Index: 1 }, Spec },
+    '/nodes/old': {
+      ID: 'old',
+      Version: { Index: 1 },
+      Spec,
+      Description: { Hostname: 'old' },
+      Status: { State: 'down' },
+    },
+    '/nodes': [],
     '/nodes/old/update?version=1': {},
     '/ruche/v1/nodes/old/recovery': { Items: [], Warnings: [], Services: ['db'], CanBackUp: true, ...plan },
     '/ruche/v1/recovery': { IsWorking: false, Volumes: [], Services: [], ...progress },
@@ -45,6 +52,7 @@ async function replace(
   });
   const report = vi.fn();
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
   const replacement = new NodeReplacement(
     socket,

@@ -5,6 +5,7 @@ import { describeReplacement, nodeAddCommand, type RecoveryPlan, v1 } from '../.
 import { inheritedLabels, type Node } from '../../model/index.ts';
 import { demoteNode, getNode, type NodeSettings, type Report } from '../../provision/index.ts';
 import { withdrawManager } from '../access/endpoint-names.ts';
+import { warnAboutFormerManager } from '../former-manager.ts';
 import { printable, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { backUpState } from '../volume/backup.ts';
@@ -53,6 +54,7 @@ export class NodeReplacement {
     const add = await machine?.check();
     const settings = { role: this.#flags.role ?? node.Spec.Role ?? 'worker', labels: inheritedLabels(node.Spec) };
     printPlan(this.#name, await this.#submit(node.ID, { DryRun: true }), settings, machine);
+    await warnAboutFormerManager(this.#daemon, node);
     if (this.#flags.dryRun) return;
     if (!this.#flags.yes) await confirm(`Give up ${this.#name}, with all data that exists only there?`);
 

@@ -587,6 +587,7 @@ export class ActiveMember {
 
   #handleClusterUpdate({ managers, role, trust, level, epoch }: SessionClusterInfo): void {
     if (this.#isStopping) return;
+    this.#connections.onSession();
     const warn = (event: string) => (error: unknown) =>
       this.#options.context.log.warn({ error: messageOf(error) }, event);
     if (this.#connections.knownManagers.update(managers)) {

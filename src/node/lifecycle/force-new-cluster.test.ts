@@ -129,6 +129,43 @@ async function changeMember(hostname: string, change: Partial<MemberFile>): Prom
   await writeMember(file, { ...((await readMember(file)) ?? expect.unreachable('no member')), ...change });
 }
 
+test('a worker that has missed the removal of a manager does not follow it into a new cluster', async () => {
+  const [listen, thirdListen] = [uniqueListenAddress(), uniqueListenAddress()];
+  const first = await nodes.open('node1');
+  await first.init(initAt(listen), signal);
+  const [second, third, worker] = [await nodes.open('node2'), await nodes.open('node3'), await nodes.open('node4')];
+  await joinAs('manager', second, first, listen.address);
+  await joinAs('manager', third, first, listen.address);
+  await joinAs('worker', worker, first, listen.address);
+  const [secondId, thirdId, workerId] = [idOf(second), idOf(third), idOf(worker)];
+  const storedNode = (on: SwarmNode, id: NodeId) => on.manager()?.view().get('node', id);
+  await expect.poll(() => storedNode(third, workerId)?.Status.State).toBe('ready');
+  await expect.poll(() => worker.membership()).toMatchObject({ remoteManagers: { length: 3 } });
+  await Promise.all([third.stop(), worker.stop()]);
+  await first.manager()?.demote(thirdId, signal);
+  await expect.poll(() => storedNode(second, thirdId)?.Internal.Role).toBe('worker');
+
+  // The former manager starts out of the others' reach, at another address.
+  await Promise.all([first.stop(), second.stop()]);
+  const former = await nodes.open('node3');
+  await former.forceNewCluster(initAt(thirdListen), signal);
+  const [one, two] = [await nodes.open('node1'), await nodes.open('node2')];
+  await expect.poll(() => [one, two].every((node) => node.manager()?.leader() !== undefined)).toBe(true);
+  const managers = [
+    { nodeId: idOf(one), address: listen.address },
+    { nodeId: secondId, address: storedNode(one, secondId)?.ManagerStatus?.Addr ?? '' },
+    { nodeId: thirdId, address: thirdListen.address },
+  ];
+
+  // The worker starts at a random position, so each manager is put at each position once.
+  for (const first of managers.keys()) {
+    await changeMember('node4', { managers: [...managers.slice(first), ...managers.slice(0, first)] });
+    const restarted = await nodes.open('node4');
+    await expect.poll(() => restarted.membership()).toMatchObject({ remoteManagers: { length: 2 } });
+    await restarted.stop();
+  }
+});
+
 test("managers that have all changed address reconnect once one is given another's address", async () => {
   const [listen, ...later] = [uniqueListenAddress(), uniqueListenAddress(), uniqueListenAddress()];
   const [first, second] = [await nodes.open('node1'), await nodes.open('node2')];

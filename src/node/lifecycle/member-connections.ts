@@ -1,7 +1,7 @@
-import { messageOf } from '../../base/index.ts';
+import { type Instant, messageOf } from '../../base/index.ts';
 import { isUnlistedRejection } from '../../ca/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import { LEVEL_0_6, type NodeId } from '../../model/index.ts';
 import { agentTransport, nodeRole, type Peers } from '../../rpc/index.ts';
 import { managerAddress } from '../address.ts';
 import { nodeError } from '../errors.ts';
@@ -10,10 +10,14 @@ import { nodeAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import type { MemberContext } from '../member-context.ts';
 import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
+import { isFormerManager } from './former-manager.ts';
 import { identifyManager } from './join.ts';
 import { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent } from './manager-component.ts';
 import type { MemberFile } from './member-file.ts';
+
+/** A worker that has had no session for this long may have missed the removal of a manager. A usual failover is faster. */
+const MAX_UNVERIFIED_GAP_MS = 10_000;
 
 export interface MemberConnectionsOptions {
   readonly context: MemberContext;
@@ -31,6 +35,8 @@ export class MemberConnections {
   readonly transport: AgentTransport;
   readonly #options: MemberConnectionsOptions;
   readonly #reconnectBackoff = new ReconnectBackoff();
+  /** When the agent began to look for a manager, unless it has found one. The downtime before a start is unknown. */
+  #searchingSince: Instant | undefined = Number.NEGATIVE_INFINITY;
 
   constructor(options: MemberConnectionsOptions) {
     const { context, identity, component } = options;
@@ -51,14 +57,16 @@ export class MemberConnections {
           component()?.isCurrent === true,
         ),
     });
+    const remote = agentTransport({ peers: this.peers, clock, random, manager: (chosen) => chosen });
     this.transport = new AgentTransport({
       local: () => this.manager && localTransport(this.manager, member.advertiseHost, context.schedule),
-      remote: agentTransport({
-        peers: this.peers,
-        clock,
-        random,
-        manager: (suggested) => this.knownManagers.next(suggested),
-      }),
+      remote: {
+        connect: async (signal, suggested) => {
+          const target = this.knownManagers.next(suggested);
+          if (target !== undefined) await this.#rejectFormerManager(target, signal);
+          return await remote.connect(signal, target);
+        },
+      },
       hasOthers: () => this.knownManagers.hasOthers,
     });
   }
@@ -93,6 +101,11 @@ export class MemberConnections {
     if (replaced !== undefined) throw replaced;
   }
 
+  /** Records that the agent has a session, which keeps the list of managers up to date. */
+  onSession(): void {
+    this.#searchingSince = undefined;
+  }
+
   /** Explains to the user why the agent has no session, and what to do if that will not change. */
   explainSessionProblem(problem: string): string {
     return this.#asReplacedCertificate(problem)?.message ?? `this node is not connected to a manager: ${problem}`;
@@ -113,6 +126,17 @@ export class MemberConnections {
   useNewCertificate(): void {
     this.peers.renew();
     this.transport.reopen('this node has a new certificate');
+  }
+
+  async #rejectFormerManager(nodeId: NodeId, signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#options.context;
+    const { role, featureLevel = 0 } = this.#options.member();
+    this.#searchingSince ??= clock.now();
+    const hasRecentList = clock.now() - this.#searchingSince < MAX_UNVERIFIED_GAP_MS;
+    if (hasRecentList || role !== 'worker' || featureLevel < LEVEL_0_6) return;
+    if (!(await isFormerManager(this.peers, nodeId, this.knownManagers.others, signal))) return;
+    log.warn({ nodeId }, 'skipped a manager that the other managers have demoted or removed');
+    throw nodeError('former-manager', { nodeId });
   }
 
   /** A manager that rejects a connection sends only text. This is the one place that classifies it. */

@@ -5,6 +5,7 @@ import {
   certificateRenew,
   managerLoad,
   managerResign,
+  managerVerify,
   networkAttach,
   networkDescribe,
   networkDetach,
@@ -91,6 +92,9 @@ export function registerManagerHandlers(
     const { local, nodeId } = requireManager(from.nodeId);
     return { isManager: await isManagerNow(local, nodeId, signal) };
   });
+  peers.handleCall(managerVerify, ({ nodeId }, { from }) => ({
+    isManager: requireManager(from.nodeId).local.view().get('node', nodeId)?.Internal.Role === 'manager',
+  }));
   peers.handleCall(nodeHandover, (_request, { from, signal }) => {
     const { local, nodeId } = requireManager(from.nodeId);
     return readHandover(local, nodeId, signal);

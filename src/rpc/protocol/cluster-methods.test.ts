@@ -13,6 +13,7 @@ test('each method has the expected channel and allowed callers', () => {
     'agent.output bulk: worker manager',
     'certificate.renew control: worker manager expired',
     'manager.resign control: manager worker expired',
+    'manager.verify control: manager worker expired',
     'node.role control: manager worker expired',
     'node.handover control: manager worker',
     'node.ancestry control: manager worker',

@@ -319,6 +319,18 @@ export const nodeRole = callMethod({
   timeoutMs: 3_000,
 });
 
+/** Returns whether another node is a manager, according to the called manager's own state. It needs no leader. */
+export const managerVerify = callMethod({
+  name: 'manager.verify',
+  callers: ['manager', 'worker', 'expired'],
+  channel: 'control',
+  maxConcurrent: 4,
+  request: packed(object({ nodeId })),
+  response: nodeRole.response,
+  // The agent's deadline for connecting includes this time.
+  timeoutMs: 2_500,
+});
+
 /** Returns whether the standbys of the caller, whose host is shutting down, have taken over. It is linearizable. */
 export const nodeHandover = callMethod({
   name: 'node.handover',
@@ -446,6 +458,7 @@ export const clusterMethods: readonly Method[] = [
   agentOutput,
   certificateRenew,
   managerResign,
+  managerVerify,
   nodeRole,
   nodeHandover,
   nodeAncestry,
