@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { stackOf } from '../../../test/support/compose-model.ts';
 import type { BackupSnapshot } from '../../model/index.ts';
-import { chooseSources } from './preview-data.ts';
+import { chooseSources, unplacedVolumes } from './preview-data.ts';
 
 const VOLUME = 'shop--preview-a_data';
 
@@ -33,4 +34,12 @@ test('takes the newest data of the volume that the stack has now', () => {
 
 test('takes only a dump for a replicated database', () => {
   expect(choose([snapshot('dump', 1, { Kind: 'dump' }), snapshot('files', 2)], true)).toEqual([`${VOLUME} dump`]);
+});
+
+test('names a volume that only a scheduled job mounts', () => {
+  const labels = { 'ruche.cron.schedule': '@daily' };
+  const dump = { image: 'app:1', volumes: ['data:/data', 'dumps:/dumps'], labels, deploy: { mode: 'replicated-job' } };
+  const file = JSON.stringify({ services: { dump }, volumes: { data: {}, dumps: {} } });
+  const stack = stackOf({ files: { 'compose.yaml': file } });
+  expect(unplacedVolumes(stack, [`${stack.name}_data`])).toEqual([`${stack.name}_dumps`]);
 });

@@ -12,6 +12,7 @@ import {
 import {
   type BackupSnapshot,
   isInHistory,
+  localVolumeMounts,
   nameInPreview,
   Permissions,
   type PreviewName,
@@ -62,6 +63,8 @@ export async function fillPreview(
   const nodes = new Map(plan.Fit?.Volumes?.map(({ Name, NodeID }) => [Name, NodeID]));
   const sources = await findSources(daemon, preview, [...nodes.keys()]);
   for (const { volume, snapshot } of sources) printNote(printable(`${volume} gets ${describeSnapshot(snapshot)}.`));
+  for (const volume of unplacedVolumes(stack, [...nodes.keys()]))
+    printNote(printable(`Warning: ${volume} starts empty, because the deployment starts no task that mounts it.`));
   if (flags.dryRun) return;
 
   // The data of a preview is disposable, but that of another stack which mounts its volume is not.
@@ -84,6 +87,14 @@ export async function fillPreview(
     const volumes = newest.isReplicated ? {} : { Volumes: group.map(({ volume }) => volume) };
     await restore({ Snapshots: [newest.snapshot.ID], Stack: name, ...volumes });
   }
+}
+
+/** Returns the volumes of a stack for which a plan has no node, such as those that only a scheduled job mounts. */
+export function unplacedVolumes({ name, services }: Stack, placed: readonly string[]): string[] {
+  const mounts = services.flatMap(({ spec }) => localVolumeMounts(spec.TaskTemplate));
+  const names = new Set(mounts.map(({ Source = '' }) => Source));
+  // The names of a template are known only for the replicas that the plan has.
+  return [...names].filter((each) => each.startsWith(`${name}_`) && !each.includes('{{') && !placed.includes(each));
 }
 
 const isDump = ({ snapshot }: DataSource) => snapshot.Kind === 'dump';
