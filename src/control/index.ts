@@ -226,6 +226,7 @@ export {
   describeAttachment,
   detach,
   extraDrainMs,
+  hasStaleVolume,
   isPrimary,
   longestDrainMs,
   nodeFencedAt,

@@ -4,6 +4,7 @@ import type { Plan, ScenarioEvent } from './plan/plan.ts';
 import { runScenario } from './run.ts';
 import { searchSeeds } from './seed-search.ts';
 import {
+  activeJob,
   afterSetUp,
   faultAfter,
   lossAfterRestore,
@@ -58,6 +59,17 @@ test.each([
 ] as const)('the standby takes over after a %s, also without the first leader', async (kind) => {
   const leaderCrash = faultAfter(39_000, { kind: 'crash', node: 'leader', forMs: 2_000 });
   await expectFailovers(afterSetUp([lossOfPrimary(kind), leaderCrash]), { automatic: 1 });
+});
+
+describe('a job that uses the volume', () => {
+  test.each(['short', 'long'] as const)('is fenced by a partition if its runs are %s', async (kind) => {
+    await expectFailovers(afterSetUp([activeJob(kind), lossOfPrimary('partition', 21_000)]), { automatic: 1 });
+  });
+
+  test('does not complete on the old copy after a manual failover', async () => {
+    const events = [activeJob('long', false), lossOfPrimary('partition', 21_000), promoteAfter(70_000)];
+    await expectFailovers(afterSetUp(events, false), { manual: 1 });
+  });
 });
 
 test('the former primary becomes the standby, and takes over in turn', async () => {

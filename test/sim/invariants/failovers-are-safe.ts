@@ -1,4 +1,4 @@
-import { isShuttingDown, type VolumeOperation } from '../../../src/model/index.ts';
+import { isShuttingDown, isTerminal, type Task, type VolumeOperation } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import { isInUse } from '../world/cluster-data.ts';
@@ -19,7 +19,7 @@ const CLOCK_TOLERANCE_MS = 2_000;
 export const failoversAreSafe: Invariant = {
   name,
   description:
-    'an automatic failover follows the end of the old task, undoes no restore, loses at most its window, and says from when',
+    'an automatic failover follows the end of the old task, undoes no restore, lets no task complete on the old copy, loses at most its window, and says from when',
   observe: (world) => {
     const judged = new Set<string>();
     /** The store time at which each entry was written. */
@@ -33,6 +33,7 @@ export const failoversAreSafe: Invariant = {
       onCommit: ({ changes }, view) => {
         for (const { table, before, after } of changes) {
           if (table === 'volumeOperation' && after !== undefined) judge(after);
+          if (table === 'task' && before && after) checkCompletion(world, view, before, after);
           if (table === 'volumeRecord' && before && after && before.NodeID !== after.NodeID)
             countHandover(world, view, before.NodeID);
         }
@@ -47,6 +48,15 @@ export const failoversAreSafe: Invariant = {
     };
   },
 };
+
+function checkCompletion(world: World, view: View, before: Task, { ID, NodeID, Status, Internal }: Task): void {
+  if (isTerminal(before.Status.State) || Status.State !== 'complete') return;
+  for (const volume of Internal.Volumes ?? []) {
+    const record = view.get('volumeRecord', volume.ID);
+    if (record?.FormerPrimaries?.some((id) => id === NodeID))
+      world.fail(name, `task ${ID} has completed on an old copy of ${record.Name}`);
+  }
+}
 
 function countHandover(world: World, view: View, sourceId: string): void {
   const source = view.get('node', sourceId);

@@ -153,6 +153,13 @@ export function deploymentWith(options: Partial<StackMember>): StackAction {
   return { ...deployment, services: deployment.services.map((member) => ({ ...member, ...options })) };
 }
 
+/** Adds a scheduled job that mounts the volume of the database. One of its runs is nearly always active. */
+export function deploymentWithJob(options: Partial<StackMember>, kind: 'short' | 'long'): StackAction {
+  const job = { ...params, mode: 'replicated-job', image: imageReference(kind, 0), schedule: 'skip' } as const;
+  const members = [...deployment.services, { key: SHARER, params: job, volume: `${LEDGER}1` }];
+  return { ...deployment, services: members.map((member) => ({ ...member, ...options })) };
+}
+
 /** A database with a standby is moved to each worker and goes back in time. Later, its label is removed. */
 export function lifeOfStandby(fault?: ScenarioEvent['fault']): ScenarioEvent[] {
   return [

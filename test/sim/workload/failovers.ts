@@ -1,7 +1,7 @@
 /** Scripted failures of a database that has a standby. */
 import { failoverPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
-import { deploymentWith } from './data.ts';
+import { deploymentWith, deploymentWithJob } from './data.ts';
 
 type Fault = NonNullable<ScenarioEvent['fault']>;
 type Loss = 'powerLoss' | 'partition' | 'crash' | 'pause' | 'restart' | 'shutdown';
@@ -56,3 +56,11 @@ export const returnWithOlderDisk: ScenarioEvent[] = [
   faultAfter(0, { kind: 'diskImage', node: 'worker1' }),
   faultAfter(20_000, { kind: 'olderDisk', node: 'worker1', forMs: 10_000 }),
 ];
+
+/** A scheduled job is using the volume from `READY_MS` on. */
+export function activeJob(kind: 'short' | 'long', failsOver = true): ScenarioEvent {
+  return {
+    atMs: READY_MS - 15_000,
+    stack: deploymentWithJob({ hasStandby: true, failsOver, isOnWorkers: true }, kind),
+  };
+}

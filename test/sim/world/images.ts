@@ -11,6 +11,7 @@ export type ImageKind =
   | 'flaky'
   | 'doomed'
   | 'short'
+  | 'long'
   | 'batch'
   | 'broken'
   | 'missing';
@@ -22,6 +23,7 @@ const imageKinds: readonly ImageKind[] = [
   'flaky',
   'doomed',
   'short',
+  'long',
   'batch',
   'broken',
   'missing',
@@ -57,7 +59,7 @@ export function isLongRunning(image: string): boolean {
 /** Returns whether containers of the image eventually exit successfully, so that a job can complete. */
 export function runsToCompletion(image: string): boolean {
   const kind = imageKindOf(image);
-  return kind === 'short' || kind === 'batch';
+  return kind === 'short' || kind === 'long' || kind === 'batch';
 }
 
 /**
@@ -105,6 +107,9 @@ function imageBehavior(image: string, container: string, seed: number): Containe
       return { stopMs, exitAfterMs: 3_000, exitCode: 1, healthyAfterMs: randomBetween(random, [100, 9_000]) };
     case 'short':
       return { stopMs, exitAfterMs: randomBetween(random, [200, 20_000]), exitCode: 0 };
+    case 'long':
+      // It outlasts a failover.
+      return { stopMs, exitAfterMs: 60_000, exitCode: 0 };
     case 'batch':
       return {
         stopMs,

@@ -10,8 +10,6 @@
 import { assert, type Instant, RucheError } from '../../../base/index.ts';
 import {
   type FailoverDecision,
-  isJob,
-  isShuttingDown,
   locksOf,
   type Node,
   newId,
@@ -21,24 +19,18 @@ import {
   volumeLock,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { nodeFencedAt } from '../../replicas/tasks/index.ts';
+import { nodeFencedAt, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
+import { findHold } from '../../volumes/holds/index.ts';
 import { findLockHolder, listOperations, RecordWrites } from '../../volumes/records/index.ts';
-import {
-  type Outage,
-  outageOf,
-  poolHealthOf,
-  type StandbyGroup,
-  standbyGroupsOn,
-  standbyNodeOf,
-} from '../standby/index.ts';
+import { type Outage, outageOf, type StandbyGroup, standbyGroupsOn, standbyNodeOf } from '../standby/index.ts';
 import { findFailoverObstacle, isRefusal } from './failover-obstacles.ts';
 import { planFailover } from './failover-plan.ts';
-import { planDeparture } from './move-plan.ts';
+import { isLeaving, planDeparture } from './move-plan.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 import type { OperationPlan } from './steps.ts';
 
@@ -75,8 +67,7 @@ export function failoverLoop(): Loop {
 }
 
 function isLostOrLeaving(node: Node): boolean {
-  const isLeaving = node.Spec.Availability === 'drain' || isShuttingDown(node) || poolHealthOf(node) === 'failing';
-  return isLeaving || outageOf(node) !== undefined;
+  return isLeaving(node) || outageOf(node) !== undefined;
 }
 
 function decide(view: View, id: string, context: LoopContext): Decision {
@@ -161,15 +152,15 @@ function planNextMove(view: View, group: StandbyGroup, now: Instant): OperationP
 }
 
 /**
- * Reports whether a task on a drained node belongs to a group whose move is about to begin, or is sending its first sync. Such a task keeps
- * running, as in any other move. If the group cannot move, the drain stops the task, so that the node still becomes empty.
+ * Reports whether a task on a drained node is left to the move of its group. It keeps running until the first sync has
+ * ended, and the move's hold then stops it after its dependents. If the group cannot move, the drain stops the task, so
+ * that the node still becomes empty.
  */
-export function awaitsDeparture(view: View, { NodeID, ServiceID }: Task, now: Instant): boolean {
+export function awaitsDeparture(view: View, task: Task, now: Instant): boolean {
+  const { NodeID, ServiceID } = task;
   if (NodeID === undefined || outageOf(view.get('node', NodeID)) !== undefined) return false;
-  // A move cannot stop the task of a job, so the drain must not wait for one.
-  const group = standbyGroupsOn(view, NodeID).find(({ services }) =>
-    services.some(({ ID, Spec }) => ID === ServiceID && !isJob(Spec)),
-  );
+  if (findHold(view, slotKeyOf(task))?.Spec.StopsInOrder) return true;
+  const group = standbyGroupsOn(view, NodeID).find(({ services }) => services.some(({ ID }) => ID === ServiceID));
   if (group === undefined) return false;
   const operation = findLockHolder(view, locksOfGroup(group));
   if (operation !== undefined) return operation.Spec.Source.Kind === 'node' && operation.Status.Phase === 'staging';

@@ -127,8 +127,8 @@ function findCopyObstacle(
 }
 
 /**
- * Checks that each task of the group on the primary has a lease. Jobs are exempt, because they cannot have one. What a
- * job writes on a lost node is lost like any other write that has not been synced.
+ * Checks that each task of the group on the primary has a lease. Jobs get one too, but they are exempt here, or one
+ * that has just started would prevent the failover. If such a task outlives the promotion, its result does not count.
  */
 function findLeaseObstacle(view: View, group: FailoverGroup): FailoverObstacle | undefined {
   if (declinesFailover(group))
@@ -189,7 +189,7 @@ export function findOccupants(view: View, { records }: FailoverGroup, standby: N
   });
 }
 
-/** Describes a job that uses the name of a group's volume on the standby. A failover stops no job, so it waits for the end. */
+/** Describes a job that uses the name of a group's volume on the standby. A failover stops no job there, so it waits for the end. */
 function describeOccupyingJob(view: View, group: FailoverGroup, standby: Node): string | undefined {
   const job = findOccupants(view, group, standby).find(({ service }) => isJob(service.Spec))?.service;
   return job && `the job ${nameOf('service', job)} is using a volume of the same name on ${nameOf('node', standby)}`;

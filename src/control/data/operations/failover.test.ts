@@ -4,9 +4,10 @@ import { noOperationIo } from '../../../../test/support/control/operation-job.ts
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, isExclusive, LEVEL_0_5, TASK_LEASE_MS } from '../../../model/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
-import { listOperations } from '../../volumes/records/index.ts';
+import { runCreation, runStart } from '../../stacks/run/index.ts';
+import { dataRelocation, listOperations } from '../../volumes/records/index.ts';
 import { planSync } from '../standby/index.ts';
-import { chooseCopy, volumeOperationJob } from './index.ts';
+import { chooseCopy, findDepartureObstacle, volumeOperationJob } from './index.ts';
 
 const KEEP = { 'ruche.unreachable.action': 'keep' };
 const shipper = { image: 'app:1', restart: 'always', volumes: ['data:/data:ro'], deploy: { mode: 'global' } };
@@ -293,4 +294,84 @@ describe('the leases of a group', () => {
     world.deploy(...requestOf({}, {}));
     expect([isExclusive(world.named('db').Spec.Labels), world.task.ID]).toEqual([true, ID]);
   });
+});
+
+describe('a job that uses the volume of a group', () => {
+  const labels = { 'ruche.cron.schedule': '* * * * *' };
+  const nightly = { image: 'app:1', volumes: ['data:/data'], labels, deploy: { mode: 'replicated-job' } };
+
+  function withScheduledRun() {
+    const world = new FailoverWorld({ others: { nightly } });
+    world.run(61);
+    return { world, id: world.assignedTask(world.named('nightly').ID).ID };
+  }
+
+  function withOneOffTask() {
+    const world = new FailoverWorld();
+    const request = { command: ['import'], env: [], hasTerminal: false, hasInput: false };
+    const run = runCreation(world.view, world.named('db'), request, world.context);
+    world.commit(run.transaction);
+    world.run(2);
+    const { ID, ServiceID } =
+      [...world.view.list('task')].find((task) => task.ServiceID === run.id) ?? expect.unreachable();
+    world.commit(runStart(world.view, world.service(ServiceID), ID));
+    world.run(2);
+    return { world, id: ID };
+  }
+
+  describe.each([withScheduledRun, withOneOffTask])('%o', (setUp) => {
+    test('gets a lease, but does not prevent the failover while that is unconfirmed', () => {
+      const { world, id } = setUp();
+      expect(world.view.get('task', id)?.Internal.LeaseGrant).toBeDefined();
+      expect(world.obstacle()).toBeUndefined();
+    });
+
+    test('is stopped before a drain moves the data', () => {
+      const { world, id } = setUp();
+      world.setAvailability(world.primary, 'drain');
+      expect(findDepartureObstacle(world.view, world.group)).toBeUndefined();
+      for (let second = 0; second < 15 && world.volume.NodeID === world.primary; second++) world.step();
+      expect([world.volume.NodeID, world.view.get('task', id)?.Status.State]).toEqual([world.standby, 'shutdown']);
+    });
+
+    test('is stopped if the data leaves without a hold on it', () => {
+      const { world, id } = setUp();
+      const relocated = [{ volume: { Name: 'shop_data', Labels: {} }, record: world.volume }];
+      world.commit(dataRelocation(world.view, { nodeId: world.standby, relocated, slots: [] }, world.context));
+      world.run(1);
+      expect(world.view.get('task', id)?.DesiredState).toBe('shutdown');
+    });
+  });
+
+  test('is repeated on the standby after a failover', () => {
+    const { world, id } = withScheduledRun();
+    world.losePrimary();
+    world.work(40);
+    expect(world.view.get('task', id)?.DesiredState).toBe('shutdown');
+    const repeated = world.running(world.named('nightly').ID).filter(({ ID }) => ID !== id);
+    expect(repeated.map(({ NodeID }) => NodeID)).toEqual([world.standby]);
+  });
+});
+
+test.each([
+  ['shares its volume', { volumes: ['data:/data'] }],
+  ['has no data', { deploy: { labels: { 'ruche.placement.with': 'db' } } }],
+])('a drain stops the database after a dependent that %s', (_, options) => {
+  const world = new FailoverWorld({
+    others: { web: { image: 'web:1', restart: 'always', depends_on: ['db'], ...options } },
+  });
+  world.agents.setBehavior('web:1', { stopMs: 8_000 });
+  world.updateService(world.named('web').ID, (spec) => ({
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 },
+  }));
+  world.run(30);
+  const [db, web] = [world.task, world.assignedTask(world.named('web').ID)];
+  const stateOf = ({ ID }: typeof db) => world.view.get('task', ID);
+  world.setAvailability(world.primary, 'drain');
+  for (let second = 0; second < 30; second++) {
+    world.step();
+    if (stateOf(web)?.Status.State === 'running') expect(stateOf(db)?.DesiredState).toBe('running');
+  }
+  expect(world.runningOn('db')).toEqual([world.standby]);
 });

@@ -6,16 +6,19 @@
  */
 import type { Instant } from '../../../base/index.ts';
 import {
+  changesNode,
   isChangingData,
   nameOfOperation,
   type OperationPhase,
   subjectOfOperation,
   type VolumeHold,
   type VolumeOperation,
+  volumesOfOperation,
 } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
-import { slotKey } from '../../replicas/tasks/index.ts';
+import { slotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { holdCreation, holdRelease, holdStatus } from '../../volumes/holds/index.ts';
+import { findVolumeRecord, jobTasksOfRecords } from '../../volumes/records/index.ts';
 
 const LOADER_RUNS_IN: readonly OperationPhase[] = ['initializing', 'loading', 'resuming'];
 
@@ -39,13 +42,24 @@ function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
   return holds.set(`${ID}:clients`, { Slots, ...(Stack !== undefined && { Stack, ExemptSlot: loader }), Reason });
 }
 
+/**
+ * Adds the jobs that are using the volumes on the node which the data leaves. They are not in the plan, because they
+ * come and go, and because the operation does not wait until they have run again.
+ */
+function withActiveJobs(view: View, operation: VolumeOperation, spec: VolumeHold['Spec']): VolumeHold['Spec'] {
+  const { Source } = operation.Spec;
+  if (!changesNode(Source)) return spec;
+  const records = volumesOfOperation(operation).flatMap((name) => findVolumeRecord(view, Source.NodeID, name) ?? []);
+  return { ...spec, Slots: [...new Set([...spec.Slots, ...jobTasksOfRecords(view, records).map(slotKeyOf)])] };
+}
+
 /** Returns the changes that hold and release tasks when an operation enters another phase. */
 export function holdChanges(view: View, before: VolumeOperation, after: VolumeOperation, now: Instant): Change[] {
   const [current, needed] = [holdsOf(before), holdsOf(after)];
   const added = [...needed].filter(([owner]) => !current.has(owner));
   const released = [...current.keys()].filter((owner) => !needed.has(owner));
   return [
-    ...added.map(([owner, spec]) => holdCreation(view, owner, spec, now)),
+    ...added.map(([owner, spec]) => holdCreation(view, owner, withActiveJobs(view, after, spec), now)),
     ...released.flatMap((owner) => holdRelease(view, owner)),
   ];
 }

@@ -99,6 +99,11 @@ function isGlobalReader(replica: Replica, node: Node, isMoved: (volume: string) 
   return isGlobalReplica(replica) && !isJob(replica.service.Spec) && !writes;
 }
 
+/** Reports whether the groups of a node must move to their standbys: it is drained, shuts down or has a failing disk. */
+export function isLeaving(node: Node): boolean {
+  return node.Spec.Availability === 'drain' || isShuttingDown(node) || poolHealthOf(node) === 'failing';
+}
+
 /** Returns the replicas whose data is on a node, and which would lose it with that node. It scans all services. */
 export function replicasWithDataOn(view: View, node: Node): Array<Replica & { readonly volumes: string[] }> {
   return replicasWithVolumes(view)
@@ -131,7 +136,10 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
   const candidates = findCandidates(view, request);
   const [named] = candidates;
   const source = view.get('node', named.nodeId ?? '');
-  const all = replicasWithVolumes(view);
+  // A one-off task does not follow the data. It is stopped if the group must leave, and prevents the move otherwise.
+  const isAbandoned = ({ service, nodeId }: Replica) =>
+    service.Internal.Run !== undefined && source !== undefined && nodeId === source.ID && isLeaving(source);
+  const all = replicasWithVolumes(view).filter((replica) => !isAbandoned(replica));
   const isHeld = ({ key, nodeId }: Replica) => nodeId === undefined && previous?.HeldSlots.includes(key);
   const neighbors = all.filter((replica) => replica.nodeId === named.nodeId || isHeld(replica));
   const group = source && withWrittenVolumes(findMovingGroup(view, named, neighbors, { source, target }), source);
@@ -388,8 +396,9 @@ function replicaRejection(view: View, replica: Replica, source: Node, target: No
   const path = dataMounts(service.Spec).map(dataNameOf).find(isHostPath);
   if (path !== undefined)
     return `${name} also has data in the host path ${path}, which cannot be moved; if it needs no copy, list it in the label ruche.volume.ignore`;
-  // An active job prevents the move, because a move cannot stop a job's task.
+  // An active job prevents the move, which would make it start over, unless the group must leave its node.
   const isActiveJob =
+    !isLeaving(source) &&
     isJob(service.Spec) &&
     [...view.tasksOfService(service.ID)].some((task) => task.NodeID === source.ID && !isFinished(task));
   return isActiveJob ? `the job ${service.Spec.Name} is using the data; try again when it has ended` : undefined;

@@ -25,7 +25,7 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { VOLUME_WAIT_MS } from '../../placement/scheduler/index.ts';
-import { specUnchanged } from '../../replicas/tasks/index.ts';
+import { isFinished, specUnchanged } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import {
@@ -100,10 +100,11 @@ export function handOver(view: View, move: VolumeOperation, context: WriteContex
   if ('state' in plan) return plan;
   const { node: target, spec } = plan;
   const source = sourceAs('node', move);
-  const ranOnSource = (task: Task) => task.NodeID === source.NodeID && start.isSinceStop(task, move);
+  const ranOnSource = (task: Task) =>
+    task.NodeID === source.NodeID && (start.isSinceStop(task, move) || !isFinished(task));
   const writes: Transaction[] = [{ preconditions: [unchanged('node', target)], changes: [] }];
   for (const { service } of plan.replicas) {
-    // A move does not stop jobs, so one may have written to the source after the copy was verified.
+    // A move stops only the jobs that were active at its stop, so another may have written to the source after the copy was verified.
     if (isJob(service.Spec) && [...view.tasksOfService(service.ID)].some(ranOnSource))
       return failed(`the job ${nameOf('service', service)} has run in the meantime`);
     writes.push({ preconditions: [specUnchanged(service)], changes: [] });

@@ -29,6 +29,7 @@ import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
+import { jobTasksOfRecords } from '../../volumes/records/index.ts';
 import { type FailoverGroup, standbyGroupsOn } from './group.ts';
 import { poolHealthOf } from './outage.ts';
 
@@ -153,7 +154,11 @@ function updateGrants(
   { random }: LoopContext,
 ): Transaction[] {
   const leasedGroups = hasManagersForLeases(view) ? groups.filter((group) => !declinesFailover(group)) : [];
-  const services = leasedGroups.flatMap((group) => group.services).filter(({ Spec }) => !isJob(Spec));
+  const services = leasedGroups.flatMap((group) => group.services);
+  // A one-off task uses the volumes of a group without being a member.
+  const jobTasks = leasedGroups.flatMap(({ records }) => jobTasksOfRecords(view, records));
+  const isInGroup = (task: Task) =>
+    services.some(({ ID }) => ID === task.ServiceID) || jobTasks.some(({ ID }) => ID === task.ID);
   return tasks.flatMap((task) => {
     const isOlderThanStandby = predatesStandby(view, task);
     if (isOlderThanStandby !== (task.Internal.HasStandby === true)) {
@@ -164,7 +169,7 @@ function updateGrants(
     const { LeaseGrant, ...Internal } = task.Internal;
     const hasLabel = isExclusive(view.template(task.ServiceID, Internal.SpecVersion)?.ServiceLabels);
     const hasGainedLabel = isOlderThanStandby && isExclusive(view.get('service', task.ServiceID)?.Spec.Labels);
-    const needsGrant = !hasLabel && (hasGainedLabel || services.some(({ ID }) => ID === task.ServiceID));
+    const needsGrant = !hasLabel && (hasGainedLabel || isInGroup(task));
     if (needsGrant && LeaseGrant === undefined)
       return replaceTask(task, { ...task, Internal: { ...Internal, LeaseGrant: newId(random) } });
     // A stopping task keeps its lease, because its group may have moved on already, and be waiting for it.

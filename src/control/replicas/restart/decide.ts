@@ -26,6 +26,7 @@ import {
   desiredStateAfterStart,
   findCompletion,
   findUnfencedTasks,
+  hasStaleVolume,
   isInCurrentIteration,
   isLive,
   isMigrating,
@@ -67,6 +68,9 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   if (service === undefined || !isLive(task) || !isInCurrentIteration(service, task)) return settled;
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
   const isTerminated = isTerminal(task.Status.State);
+  // An operation stops the services that it knows from its plan, but a job can start at any time.
+  if (isJob(service.Spec) && !isTerminated && hasStaleVolume(view, task))
+    return decideReplacement(view, service, task, context);
   const lostNode = task.NodeID !== undefined && isInvalidNode(node);
   const isDraining = !isTerminated && node?.Spec.Availability === 'drain' && node.Status.State !== 'down';
   const budget = isDraining ? AvailabilityBudget.of(view, service, context.now) : undefined;

@@ -17,6 +17,7 @@ import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled, Worklist } from '../../runtime/worklist.ts';
 import {
   awaitsPreStop,
+  hasStaleVolume,
   isFinished,
   isLive,
   isMigrating,
@@ -35,7 +36,7 @@ import { SlowStops } from './slow-stops.ts';
 /** Reports whether a running task on a drained node is left running, because a move of its data will stop it. */
 export type AwaitsMove = (view: View, task: Task, now: Instant) => boolean;
 
-/** A move stops the tasks that use its volumes itself. The other members of their group notice that within this time. */
+/** The tasks that are left to a move notice within this time that it cannot happen. */
 const MOVE_POLL_MS = 500;
 
 /**
@@ -49,10 +50,14 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
   /** Tasks that may keep their traffic for a `pre_stop` hook. */
   const stopping = new Worklist<TaskId>('restart');
   const nodes = new Worklist<NodeId>('restart');
+  /** Nodes from which a volume has gone to another node. */
+  const formerDataNodes = new Worklist<NodeId>('restart');
   /** Services whose unreachable timeout was shortened. */
   const shortenedTimeouts = new Worklist<ServiceId>('restart');
   /** Tasks on drained nodes that are waiting for their replacement to run. */
   const migrating = new Dependents<TaskId>();
+  /** Tasks on drained nodes that are left to a move. */
+  const awaitingMove = new Set<TaskId>();
 
   const slowStops = new SlowStops();
 
@@ -78,6 +83,15 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
     if (isFinished(task)) stopped.mark(task.ID);
   };
 
+  const markDataChange = ({ table, before, after }: Changed) => {
+    if (table === 'volumeRecord' && before && after && before.NodeID !== after.NodeID)
+      formerDataNodes.mark(before.NodeID);
+    if (table !== 'volumeHold') return;
+    // The members that the hold does not cover must begin to stop in the same pass, or it would not wait for them.
+    for (const id of awaitingMove) tasks.mark(id);
+    awaitingMove.clear();
+  };
+
   const markChanged = (changed: Changed) => {
     slowStops.markChanged(changed);
     if (migrating.size > 0 || (changed.table === 'task' && changed.after?.Internal.LeaveBy !== undefined))
@@ -86,6 +100,7 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
       nodes.mark(changed.id as NodeId);
     if (changed.table === 'service' && isTimeoutShortened(changed.before, changed.after))
       shortenedTimeouts.mark(changed.id as ServiceId);
+    markDataChange(changed);
     if (changed.table !== 'task') return;
     if (changed.after === undefined) stopped.mark(changed.id as TaskId);
     else markTask(changed.after);
@@ -113,6 +128,12 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
     return { transactions: [], scanned };
   };
 
+  const markStale = (view: View, id: NodeId): Decision => {
+    const ofNode = [...view.tasksOfNode(id)];
+    for (const task of ofNode) if (isLive(task) && hasStaleVolume(view, task)) tasks.mark(task.ID);
+    return { transactions: [], scanned: ofNode.length };
+  };
+
   const decideInvalidNode = (view: View, id: NodeId, context: LoopContext): Decision => {
     const node = view.get('node', id);
     if (!isInvalidNode(node)) return settled;
@@ -136,10 +157,13 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
    */
   const decide = (view: View, id: TaskId, context: LoopContext, decided: Set<SlotKey | ServiceId>): Decision => {
     const task = view.get('task', id);
+    awaitingMove.delete(id);
     if (task === undefined) return settled;
     const isDraining = isLive(task) && task.Status.State === 'running' && isOnDrained(view, task);
-    if (isDraining && awaitsMove(view, task, context.now))
+    if (isDraining && awaitsMove(view, task, context.now)) {
+      awaitingMove.add(id);
       return { transactions: [], recheckAt: context.now + MOVE_POLL_MS };
+    }
     const hasBudget = maxUnavailable(view.get('service', task.ServiceID)?.Spec ?? {}) !== undefined;
     const key = hasBudget ? task.ServiceID : slotKeyOf(task);
     if (decided.has(key)) return { transactions: [], more: true };
@@ -156,6 +180,7 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
     yield* eachInSteps(view.list('task'), (task) => {
       if (isLive(task)) markTask(task);
       else slowStops.markTask(task);
+      if (isLive(task) && hasStaleVolume(view, task)) tasks.mark(task.ID);
       if (isMigrating(task)) {
         trackMigration(task);
         tasks.mark(task.ID);
@@ -164,10 +189,11 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
     });
   }
 
+  const worklists = [tasks, stopped, stopping, nodes, formerDataNodes, shortenedTimeouts, slowStops];
   return {
     name: 'restart',
     start(view) {
-      for (const list of [tasks, stopped, stopping, nodes, shortenedTimeouts, migrating, slowStops]) list.clear();
+      for (const list of [...worklists, migrating, awaitingMove]) list.clear();
       return initialScan(view);
     },
     mark(commit) {
@@ -179,14 +205,14 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
       if (out.length > 0) return out;
       stopped.decide(context, out, (id) => wakeDependents(view, id));
       shortenedTimeouts.decide(context, out, (id) => markUnreachable(view, id));
+      formerDataNodes.decide(context, out, (id) => markStale(view, id));
       const decided = new Set<SlotKey | ServiceId>();
       tasks.decide(context, out, (id) => decide(view, id, context, decided));
       stopping.decide(context, out, (id) => abandonPreStop(view, id, context));
       slowStops.decide(view, context, out);
       return out;
     },
-    nextDeadline: () =>
-      earliest(...[tasks, stopped, stopping, nodes, shortenedTimeouts, slowStops].map((list) => list.nextDeadline())),
+    nextDeadline: () => earliest(...worklists.map((list) => list.nextDeadline())),
   };
 }
 

@@ -21,7 +21,7 @@ export {
   needsStopReport,
   nodeFencedAt,
 } from './fencing.ts';
-export { describeLostTask } from './lost.ts';
+export { describeLostTask, hasStaleVolume } from './lost.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, isEligibleForGlobal, mayRunGlobal, placementChanged } from './placement.ts';

@@ -7,3 +7,8 @@ export function describeLostTask(view: View, task: Task): string {
   const place = node === undefined ? 'its node' : `node ${nameOf('node', node)}`;
   return `${place} became unavailable before the task ended`;
 }
+
+/** Reports whether a failover or a restore has taken one of a task's volumes to another node, so that it has an old copy. */
+export function hasStaleVolume(view: View, { NodeID, Internal: { Volumes = [] } }: Task): boolean {
+  return Volumes.some(({ ID }) => (view.get('volumeRecord', ID)?.NodeID ?? NodeID) !== NodeID);
+}

@@ -71,9 +71,7 @@ export function holdLoop(): Loop {
         holds.mark('changed');
       const task = tracked.size > 0 && changed.table === 'task' ? (changed.after ?? changed.before) : undefined;
       if (task !== undefined && tracked.has(task.ServiceID)) keys.mark(slotKeyOf(task));
-      const mayEndWait =
-        ['node', 'stack'].includes(changed.table) || (task !== undefined && tracked.has(task.ServiceID));
-      if (mayEndWait) for (const key of deferred) keys.mark(key);
+      if (['node', 'stack', 'task'].includes(changed.table)) for (const key of deferred) keys.mark(key);
     },
     decide(view, key, context) {
       const hold = findHold(view, key);
@@ -97,7 +95,7 @@ export function holdLoop(): Loop {
   };
 }
 
-/** Reports whether a slot has a running task that other tasks of its hold still need, while they stop. */
+/** Reports whether a slot has a running task that others still need while they stop, because of its hold or of a drain. */
 function awaitsDependents(view: View, key: SlotKey, hold: VolumeHold): boolean {
   if (!hold.Spec.StopsInOrder) return false;
   const { serviceId, slotRef } = parseSlotKey(key);
@@ -107,7 +105,8 @@ function awaitsDependents(view: View, key: SlotKey, hold: VolumeHold): boolean {
   if (stack === undefined || !isRunning) return false;
   const dependents = dependentsOf(view, stack, Name).flatMap((name) => view.byName('service', name));
   const tasks = dependents.flatMap(({ ID }) => [...view.tasksOfService(ID)]);
-  return tasks.some((task) => isKnownToRun(view, task) && hold.Spec.Slots.includes(slotKeyOf(task)));
+  const isStopping = (task: Task) => !isLive(task) || hold.Spec.Slots.includes(slotKeyOf(task));
+  return tasks.some((task) => isKnownToRun(view, task) && isStopping(task));
 }
 
 function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopContext): Decision {

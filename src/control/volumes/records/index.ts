@@ -77,6 +77,7 @@ export {
   isLeftBehind,
   isOfGlobalService,
   isOnClaimingNode,
+  jobTasksOfRecords,
   locationOfRecords,
   placeOf,
   RecordWrites,

@@ -11,6 +11,7 @@ import {
   equalCanonical,
   formerHoldersAfter,
   hasFeatureLevel,
+  isJob,
   isTerminal,
   LEVEL_0_6,
   type Node,
@@ -105,6 +106,12 @@ export function isDispensable(record: VolumeRecord): boolean {
 export function tasksOfRecord(view: View, { NodeID, Name }: VolumeRecord): Task[] {
   const usesIt = ({ Internal }: Task) => Internal.Volumes?.some((expectedVolume) => expectedVolume.Name === Name);
   return [...view.tasksOfNode(NodeID)].filter((task) => !isTerminal(task.Status.State) && usesIt(task));
+}
+
+/** Returns the tasks of jobs and of `ruche run` that use one of these records and have not ended. */
+export function jobTasksOfRecords(view: View, records: readonly VolumeRecord[]): Task[] {
+  const tasks = new Set(records.flatMap((record) => tasksOfRecord(view, record)));
+  return [...tasks].filter(({ ServiceID }) => isJob(view.get('service', ServiceID)?.Spec ?? {}));
 }
 
 export function placeOf(node: Node): Pick<VolumeRecord, 'NodeID' | 'Hostname'> {

@@ -1,4 +1,5 @@
 import { type Clock, type Instant, isRetryable, messageOf, RucheError, sleep } from '../../../base/index.ts';
+import { hasStaleVolume } from '../../../control/index.ts';
 import {
   compareStates,
   equalCanonical,
@@ -205,7 +206,8 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
   const { taskId, session } = report;
   const task = view.get('task', taskId);
   if (task === undefined || task.NodeID !== session.nodeId) return undefined;
-  const status = withoutExtraPorts(view, task, withoutForgedRole(view, task, report.status));
+  const trusted = withoutExtraPorts(view, task, withoutForgedRole(view, task, report.status));
+  const status = withoutStaleCompletion(view, task, trusted);
   if (!shouldStore(task, status) || isSuperseded(view, session)) return undefined;
   const service = status.Probes && view.get('service', task.ServiceID);
   const hasBudget = service !== undefined && maxUnavailable(service.Spec) !== undefined;
@@ -214,6 +216,16 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
     preconditions: [{ kind: 'revision', table: 'task', id: taskId, revision: task.Internal.Revision }],
     changes: [{ kind: 'put', table: 'task', object }],
   };
+}
+
+/**
+ * Turns the completion of a task whose volume has left its node into a shutdown. Its work is in an old copy, so it must
+ * neither make a run succeed nor stop the task that repeats it.
+ */
+function withoutStaleCompletion(view: View, task: Task, status: TaskStatus): TaskStatus {
+  if (status.State !== 'complete' || isTerminal(task.Status.State) || !hasStaleVolume(view, task)) return status;
+  const Err = 'its result does not count, because its volume has been replaced by the data on another node';
+  return { ...status, State: 'shutdown', Message: 'shutdown', Err };
 }
 
 /** Drops the result of a primary probe that the task does not have. A primary is chosen for `ruche exec` and survives a scale-down. */
