@@ -169,7 +169,10 @@ const deploymentStatusSchema = named('DeploymentStatus', {
   URLs: list(text(), 'The HTTP routes of the newest revision, once it has succeeded.'),
   Standbys: optional(list(standbySummarySchema, 'The standbys of the newest revision, once it has succeeded.')),
   UndoneJobs: optional(
-    list(text(), 'A message for each job whose writes a failover may have lost since that revision began.'),
+    list(
+      text(),
+      'A message for each job whose writes a failover or a restore may have lost since that revision began.',
+    ),
   ),
   URLProblems: optional(
     list(

@@ -217,7 +217,7 @@ export {
 export { AvailabilityBudget } from './replicas/budget/index.ts';
 export { evictionTime } from './replicas/eviction-pause/index.ts';
 export { drainObstacle, isOnDrained } from './replicas/restart/index.ts';
-export { jobsToRepeat, jobWarnings } from './replicas/state/index.ts';
+export { jobsToRepeat, jobsUndoneIn, jobWarnings } from './replicas/state/index.ts';
 export {
   type AttachmentRequest,
   attach,

@@ -1021,7 +1021,7 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
-export { type Branch, type SavedState, withBranch } from './volume/branches.ts';
+export { type Branch, isAncestorAt, type SavedState, withBranch } from './volume/branches.ts';
 export { type CopyReview, MIN_TRASH_MS, TRASH_MS, TRASH_VOLUME_PREFIX } from './volume/copy.ts';
 export {
   chooseFromTrash,

@@ -17,6 +17,7 @@ import {
   isPrimaryLost,
   isRefusal,
   jobsToRepeat,
+  jobsUndoneIn,
   listOperations,
   mainWriterOf,
   nameOfGroup,
@@ -50,6 +51,9 @@ import type { ProtectionSource } from './protection-source.ts';
 import { locksAtStart } from './remedies.ts';
 
 type Finding = ClusterStatus['Warnings'][number];
+
+/** A job that a restore has undone is reported for as long as one that a failover has. */
+const UNDONE_JOB_MS = 24 * 3_600_000;
 
 interface Advice {
   readonly advice: string;
@@ -121,14 +125,23 @@ function describeRepair(view: View, primary: Node): string {
 }
 
 /**
- * Lists the jobs that completed after the copy that a failover has promoted, and have not run since. A release may now run on data that
- * lacks its migration. As after a restore, only the user knows whether a job is safe to repeat.
+ * Lists the jobs that completed after the data to which a failover or a restore has gone back, and have not run since. A
+ * release may now run on data that lacks its migration. Only the user knows whether a job is safe to repeat.
  *
- * @param since A time of day in milliseconds since the epoch. Earlier failovers are left out.
+ * @param since A time of day in milliseconds since the epoch. Earlier failovers and restores are left out.
  */
 export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Finding[] {
   const toTimeOfDay = (time: Instant) => time + clockOffsetMs(view);
   const problems = new Map<string, Finding>();
+  const report = (event: 'restore' | 'failover', name: string, Stack: string | undefined) => {
+    const Command = `docker service update --force ${name}`;
+    const Message = `a ${event} has gone back to data from before the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
+    const Remedies: Remedy[] = [{ Kind: 'command', Command }];
+    problems.set(name, { Key: `failover/job/${name}`, Message, Remedies, ...(Stack && { Stack }) });
+  };
+  const restoredSince = Math.max(since, toTimeOfDay(view.storeTime) - UNDONE_JOB_MS);
+  for (const record of view.list('volumeRecord'))
+    for (const name of jobsUndoneIn(view, record, restoredSince)) report('restore', name, record.Stack);
   for (const { Spec, Status } of listOperations(view)) {
     const { Stack, MovedSlots } = Spec;
     const { CopiedAt, PromotedAt } = Status;
@@ -137,12 +150,7 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
     const users = writers.filter((service) => stackOf(service) === Stack);
     const repeated = jobsToRepeat(view, users, toTimeOfDay(PromotedAt));
     const undone = jobsToRepeat(view, users, toTimeOfDay(CopiedAt)).filter((name) => !repeated.includes(name));
-    for (const name of undone) {
-      const Command = `docker service update --force ${name}`;
-      const Message = `a failover has gone back to data from before the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
-      const Remedies: Remedy[] = [{ Kind: 'command', Command }];
-      problems.set(name, { Key: `failover/job/${name}`, Message, Remedies, ...(Stack && { Stack }) });
-    }
+    for (const name of undone) report('failover', name, Stack);
   }
   return [...problems.values()];
 }

@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
-import { FailoverWorld } from '../../test/support/control/failover-world.ts';
+import { describe, expect, test } from 'vitest';
+import { FailoverWorld, requestOf } from '../../test/support/control/failover-world.ts';
+import { OperationWorld } from '../../test/support/control/operation-world.ts';
 import { job, toImage, web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
 import { listOperations } from '../control/index.ts';
@@ -196,6 +197,57 @@ test('a job that completed after the promoted copy is a problem until it is repe
   world.updateService(ID, toImage('web:2'));
   completeJob();
   expect(undoneJobs(world.view)).toEqual([]);
+});
+
+describe('a restore to before a migration', () => {
+  const migrate = (image: string) => ({ migrate: { image, depends_on: ['db'], deploy: { mode: 'replicated-job' } } });
+
+  function afterMigration() {
+    const world = new OperationWorld();
+    for (const image of ['migrate:1', 'migrate:2', 'migrate:3'])
+      world.agents.setBehavior(image, { exitsAfterMs: 2_000, exitCode: 0 });
+    const release = (image: string) =>
+      expect(world.deploy(...requestOf({ 'ruche.volume.standby': undefined }, migrate(image))).State).toBe('succeeded');
+    release('migrate:1');
+    world.run(5);
+    const before = world.snapshot('db', 'files');
+    world.run(5);
+    release('migrate:2');
+    world.run(5);
+    const restore = (snapshot = before) => {
+      const warnings = world.startRestore(snapshot);
+      world.work(30);
+      return warnings.join();
+    };
+    const rollBack = (revision: number) => {
+      world.submit({ kind: 'rollback', stack: 'shop', revision });
+      world.finish();
+    };
+    return { world, release, restore, rollBack, undone: () => undoneJobs(world.view).map(({ Key }) => Key) };
+  }
+
+  test.each([false, true])('is reported until the job is repeated (after a rollback to it: %s)', (isRolledBack) => {
+    const { world, release, restore, rollBack, undone } = afterMigration();
+    if (isRolledBack) {
+      release('migrate:3');
+      rollBack(2);
+    }
+    expect(restore()).toContain('the job shop_migrate ran after');
+    expect(undone()).toEqual(['failover/job/shop_migrate']);
+    world.updateService(world.named('migrate').ID, (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 9 },
+    }));
+    world.run(10);
+    expect(undone()).toEqual([]);
+  });
+
+  test('is no problem if the job goes back to its earlier version too', () => {
+    const { restore, rollBack, undone } = afterMigration();
+    rollBack(1);
+    restore();
+    expect(undone()).toEqual([]);
+  });
 });
 
 test('names the copy of a lost volume whose service was removed, and the command that promotes it', () => {

@@ -52,7 +52,8 @@ async function submit(plan: Plan, flags: SubmitFlags = {}): Promise<string[]> {
 test('a script applies a routine plan by its fingerprint, and sends nothing for a dry run or an unchanged stack', async () => {
   expect(await submit(routine)).toEqual(['dry-run=true&show-values=false', 'plan=abc']);
   expect(await submit(routine, { dryRun: true, yes: true })).toHaveLength(1);
-  expect(await submit({ ...routine, Unchanged: true })).toHaveLength(1);
+  // The second request only asks for the jobs that a restore has undone.
+  expect(await submit({ ...routine, Unchanged: true })).toHaveLength(2);
 });
 
 test.each<[string, Partial<Plan>]>([

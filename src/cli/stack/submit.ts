@@ -19,7 +19,7 @@ import { confirm } from '../prompt.ts';
 import { planAfterMoves } from './data-moves.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
-import { reportResult, screenOf, watchDeployment } from './wait.ts';
+import { reportResult, reportUndoneJobs, screenOf, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */
 const REQUEST_TIMEOUT_MS = 90_000;
@@ -106,6 +106,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   print(...formatPlan(plan, { ...notes, warnings, cluster: describeCluster(daemon), isVerbose: isVerbose(flags) }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
+  if (!flags.dryRun && !hasWork) await reportUndoneJobs(daemon, name, flags);
   if (flags.dryRun || !hasWork) return finish(plan);
 
   // The API would refuse the plan too, but only after the prompt and the uploads.

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatList, formatMs, RucheError } from '../../base/index.ts';
-import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import {
   type DeploymentStatus,
   describeFailure,
@@ -44,10 +44,22 @@ export async function watchDeployment(...args: Parameters<typeof followDeploymen
   return status;
 }
 
-/** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded and no failover has undone its jobs. */
+/** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded and its jobs have not been undone. */
 export function reportResult(name: string, status: DeploymentStatus, flags: OutputFlags): void {
   screenOf(flags).write(terminalText(`\n${describeResult(name, status).join('\n')}\n`));
   if (status.Revision.State !== 'succeeded' || status.UndoneJobs !== undefined) process.exitCode = 1;
+}
+
+/** Names the jobs of the running revision that a restore or a failover has undone, and then sets the exit status to 1. */
+export async function reportUndoneJobs(daemon: DaemonAddress, name: string, flags: OutputFlags): Promise<void> {
+  const status = await fetchApi(daemon, v1('GET /stacks/{name}/deployment', { name, query: {} }));
+  if (status.UndoneJobs === undefined) return;
+  screenOf(flags).write(terminalText(`${describeUndoneJobs(status).join('\n')}\n`));
+  process.exitCode = 1;
+}
+
+function describeUndoneJobs({ UndoneJobs = [] }: DeploymentStatus): string[] {
+  return UndoneJobs.map((message) => paint('red', printable(`The release may be incomplete: ${message}`)));
 }
 
 /**
@@ -156,11 +168,8 @@ export function describeResult(name: string, status: DeploymentStatus): string[]
     const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
     const copies = (status.Standbys ?? []).map((summary) => describeCopy(summary, status));
-    const undone = (status.UndoneJobs ?? []).map((message) =>
-      paint('red', printable(`The release may be incomplete: ${message}`)),
-    );
     const warnings = (status.Warnings ?? []).map((message) => paint('yellow', printable(`Warning: ${message}.`)));
-    return [result, ...describeUrls(status), ...copies, ...notes, ...warnings, ...undone];
+    return [result, ...describeUrls(status), ...copies, ...notes, ...warnings, ...describeUndoneJobs(status)];
   }
   const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [

@@ -203,21 +203,19 @@ async function watchDeployment(ports: ApiPorts, exchange: Exchange<'revision' | 
   return await withStandbys(ports, exchange, status);
 }
 
-/** Adds the stack's standbys to the status of its newest revision, once that has succeeded. */
+/** Adds the stack's standbys and undone jobs to the status of its newest revision, once that has succeeded. */
 async function withStandbys(ports: ApiPorts, exchange: Exchange, status: DeploymentStatus): Promise<DeploymentStatus> {
   const name = exchange.param('name');
   const view = requireManager(ports.swarm).view();
   const stack = view.get('stack', stackId(name));
   const isRunning =
     status.Revision.State === 'succeeded' && stack && latestRecord(stack).Number === status.Revision.Number;
-  if (!isRunning || ![...view.find('service', 'stack', name)].some(({ Spec }) => hasStandby(Spec))) return status;
-  const standbys = assessStandbys(await readProtection(ports, exchange.identity?.permissions));
+  if (!isRunning) return status;
   const undone = undoneJobs(view, Date.parse(status.Revision.CreatedAt)).filter(({ Stack }) => Stack === name);
-  return {
-    ...status,
-    Standbys: standbys.map(({ summary }) => summary).filter(({ Stack }) => Stack === name),
-    ...(undone.length > 0 && { UndoneJobs: undone.map(({ Message }) => Message) }),
-  };
+  const withJobs = undone.length === 0 ? status : { ...status, UndoneJobs: undone.map(({ Message }) => Message) };
+  if (![...view.find('service', 'stack', name)].some(({ Spec }) => hasStandby(Spec))) return withJobs;
+  const standbys = assessStandbys(await readProtection(ports, exchange.identity?.permissions));
+  return { ...withJobs, Standbys: standbys.map(({ summary }) => summary).filter(({ Stack }) => Stack === name) };
 }
 
 /** Delays the response that a deployment has just ended until the proxies serve its routes. */

@@ -12,6 +12,7 @@ export {
   hasSkippedRun,
   isCompletedOneShot,
   jobsToRepeat,
+  jobsUndoneIn,
   jobWarnings,
   staysCompleted,
 } from './jobs.ts';

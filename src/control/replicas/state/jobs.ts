@@ -6,6 +6,7 @@ import {
   hasCompleted,
   haveSameContainers,
   type ImagePin,
+  isAncestorAt,
   isJob,
   isScheduled,
   pinDigest,
@@ -17,12 +18,17 @@ import {
   STACK_LABEL,
   stackId,
   type Task,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
 import { isOutdated, newestOf } from '../tasks/index.ts';
 import { isCompletion, monitorPeriodMs, wasStable } from './exits.ts';
 import { replicasOf, slotsOf } from './service.ts';
+
+/** The time of a snapshot is rounded down to a second. */
+const SNAPSHOT_ROUNDING_MS = 1_000;
+const END_OF_TIME = Date.UTC(9999, 0);
 
 interface ServiceVersion {
   readonly Spec: ServiceSpec;
@@ -65,8 +71,7 @@ export function staysCompleted(view: View, live: Service, { Spec, Pin }: Service
  * version is still in place, because that has completed. The rotation of a secret skips a run too, but it leaves nothing to redo.
  */
 export function hasSkippedRun(view: View, live: Service, version: ServiceVersion): boolean {
-  const isSkipped = isJob(live.Spec) ? live.JobStatus?.IsSkipped : live.Internal.KeepsCompletion;
-  if (isSkipped !== true || isScheduled(live.Spec)) return false;
+  if (!isSkipped(live) || isScheduled(live.Spec)) return false;
   const last = newestOf([...view.tasksOfService(live.ID)]);
   if (last?.Status.State !== 'complete') return false;
   const { Secrets = [], Configs = [] } = containerOf(view, last);
@@ -74,6 +79,18 @@ export function hasSkippedRun(view: View, live: Service, version: ServiceVersion
   const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Secrets, Configs };
   const Spec = { ...version.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
   return !hasRunVersion(view, last, { Spec, Pin: version.Pin });
+}
+
+function isSkipped({ Spec, JobStatus, Internal }: Service): boolean {
+  return (isJob(Spec) ? JobStatus?.IsSkipped : Internal.KeepsCompletion) === true;
+}
+
+/** Returns the tasks that have completed the present version of a job. After a rollback, they belong to an earlier run. */
+function completionsOfVersion(view: View, service: Service): Task[] {
+  if (!isSkipped(service) && completionsOf(view, service).length === 0) return [];
+  const version = { Spec: service.Spec, Pin: pinOf(service.Internal.Image) };
+  const completed = [...view.tasksOfService(service.ID)].filter(({ Status }) => Status.State === 'complete');
+  return completed.filter((task) => hasRunVersion(view, task, version));
 }
 
 function hasRunVersion(view: View, task: Task, { Spec, Pin }: ServiceVersion): boolean {
@@ -118,9 +135,34 @@ export function jobsToRepeat(view: View, users: readonly Service[], savedAt?: nu
   const services = [...users, ...[...stacks].flatMap((stack) => [...view.find('service', 'stack', stack)])];
   const isLater = ({ Internal }: Task) => savedAt === undefined || Internal.AppliedAt + clockOffsetMs(view) > savedAt;
   const jobs = services
-    .filter(({ Spec, Internal }) => !isScheduled(Spec) && Internal.Run === undefined)
-    .filter((service) => completionsOf(view, service).some(isLater));
+    .filter(runsOnce)
+    .filter((service) => [...completionsOf(view, service), ...completionsOfVersion(view, service)].some(isLater));
   return [...new Set(jobs.map(({ Spec }) => Spec.Name ?? ''))].sort();
+}
+
+/**
+ * Returns the names of the jobs in a volume's stack whose present version has completed only in data that the volume
+ * has discarded. A rollback with data undoes no such job, because it also goes back to the job's earlier version.
+ *
+ * @param since A time of day in milliseconds since the epoch. What was discarded earlier is left out.
+ */
+export function jobsUndoneIn(view: View, { Stack, Branches = [] }: VolumeRecord, since: number): string[] {
+  const recent = Branches.filter(({ At, From }) => From !== undefined && Date.parse(At) >= since);
+  if (Stack === undefined || recent.length === 0) return [];
+  const timestamp = (time: number) => new Date(time).toISOString();
+  const isInData = (time: number, at = END_OF_TIME) => isAncestorAt(Branches, { Time: timestamp(time) }, timestamp(at));
+  const wasInData = (time: number) => recent.some(({ At }) => isInData(time, Date.parse(At) - 1));
+  const survives = (time: number) => isInData(time) || isInData(time - SNAPSHOT_ROUNDING_MS);
+  const isUndone = (service: Service) => {
+    const times = completionsOfVersion(view, service).map(({ Internal }) => Internal.AppliedAt + clockOffsetMs(view));
+    return times.some(wasInData) && !times.some(survives);
+  };
+  const jobs = [...view.find('service', 'stack', Stack)].filter(runsOnce).filter(isUndone);
+  return jobs.map(({ Spec }) => Spec.Name ?? '').sort();
+}
+
+function runsOnce({ Spec, Internal }: Service): boolean {
+  return !isScheduled(Spec) && Internal.Run === undefined;
 }
 
 /**
@@ -130,8 +172,9 @@ export function jobsToRepeat(view: View, users: readonly Service[], savedAt?: nu
  */
 export function jobWarnings(view: View, users: readonly Service[], snapshotTimes: readonly string[] = []): Warning[] {
   const isEmpty = snapshotTimes.length === 0;
-  // The time of a snapshot is rounded down to a second.
-  const savedAt = isEmpty ? undefined : Math.min(...snapshotTimes.map((time) => Date.parse(time) + 1_000));
+  const savedAt = isEmpty
+    ? undefined
+    : Math.min(...snapshotTimes.map((time) => Date.parse(time) + SNAPSHOT_ROUNDING_MS));
   const problem = isEmpty
     ? 'ran with the previous data; if it sets up or migrates that data'
     : 'ran after the data was saved; if it migrates that data';
