@@ -134,9 +134,9 @@ describe('stacks on one cluster', requiresDockerd, () => {
       const base = { ...common, image: 'own', build: { dockerfile_inline: 'FROM busybox\nRUN echo own > /a' } };
       const web = { ...common, build: { dockerfile_inline: dockerfile } };
       await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services: { base, web } }));
-      return ruche(`deploy --name blog --builder cluster --detach -f ${directory}/compose.yaml --preview a`);
+      return ruche(`deploy --name toy --builder cluster --detach -f ${directory}/compose.yaml --preview a`);
     };
-    expect(await ruche('stack previews enable blog --yes')).toMatchObject({ status: 0 });
+    expect(await ruche('stack previews enable toy --yes')).toMatchObject({ status: 0 });
     const name = await docker('service inspect toy_web -f {{.Spec.TaskTemplate.ContainerSpec.Image}}');
     const id = await docker(`image inspect -f {{.Id}} ${name}`);
     for (const reference of [name, id, id.slice('sha256:'.length, 'sha256:'.length + 6)]) {

@@ -264,8 +264,8 @@ describe('volume moves', () => {
     await createService('mail', '--mount src=mail,dst=/data --label ruche.volume.nodes=node4');
     await ruche('exec -n mail sh -c', ['echo kept > /data/file']);
     expect((await tryRuche('node remove node4')).stderr).toContain('ruche volume move mail.1 NODE');
-    // A lab host has no SSH server.
-    await ruche('node remove node4 --move-to node2 --force');
+    // A lab host has no SSH server. An earlier test has left data in the node's trash.
+    await ruche('node remove node4 --move-to node2 --force --yes');
     expect([(await runningTask('mail')).node, await ruche('exec -n mail cat /data/file')]).toEqual(['node2', 'kept']);
   });
 });
