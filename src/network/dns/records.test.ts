@@ -3,6 +3,7 @@ import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { createLookup } from '../../../test/support/network/dns.ts';
 import {
   type EndpointRecord,
+  endpointRecordKey,
   type NetworkId,
   NO_SERVICE,
   type NodeId,
@@ -343,4 +344,23 @@ describe.each([
   test('does not change what others get for its service', () => {
     expect(lookUp(shop, 'web')).toEqual(['10.0.1.2']);
   });
+});
+
+test('a task whose service has been removed still finds the names of its own stack first', () => {
+  const client = { ...service(back, 'web', []), Stack: 'staging' };
+  const clientInFront = { ...client, Network: front };
+  const changed = [
+    ...records.filter(({ Kind }) => Kind === 'network'),
+    client,
+    clientInFront,
+    { ...service(front, 'production_db', ['10.0.1.9/24'], 'db'), Stack: 'production' },
+    { ...service(back, 'staging_db', ['10.0.2.9/24'], 'db'), Stack: 'staging' },
+    task(front, 'web1', '10.0.1.11'),
+    task(back, 'web1', '10.0.2.11'),
+  ];
+  const nodeId = 'here' as NodeId;
+  const own = new Resolver({ clock: new ManualClock(), servers: async () => [] });
+  own.update({ nodeId, isFull: true, changed, removed: [] });
+  own.update({ nodeId, isFull: false, changed: [], removed: [client, clientInFront].map(endpointRecordKey) });
+  expect(createLookup(own)(web, 'db')).toEqual(['10.0.2.9']);
 });

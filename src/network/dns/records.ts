@@ -32,6 +32,8 @@ export class DnsRecords {
   readonly #zones = new Map<NetworkId, Zone>();
   /** The endpoints of this node's tasks, which are the DNS clients. */
   readonly #localEndpoints = new Map<TaskId, Endpoints>();
+  /** The stacks of the local tasks whose service has been removed. While they stop, their stack's names still come first. */
+  readonly #formerStacks = new Map<TaskId, string>();
   readonly #byAddress = new Map<string, Endpoints>();
   /** Published ports arrive only in a service's ingress record, but SRV queries on all its networks need them. */
   readonly #ports = new Map<ServiceId, readonly PublishedPortRecord[]>();
@@ -42,7 +44,10 @@ export class DnsRecords {
 
   /** Applies an update. Removals go first, because an address may already have a new owner. */
   update(removed: Iterable<string>, changed: Iterable<EndpointRecord>): void {
-    for (const key of removed) this.#delete(key);
+    for (const key of removed) {
+      this.#updateFormerStacks(this.#records.get(key));
+      this.#delete(key);
+    }
     for (const record of changed) {
       const key = endpointRecordKey(record);
       this.#delete(key);
@@ -66,7 +71,7 @@ export class DnsRecords {
     }
     return {
       zones: zones.sort(Zone.compare),
-      stack,
+      stack: stack ?? this.#formerStacks.get(first.ID),
       nameServers: first.NameServers,
       self: first.ResolvesToSelf && endpoints,
     };
@@ -74,6 +79,14 @@ export class DnsRecords {
 
   portsOf(service: ServiceId): readonly PublishedPortRecord[] {
     return this.#ports.get(service) ?? [];
+  }
+
+  #updateFormerStacks(removed: EndpointRecord | undefined): void {
+    if (removed?.Kind === 'task' && this.#localEndpoints.get(removed.ID)?.length === 1)
+      this.#formerStacks.delete(removed.ID);
+    if (removed?.Kind !== 'service' || removed.Stack === undefined) return;
+    for (const [id, [endpoint]] of this.#localEndpoints)
+      if (endpoint?.ServiceID === removed.ID) this.#formerStacks.set(id, removed.Stack);
   }
 
   #delete(key: string): void {

@@ -177,7 +177,7 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
     const refusal = await tryRuche('restore shop_files --from-trash --yes');
     const idsIn = (text: string) => new Set(text.match(/--snapshot \w+/g));
     expect([refusal.status, idsIn(refusal.stderr)]).toEqual([1, idsIn(undo)]);
-    expect(await ruche(`${undo} --yes`)).toContain('Restored volumes shop_files, shop_rows');
+    expect(await ruche(`${undo} --yes`)).toMatch(/Restored volumes (shop_files, shop_rows|shop_rows, shop_files)/);
   });
 
   test('are restored to one instant with the cluster', async () => {

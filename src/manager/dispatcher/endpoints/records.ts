@@ -1,4 +1,4 @@
-import { RucheError } from '../../../base/index.ts';
+import { fnv1a64, RucheError } from '../../../base/index.ts';
 import { awaitsPreStop, checkedPorts, isLoadingDump, isPrimary, taskRouting } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
@@ -26,6 +26,7 @@ import {
   isReady,
   isSingleAddress,
   isTerminal,
+  liveRevisionOf,
   MAX_HOSTNAME_LENGTH,
   MIN_DATA_PATH_MTU,
   MTU_OPTION,
@@ -47,8 +48,11 @@ import {
   publishesUnhealthyTasks,
   requestedVxlanIds,
   type Service,
+  type ServiceId,
   type ServiceSpec,
+  type StoredStack,
   servedRoutes,
+  stackRevisionId,
   type Task,
   type TaskInNetwork,
   taskNetworks,
@@ -61,6 +65,7 @@ import type { View } from '../../../store/index.ts';
 
 /** The length of the short container ID, which is also the container's default hostname. */
 const CONTAINER_ID_LENGTH = 12;
+const ID_LENGTH = 25;
 /** The label in which `docker stack deploy` stores the name of the stack. */
 const STACK_LABEL = 'com.docker.stack.namespace';
 
@@ -346,6 +351,39 @@ export function serviceRecords(service: Service, ingress: NetworkId | undefined)
   });
 }
 
+/**
+ * Returns records without addresses for the services that a deployment has yet to create, or that the removal of a stack has
+ * deleted. While such a service does not exist, the rest of its stack would otherwise reach another stack's service of that name.
+ */
+export function reservedNameRecords(view: View, stack: StoredStack): readonly EndpointRecord[] {
+  const { Phase, Services, Rollback } = stack.Deployment;
+  const latest = stack.History.at(-1);
+  if (latest === undefined || Rollback !== undefined || (Phase !== 'rollout' && Phase !== 'removal')) return [];
+  const isRemoval = latest.Origin === 'removal';
+  const revision = (isRemoval ? liveRevisionOf(stack) : latest.Number) ?? 0;
+  const content = view.get('stackRevision', stackRevisionId(stack.Spec.Name, revision))?.Internal.Content;
+  const sharesNetwork = content?.Networks.some(({ Spec }) => Spec === undefined);
+  if (content === undefined || !sharesNetwork) return [];
+
+  const absent = new Set(Services.flatMap(({ Name, Action }) => (['create', 'replace'].includes(Action) ? Name : [])));
+  return content.Services.flatMap(({ Spec }) => {
+    const { Name = '' } = Spec;
+    if (!isRemoval && !absent.has(Name)) return [];
+    const ID = fnv1a64(Name).padStart(ID_LENGTH, '0') as ServiceId; // It has the form of an ID.
+    const networks = taskNetworks(Spec).filter(({ Target = '' }) => !isPredefinedNetwork(Target));
+    return networks.map(({ Target, Aliases = [] }) => ({
+      Kind: 'service' as const,
+      Network: Target as NetworkId, // The revision has the IDs of its networks.
+      ID,
+      Names: [Name, ...Aliases],
+      VirtualIPs: [],
+      Balance: balancingAlgorithmOf(Spec),
+      Ports: [],
+      Stack: stack.Spec.Name,
+    }));
+  });
+}
+
 function publishedPort(spec: ServiceSpec, port: PortConfig): readonly PublishedPortRecord[] {
   const { Name, Protocol = 'tcp', PublishedPort, TargetPort, PublishMode } = port;
   if (PublishMode === 'host' || !PublishedPort || !TargetPort) return [];
@@ -379,6 +417,7 @@ export function* allRecords(view: View): Iterable<EndpointRecord> {
     if (record !== undefined) yield record;
   }
   for (const service of view.list('service')) yield* serviceRecords(service, ingress);
+  for (const stack of view.list('stack')) yield* reservedNameRecords(view, stack);
   for (const task of view.list('task')) yield* taskRecords(view, task);
   for (const node of view.list('node')) yield* nodeRecords(view, node);
 }

@@ -31,6 +31,7 @@ import {
   networkRecord,
   nodeRecords,
   reportedAddresses,
+  reservedNameRecords,
   serviceRecords,
   subscribedNetworks,
   taskRecords,
@@ -46,6 +47,8 @@ export class EndpointUpdates {
   readonly #subscribers = new Map<NetworkId, Set<Session>>();
   readonly #index = new RecordIndex();
   readonly #hosts: PublishedHosts;
+  /** The current results of `reservedNameRecords` by stack ID. They cannot be derived again once their revision is gone. */
+  readonly #reservedNames = new Map<string, readonly EndpointRecord[]>();
   #isIngressInUse = false;
   #smallestMtu = 0;
 
@@ -66,6 +69,7 @@ export class EndpointUpdates {
     if (changed.table === 'service' && allowedRanges(changed.before).join() !== allowedRanges(changed.after).join())
       this.#putIngressRecord();
     if (changed.table === 'service') this.#checkTaskLabels(changed.before, changed.after);
+    if (changed.table === 'stack') this.#updateReservedNames(changed.id);
     const operation = changedOperation(changed);
     if (operation !== undefined) this.#checkDumpRestore(operation.before, operation.after);
     // A network that was just created or removed has no tasks.
@@ -130,6 +134,17 @@ export class EndpointUpdates {
     if (after?.Spec.Source.Kind !== 'dump') return;
     const service = this.#view.get('service', after.Spec.Source.ServiceID);
     if (service !== undefined && before?.Status.Phase !== after.Status.Phase) this.#putTaskRecords(service);
+  }
+
+  #updateReservedNames(stackId: string): void {
+    const stack = this.#view.get('stack', stackId);
+    const records = stack === undefined ? [] : reservedNameRecords(this.#view, stack);
+    const keys = new Set(records.map(endpointRecordKey));
+    for (const record of this.#reservedNames.get(stackId) ?? [])
+      if (!keys.has(endpointRecordKey(record))) this.#delete(record);
+    for (const record of records) this.#put(record);
+    if (records.length > 0) this.#reservedNames.set(stackId, records);
+    else this.#reservedNames.delete(stackId);
   }
 
   #putTaskRecords({ ID }: Service): void {
@@ -288,6 +303,8 @@ export class EndpointUpdates {
   start(): void {
     this.#index.clear();
     for (const record of allRecords(this.#view)) this.#index.put(record, this.#view.index);
+    this.#reservedNames.clear();
+    for (const { ID } of this.#view.list('stack')) this.#updateReservedNames(ID);
     this.#hosts.start(this.#index);
     this.#isIngressInUse = isIngressInUse(this.#view);
     this.#smallestMtu = this.#view.smallestDataPathMtu();

@@ -18,7 +18,7 @@ import {
 } from '../../../../model/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
 import { mountsOf } from '../../../volumes/records/index.ts';
-import { nameOfSpec } from '../revisions/lookup.ts';
+import { nameOfSpec, servicesOfStack, stackOfSpec } from '../revisions/lookup.ts';
 import { dnsNamesOf, settingsOf } from '../revisions/service-names.ts';
 import { gatewayNamesOf, isLoopbackHost, logAddressOf } from './node-local-calls.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
@@ -35,7 +35,12 @@ const PROXY_HELPER = /whoami|companion|docker-gen/;
 
 export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevision {
   const { content, kept } = proposed;
-  const warnings = [...dependencyWarnings(content), ...proxyWarnings(content), ...logAddressWarnings(content)];
+  const warnings = [
+    ...dependencyWarnings(content),
+    ...sharedNameWarnings(proposed),
+    ...proxyWarnings(content),
+    ...logAddressWarnings(content),
+  ];
   return withFindings(
     proposed,
     warnings.filter(({ subject }) => !kept?.has(subject)),
@@ -49,6 +54,38 @@ function networksOf(spec: ServiceSpec): string[] {
 
 function shareNetwork(a: ServiceSpec, b: ServiceSpec): boolean {
   return !new Set(networksOf(a)).isDisjointFrom(new Set(networksOf(b)));
+}
+
+function aliasesOn(spec: ServiceSpec, network: string): string[] {
+  return taskNetworks(spec).flatMap(({ Target, Aliases = [] }) => (Target === network ? Aliases : []));
+}
+
+/**
+ * Warns if a service joins an external network under a name that another stack has there, and a third one may be using it. A staging
+ * copy would then get requests for production. The message names no other stack, because the user may not be allowed to see it.
+ */
+function sharedNameWarnings({ view, stack, content }: ProposedRevision): Warning[] {
+  const live = servicesOfStack(view, stack);
+  return content.Networks.filter(({ Spec }) => Spec === undefined).flatMap(({ ID, Name }) => {
+    const added = content.Services.flatMap(({ Spec }) => {
+      const before = aliasesOn(live.get(nameOfSpec(Spec))?.Spec ?? {}, ID);
+      return aliasesOn(Spec, ID).flatMap((alias) =>
+        before.includes(alias) ? [] : { service: nameOfSpec(Spec), alias },
+      );
+    });
+    if (added.length === 0) return [];
+    const services = Array.from(view.list('service'), ({ Spec }) => Spec);
+    const others = services.filter((spec) => stackOfSpec(spec) !== stack && networksOf(spec).includes(ID));
+    const claims = others.flatMap((spec) => aliasesOn(spec, ID).map((alias) => ({ alias, owner: stackOfSpec(spec) })));
+    const claimsByAlias = Map.groupBy(claims, ({ alias }) => alias);
+    const stackCount = new Set(others.map(stackOfSpec)).size;
+    return added.flatMap(({ service, alias }) => {
+      const ownerCount = new Set(claimsByAlias.get(alias)?.map(({ owner }) => owner)).size;
+      if (ownerCount === 0 || ownerCount === stackCount) return [];
+      const message = `another stack also has the name ${alias} on the network ${Name}, so clients of other stacks that use it will reach ${service} too; let them use full names such as STACK_${alias}, or rename the service`;
+      return warning('setting', service, message);
+    });
+  });
 }
 
 function dependencyWarnings({ Services, Networks }: RevisionContent): Warning[] {
