@@ -107,7 +107,8 @@ export function withTasks(inventory: Inventory, services: readonly ServiceSummar
 const shouldRun = ({ DesiredState }: TaskSummary) => DesiredState !== 'shutdown' && DesiredState !== 'remove';
 
 /** The newest task of a replica stays in the list if it has ended on its own, or if its node is down. */
-const isUnreplaced = ({ State, DesiredState }: TaskSummary) => DesiredState === 'shutdown' && State !== 'shutdown';
+const isUnreplaced = ({ State, DesiredState }: TaskSummary) =>
+  State === 'running' || (DesiredState === 'shutdown' && State !== 'shutdown');
 
 function statusOf({ objects }: Inventory, task: TaskSummary): string {
   // The state `ready` means that the container has not been started yet.

@@ -1,5 +1,5 @@
 import { type Instant, plural } from '../../../base/index.ts';
-import { clockOffsetMs, desiredSlots, parseInstant, type Service } from '../../../model/index.ts';
+import { clockOffsetMs, desiredSlots, nameOf, parseInstant, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
   describeReplica,
@@ -10,7 +10,15 @@ import {
   type ReplicaState,
   replicasOf,
 } from '../../replicas/state/index.ts';
-import { describeMissingPrimary, isKnownToRun, isPaused, isReplicated, isRolling } from '../../replicas/tasks/index.ts';
+import {
+  describeMissingPrimary,
+  isKnownToRun,
+  isLive,
+  isOutdated,
+  isPaused,
+  isReplicated,
+  isRolling,
+} from '../../replicas/tasks/index.ts';
 import { updateObstacle } from './budget.ts';
 import { describeFailedUpdate } from './failure.ts';
 
@@ -76,19 +84,38 @@ function outcomeOf(
     return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
   if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
   // The user may go on to copy a volume or to turn off a machine.
-  const stopping = kind === 'scale' ? countRemovedTasks(view, service) : 0;
+  const leftovers = findLeftovers(view, service, kind);
+  const stopping = kind === 'scale' ? leftovers.filter((task) => isKnownToRun(view, task)).length : 0;
   if (stopping > 0) return { state: 'waiting', message: `waiting for ${plural(stopping, 'task')} to stop` };
   const missingPrimary = describeMissingPrimary(view, service);
   if (missingPrimary !== undefined) return { state: 'waiting', message: missingPrimary };
+  const unconfirmed = describeUnconfirmedStop(view, leftovers);
+  if (unconfirmed !== undefined) return unconfirmed;
   if (replicas.every(isUp)) return { state: 'succeeded' };
   return { state: 'succeeded', message: 'a replica that exits at intervals is between two runs' };
 }
 
-/** Counts the tasks that have been scaled away and that still run. */
-function countRemovedTasks(view: View, service: Service): number {
+/** Returns the tasks that a change has scaled away or replaced, and whose last known state is `running`. */
+function findLeftovers(view: View, service: Service, kind: AwaitedChange['kind']): Task[] {
   const tasks = [...view.tasksOfService(service.ID)];
-  const keptSlots = new Set(tasks.filter(({ DesiredState }) => DesiredState !== 'remove').map(({ Slot }) => Slot));
-  return tasks.filter((task) => isKnownToRun(view, task) && !keptSlots.has(task.Slot)).length;
+  const keptSlots = new Set(tasks.filter(isLive).map(({ Slot }) => Slot));
+  const isLeftover = (task: Task) => (kind === 'scale' ? !keptSlots.has(task.Slot) : isOutdated(view, service, task));
+  return tasks.filter((task) => task.Status.State === 'running' && !isLive(task) && isLeftover(task));
+}
+
+/** A node that is down is usually off, so the change succeeds. It fails if only the daemon has stopped, because the task then still runs. */
+function describeUnconfirmedStop(view: View, leftovers: readonly Task[]): Outcome | undefined {
+  const nodes = leftovers.flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? []);
+  const down = nodes.filter(({ Status }) => Status.State === 'down');
+  const withoutDaemon = down.find(
+    ({ Internal, Description }) => Internal.MarkedDown?.HasLostDaemon && !Description?.Internal?.IsShuttingDown,
+  );
+  if (withoutDaemon !== undefined) {
+    const message = `an old task still runs on ${nameOf('node', withoutDaemon)}; it stops when you start the daemon there`;
+    return { state: 'failed', message };
+  }
+  const [node] = down;
+  return node && { state: 'succeeded', message: `an old task may still run on ${nameOf('node', node)}, which is down` };
 }
 
 function isDown(service: Service, replica: ReplicaState): boolean {

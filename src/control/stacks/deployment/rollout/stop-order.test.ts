@@ -63,3 +63,17 @@ test('scaling down succeeds only when the tasks have stopped', () => {
   world.run(20);
   expect(progress().state).toBe('succeeded');
 });
+
+test.each([
+  ['has lost only its daemon', { HasLostDaemon: true } as const, 'failed', 'still runs on'],
+  ['is down', {}, 'succeeded', 'may still run on'],
+])('scaling down names a task whose node %s', (_title, cause, state, text) => {
+  const { world, worker } = deployWorker();
+  world.loseNode(worker.NodeID, { By: worker.NodeID, LostCount: 1, ...cause });
+  world.run(30);
+  world.updateService(worker.ServiceID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }));
+  const change = { kind: 'scale', version: world.named('worker').Version.Index } as const;
+  world.run(30);
+  const progress = changeProgress(world.view, world.named('worker'), change, world.clock.now());
+  expect(progress).toMatchObject({ state, message: expect.stringContaining(text) });
+});
