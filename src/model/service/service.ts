@@ -60,7 +60,7 @@ export interface ServiceInternal extends InternalMeta {
   readonly PreviousSpecUnfinished?: true;
   /** A rollback or a rotation has changed a one-shot service that had completed. Like a job, it does not run again for that. */
   readonly KeepsCompletion?: true;
-  /** A global one-shot service had completed on the nodes of a lost cluster. It gets no task until its containers change. */
+  /** A one-shot service had completed before its stack was removed, or on the nodes of a lost cluster. It gets no task until its containers change. */
   readonly CompletedBeforeRestore?: true;
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;

@@ -28,6 +28,8 @@ export interface RevisionService {
   /** The image that the tag stood for. If it is not known at submission, it is added when the deployment ends. */
   readonly Pin?: ImagePin;
   readonly Credentials?: PullCredentials;
+  /** A one-shot service had completed when its stack went to the trash. It does not run again when the stack returns. */
+  readonly HadCompleted?: true;
 }
 
 export interface RevisionNetwork {

@@ -97,6 +97,8 @@ export interface ServiceProgress {
   readonly Version?: number;
   /** The service that this deployment removed, whose tasks may still be stopping. */
   readonly RemovedID?: ServiceId;
+  /** The removed service was a one-shot service that had completed. */
+  readonly HadCompleted?: true;
   /** The store time at which the service stopped waiting. Earlier task failures do not count against it. */
   readonly StartedAt?: Instant;
   /** Until this store time, tasks may exit without failing the release, because a dependency may not be up yet. */

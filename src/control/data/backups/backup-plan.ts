@@ -1,5 +1,6 @@
 import {
   archivedMounts,
+  isJob,
   labelValue,
   type Mount,
   type Node,
@@ -48,7 +49,7 @@ export function findArchivedMounts(view: View, { ID, Spec }: Service): readonly 
 
 /**
  * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
- * There is always a target or an error. A replica with a dump can have a second target for its files.
+ * There is always a target or an error, except for a job that has not run yet. A replica with a dump can have a second target for its files.
  *
  * @param copiesFiles Ignores the label `ruche.backup.command`.
  */
@@ -82,6 +83,7 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean): 
     if (typeof dump === 'string') addError(dump);
     else targets.push(dump);
   }
+  if (replicas.length === 0 && isJob(service.Spec)) return { targets, errors };
   if (replicas.length === 0) errors.push('the service has no task, and it has left no data on a node');
   else if (targets.length + errors.length === 0)
     errors.push('the service has no writable, named local volume; set the label ruche.backup.command');

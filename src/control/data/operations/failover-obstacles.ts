@@ -14,6 +14,7 @@ import {
   isShuttingDown,
   isTerminal,
   LEVEL_0_6,
+  type Mount,
   type Node,
   nameOf,
   type Service,
@@ -24,7 +25,7 @@ import { findUnboundServices } from '../../placement/groups/index.ts';
 import { hasLease, slotKeyOf, slotRefOf } from '../../replicas/tasks/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
 import { findHold } from '../../volumes/holds/index.ts';
-import { localMountsOn } from '../../volumes/records/index.ts';
+import { findVolumeRecord, localMountsOn } from '../../volumes/records/index.ts';
 import {
   declinesFailover,
   describeMisfit,
@@ -234,7 +235,8 @@ export function findMissingData(view: View, group: FailoverGroup, standby: Node)
   for (const replica of replicasOfGroup(group)) {
     const { service } = replica;
     const mounts = localMountsOn(replica, standby).filter((mount) => !isIgnoredMount(service.Spec, mount));
-    const missing = mounts.find(({ Source }) => !group.records.some(({ Name }) => Name === Source));
+    const unsynced = mounts.filter(({ Source }) => !group.records.some(({ Name }) => Name === Source));
+    const missing = unsynced.find((mount) => !awaitsFirstRun(view, group, service, mount));
     if (missing === undefined) continue;
     const name = nameOf('service', service);
     const problem = `${name} would lack the data at ${missing.Target}, because the standby has no copy of volume ${missing.Source}`;
@@ -246,6 +248,12 @@ export function findMissingData(view: View, group: FailoverGroup, standby: Node)
     return `${problem}; mount it writable to give it one, or, if it needs none, list that path in the label ruche.volume.ignore`;
   }
   return undefined;
+}
+
+/** Reports whether a job has yet to create a volume, which therefore has no data to lack. */
+function awaitsFirstRun(view: View, group: FailoverGroup, job: Service, { Source = '', ReadOnly }: Mount): boolean {
+  const isClaimed = [...view.find('volumeRecord', 'service', job.ID)].some(({ Name }) => Name === Source);
+  return isJob(job.Spec) && !ReadOnly && !isClaimed && findVolumeRecord(view, group.nodeId, Source) === undefined;
 }
 
 /**

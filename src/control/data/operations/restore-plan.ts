@@ -361,7 +361,7 @@ export function planReplacement(view: View, replicas: readonly Replica[], replac
   // confirmed to its peers.
   if (replicating !== undefined)
     throw impossible(
-      `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name`,
+      `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name; to undo the restore of a dump, run "ruche stack rm", restore the copy of each replica, and run "ruche restore STACK --from-trash"`,
     );
   return plan;
 }

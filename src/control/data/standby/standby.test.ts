@@ -12,6 +12,7 @@ import {
   volumeCheckJob,
   volumeRecordProblems,
 } from '../../volumes/records/index.ts';
+import { planBackup } from '../backups/index.ts';
 import {
   handoverProgress,
   operationCreation,
@@ -351,6 +352,17 @@ test.each([
   work(30);
   expect(record()).toMatchObject({ NodeID: standby, Generation: 2 });
   if (service !== undefined) expect(world.live(service.ID)).toMatchObject([{ NodeID: standby }]);
+});
+
+test('a scheduled job that has yet to create its volume prevents neither a failover nor a backup', () => {
+  const { world, primary, operations, work } = startProtected();
+  const Labels = { ...LEASED, 'ruche.cron.schedule': '0 3 1 1 *', 'ruche.placement.with': 'db' };
+  const job = world.createService({ ...specOf('nightly', Labels, [volume('out')]), Mode: { ReplicatedJob: {} } });
+  work(5);
+  expect(planBackup(world.view, world.service(job.ID), false)).toEqual({ targets: [], errors: [] });
+  world.setState(primary, 'down');
+  work(40);
+  expect(operations()).toHaveLength(1);
 });
 
 test('never fails over from a node that has lost only its daemon', () => {

@@ -14,7 +14,8 @@ interface Slots {
 
 /** Groups the tasks of a service by replica. Reads all its tasks, and all nodes if it is global. */
 export function slotsOf(view: View, service: Service): Slots {
-  if (service.JobStatus?.IsSkipped) return { slots: [], desired: 0, scanned: 0 };
+  if (service.JobStatus?.IsSkipped || service.Internal.CompletedBeforeRestore)
+    return { slots: [], desired: 0, scanned: 0 };
   const tasks = [...view.tasksOfService(service.ID)];
   const nodes = serviceModeKind(service.Spec).startsWith('global') ? eligibleNodes(view, service) : undefined;
   const isOnEligibleNode = (task: Task) => nodes === undefined || nodes.has(task.NodeID ?? '');

@@ -269,3 +269,19 @@ test('the variables stay in a cluster that has no trash for them yet', () => {
   const world = removed(LEVEL_0_5);
   expect([world.credentials, world.removals]).toEqual([['first'], []]);
 });
+
+test('a restored stack does not repeat a one-shot service that had completed, until that changes', () => {
+  const world = new TrashWorld();
+  const seed = (image: string) => service('seed', image, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+  expect(world.release([database, seed('job:1')])).toBe('succeeded');
+  for (const _round of ['first', 'second']) {
+    world.removeWithVolumes();
+    world.restore();
+    expect(world.finishRestore().State).toBe('succeeded');
+    expect(world.release([database, seed('job:1')])).toBe('succeeded');
+    expect([world.taskIds('db').length, world.tasks(world.named('seed').ID)]).toEqual([1, []]);
+  }
+
+  expect(world.release([database, seed('job:2')])).toBe('succeeded');
+  expect(world.tasks(world.named('seed').ID)).toMatchObject([{ Status: { State: 'complete' } }]);
+});

@@ -53,7 +53,7 @@ export function withProtectionLabels(
   const savedNames = volumesSavedByServices([...specsOf(proposed), ...others]);
   const Services = proposed.content.Services.map((service) => {
     const { Spec } = service;
-    // The backup of a job would repeat that of another service, and it would fail until the job's first run.
+    // The backup of a job would repeat that of another service.
     const isCovered =
       isJob(Spec) && !hasDump(Spec) && potentialDataMounts(Spec).every((mount) => savedNames.has(dataNameOf(mount)));
     const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);

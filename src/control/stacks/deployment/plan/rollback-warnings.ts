@@ -42,7 +42,8 @@ export function convertedDataWarnings(
  */
 export function repeatedRunWarnings({ name, action, desired }: ServiceChange): Warning[] {
   if (desired === undefined || (action !== 'create' && action !== 'replace')) return [];
-  const { Spec } = desired;
+  const { Spec, HadCompleted } = desired;
+  if (HadCompleted) return [];
   const mayComplete =
     labelValue(Spec, 'ruche.may-complete') || restartPolicy(Spec.TaskTemplate ?? {}).condition !== 'any';
   if (!mayComplete || isJob(Spec) || hasHttpRoutes(Spec.Labels)) return [];

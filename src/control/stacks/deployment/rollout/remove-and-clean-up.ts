@@ -17,7 +17,7 @@ import {
   type VolumeRecord,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
-import { dependentsOf } from '../../../replicas/state/index.ts';
+import { dependentsOf, isCompletedOneShot } from '../../../replicas/state/index.ts';
 import { timeOfDay } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
 import { payloadRemoval, serviceRemoval, unusedNetworkRemoval } from '../../../services/writes/index.ts';
@@ -55,7 +55,8 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
       return withState(entry, 'waiting', { message: `waiting for ${formatList(dependents)} to stop` });
     if (batch.isFull) return entry;
     batch.add(serviceRemoval(batch.view, live, now));
-    return { ...withState(entry, 'rolling', { message: 'the tasks are stopping' }), RemovedID: live.ID };
+    const stopping = { ...withState(entry, 'rolling', { message: 'the tasks are stopping' }), RemovedID: live.ID };
+    return isCompletedOneShot(view, live) ? { ...stopping, HadCompleted: true } : stopping;
   });
   const updated = withActiveProgress(stack, entries);
   const stopping = entries.filter(({ State }) => State === 'waiting' || State === 'rolling').map(({ Name }) => Name);

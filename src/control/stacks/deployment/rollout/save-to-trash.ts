@@ -8,6 +8,7 @@ import {
   encodeJson,
   hasFeatureLevel,
   LEVEL_0_6,
+  type RevisionContent,
   type RevisionRecord,
   type StoredStack,
   stackVariablesId,
@@ -18,7 +19,7 @@ import {
 import type { View } from '../../../../store/index.ts';
 import { initialMeta } from '../../../runtime/write-context.ts';
 import { isLeftBehind } from '../../../volumes/records/index.ts';
-import { contentOf, latestRecord } from '../revisions/lookup.ts';
+import { contentOf, latestRecord, nameOfSpec } from '../revisions/lookup.ts';
 import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import type { Batch } from './write-batch.ts';
 
@@ -64,12 +65,21 @@ function releaseItems(view: View, stack: StoredStack): StackItem[] {
   if (record === undefined) return [];
   // Drop the fields that refer to other revisions and to snapshots, because those are not restored with this revision.
   const { RollbackTo: _fallback, Snapshots: _snapshots, ...Record } = record;
-  const Content = contentOf(view, stack, record.Number);
+  const Content = withCompletions(contentOf(view, stack, record.Number), stack);
   return [
     { Kind: 'revision', Record, Content, ...(TracksDataSince !== undefined && { TracksDataSince }) },
     ...Array.from(view.find('secret', 'stack', Spec.Name), (secret) => ({ Kind: 'secret', Object: secret }) as const),
     ...Array.from(view.find('config', 'stack', Spec.Name), (config) => ({ Kind: 'config', Object: config }) as const),
   ];
+}
+
+/** Marks the one-shot services that had completed. Their tasks go with the stack, and a seed must not overwrite the restored data. */
+function withCompletions(content: RevisionContent, { Deployment }: StoredStack): RevisionContent {
+  const completed = new Set(Deployment.Services.flatMap(({ Name, HadCompleted }) => (HadCompleted ? Name : [])));
+  const Services = content.Services.map(({ HadCompleted: _earlier, ...service }) =>
+    completed.has(nameOfSpec(service.Spec)) ? { ...service, HadCompleted: true as const } : service,
+  );
+  return { ...content, Services };
 }
 
 /**

@@ -90,6 +90,8 @@ export function hasStopped(view: View, id: ServiceId): boolean {
  * image that was rolled back.
  */
 function asRollback(view: View, service: Service, before: Service | undefined, desired: RevisionService): Service {
+  if (before === undefined && desired.HadCompleted)
+    return { ...service, Internal: { ...service.Internal, CompletedBeforeRestore: true } };
   if (before === undefined) return withoutRun(service, undefined);
   const restored = withRolledBackImage(withPreviousImage(service, before), before);
   if (!staysCompleted(view, before, desired)) return withoutRun(restored, before);
