@@ -52,7 +52,7 @@ export const cliError = defineErrors({
   'restart-without-replicas': {
     kind: 'invalid',
     message: ({ names }: { names: string }) =>
-      `${names}: there are no replicas to restart; start a service with "ruche scale", or a job with "ruche run"; to repeat a service that has completed, run "docker service update --force"`,
+      `${names}: there are no replicas to restart; start a service with "ruche scale", or a scheduled job with "ruche cron run"; to repeat another job, name it`,
   },
   'scale-argument-invalid': {
     kind: 'invalid',

@@ -821,6 +821,7 @@ export const clusterOperations = {
     summary: 'Replace all tasks of a service, and keep its pinned image',
     permission: ['service', 'update'],
     requiredQuery: { version: integer("The service's version. It keeps a repeated request from restarting it twice.") },
+    query: { repeat: flag('With `true`, a job or a service that has completed runs again.') },
     response: rolloutStatusSchema,
   },
   'GET /status': {

@@ -581,7 +581,7 @@ describe('a one-shot service that has completed', () => {
     const newRuns = () => world.taskIds('setup').filter((id) => !before.includes(id));
     const warnings = world.startClusterRestore(world.snapshot('db', 'files'));
     expect(warnings).toEqual([
-      expect.stringContaining('docker service update --force shop_setup'),
+      expect.stringContaining('ruche restart shop_setup'),
       expect.stringContaining('did not encrypt'),
     ]);
     world.work(60);
@@ -608,7 +608,7 @@ describe('a one-shot service that has completed', () => {
     world.deploy([db, seed('seed:2')]);
     world.run(10);
     const newer = world.snapshot('db', 'files');
-    const advice = [expect.stringContaining('docker service update --force shop_seed')];
+    const advice = [expect.stringContaining('ruche restart shop_seed')];
     expect(world.startRestore(older)).toEqual(advice);
     world.work(60);
     expect(world.startRestore(newer)).toEqual([]);

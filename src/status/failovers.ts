@@ -134,7 +134,7 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
   const toTimeOfDay = (time: Instant) => time + clockOffsetMs(view);
   const problems = new Map<string, Finding>();
   const report = (event: 'restore' | 'failover', name: string, Stack: string | undefined) => {
-    const Command = `docker service update --force ${name}`;
+    const Command = `ruche restart ${name}`;
     const Message = `a ${event} has gone back to data from before the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
     const Remedies: Remedy[] = [{ Kind: 'command', Command }];
     problems.set(name, { Key: `failover/job/${name}`, Message, Remedies, ...(Stack && { Stack }) });

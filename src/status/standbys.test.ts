@@ -191,7 +191,7 @@ test('a job that completed after the promoted copy is a problem until it is repe
     expect.objectContaining({
       Key: 'failover/job/shop_migrate',
       Stack: 'shop',
-      Remedies: [{ Kind: 'command', Command: 'docker service update --force shop_migrate' }],
+      Remedies: [{ Kind: 'command', Command: 'ruche restart shop_migrate' }],
     }),
   );
   world.updateService(ID, toImage('web:2'));

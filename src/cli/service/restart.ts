@@ -16,17 +16,22 @@ import { type ChangeFlags, readRollout, waitForChange, withChangeOptions } from 
 interface RestartPlan {
   readonly steps: readonly RestartStep[];
   readonly dependencies: Dependencies;
+  /** The jobs and the completed services that the user wants to repeat. */
+  readonly jobs?: readonly string[];
 }
 
 export function registerRestart(program: Command): void {
   withChangeOptions(program.command('restart [services...]'))
     .summary('Restart services')
-    .description("Replace the tasks of services (default: the project's), and keep their images and settings")
-    .option('-y, --yes', 'Do not prompt before restarting a whole stack')
+    .description(
+      "Replace the tasks of services (default: the project's), and keep their images and settings. A job runs again only if you name it",
+    )
+    .option('-y, --yes', 'Do not prompt before restarting a whole stack or repeating a job')
     .action(restart);
 }
 
 const isRestartable = ({ Mode, DesiredTasks }: ServiceSummary) => !Mode.endsWith('job') && DesiredTasks > 0;
+const isRepeatable = ({ Mode, Completed, Run }: ServiceSummary) => (Mode.endsWith('job') || Completed) && !Run;
 const formatNames = (names: readonly string[]) => printable(formatList(names));
 const namesOf = (steps: readonly RestartStep[]) => steps.map(({ name }) => name);
 
@@ -36,13 +41,15 @@ async function restart(names: readonly string[], flags: ChangeFlags & { readonly
   const daemon = await resolveDaemon(flags);
   const inventory = await readInventory(daemon, ['service']);
   const selected = pickServices(inventory, names, stack);
-  const requested = selected.filter(isRestartable).map(({ Name }) => Name);
-  const skipped = selected.filter((service) => !isRestartable(service)).map(({ Name }) => Name);
+  const jobs = stack === undefined ? selected.filter(isRepeatable).map(({ Name }) => Name) : [];
+  const requested = [...selected.filter(isRestartable).map(({ Name }) => Name), ...jobs];
+  const skipped = selected.map(({ Name }) => Name).filter((name) => !requested.includes(name));
   if (requested.length === 0 || (stack === undefined && skipped.length > 0))
     throw cliError('restart-without-replicas', { names: formatNames(skipped) });
   const plan = await readRestartPlan(daemon, inventory, { requested });
   if (stack !== undefined && !flags.yes) await confirm(`Restart ${formatNames(namesOf(plan.steps))}?`);
-  await restartInOrder(daemon, plan, { detach: flags.detach, timeoutSeconds });
+  if (jobs.length > 0 && !flags.yes) await confirm(`Run ${formatNames(jobs)} again, with the present data?`);
+  await restartInOrder(daemon, { ...plan, jobs }, { detach: flags.detach, timeoutSeconds });
 }
 
 /** Reads the dependencies in the stacks of some services, and plans the restarts as `planRestarts` does. */
@@ -69,7 +76,7 @@ export async function readRestartPlan(
  */
 export async function restartInOrder(
   daemon: DaemonAddress,
-  { steps, dependencies }: RestartPlan,
+  { steps, dependencies, jobs = [] }: RestartPlan,
   { detach, timeoutSeconds }: { readonly detach: true | undefined; readonly timeoutSeconds: number },
 ): Promise<void> {
   const remaining = namesOf(steps);
@@ -79,7 +86,8 @@ export async function restartInOrder(
     for (const { name, trigger } of steps) {
       remaining.shift();
       const { ServiceID, Version } = await readRollout(daemon, name);
-      const request = v1('POST /services/{id}/restart', { id: ServiceID, query: { version: Version } });
+      const query = { version: Version, ...(jobs.includes(name) && { repeat: true }) };
+      const request = v1('POST /services/{id}/restart', { id: ServiceID, query });
       const started = await fetchApi(daemon, request);
       const reason = trigger === undefined ? '' : `, because it depends on ${trigger} with "restart: true"`;
       printPlain(`Restarting ${name}${reason}.`);

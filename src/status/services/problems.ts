@@ -165,9 +165,7 @@ function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding 
 }
 
 function retryCommand(service: Service | undefined): string {
-  if (service?.Internal.Cron !== undefined) return 'ruche cron run';
-  // `ruche restart` refuses jobs.
-  return service !== undefined && isJob(service.Spec) ? 'docker service update --force' : 'ruche restart';
+  return service?.Internal.Cron === undefined ? 'ruche restart' : 'ruche cron run';
 }
 
 function withHint(cause: Cause, hint: string): Cause {

@@ -143,6 +143,11 @@ test('scaling asks before it can split a volume, and changes no service until th
   expect(JSON.parse(await ruche('volume inspect data'))).toMatchObject([{ Replicas: ['shop_db.1'] }]);
 });
 
+test('a job that is named runs again', async () => {
+  expect(await failure('restart migrate')).toContain('Run shop_migrate again');
+  expect(await ruche('restart migrate --yes')).toContain('shop_migrate: 1/1 ready');
+});
+
 test('a failed restart spares the remaining services', async () => {
   await ruche('exec -n db touch /data/broken');
   expect(await failure('restart db web')).toMatch(/Not restarted: shop_web.*ruche explain shop_db/s);

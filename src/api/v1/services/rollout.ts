@@ -34,6 +34,7 @@ import { findObject, findSubject } from '../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { booleanParameter } from '../stacks/submit.ts';
 import { readResponses } from './responses.ts';
 
 export function rolloutHandlers(ports: ApiPorts) {
@@ -91,7 +92,7 @@ export function rolloutHandlers(ports: ApiPorts) {
       await commitWrite(ports, exchange, 'the service', (view, context) => {
         const service = findSubject(view, 'service', exchange);
         if (service.Version.Index !== version) throw apiError('update-out-of-sequence');
-        return serviceRestart(view, service, context);
+        return serviceRestart(view, service, context, { repeats: booleanParameter(exchange, 'repeat') });
       });
       return respond(exchange);
     },

@@ -200,7 +200,7 @@ export function withoutNewRuns(job: Service): Service {
 
 function globalJobWarning(job: Service): Warning {
   const name = nameOf('service', job);
-  const advice = `if they need it, run: docker service update --force ${name}`;
+  const advice = `if they need it, run: ruche restart ${name}`;
   return warning(
     'job-not-repeated',
     name,

@@ -432,7 +432,7 @@ test('ends a deployment that was in progress, and warns about a migration that t
   world.start([db, service('web', 'slow:1'), job('migrate', 'job:1')]);
   world.run(20);
   expect(world.restoreOn(1)).toEqual([
-    expect.stringContaining('--force shop_migrate'),
+    expect.stringContaining('ruche restart shop_migrate'),
     expect.stringContaining('was being deployed'),
   ]);
   world.work();

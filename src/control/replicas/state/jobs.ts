@@ -179,11 +179,7 @@ export function jobWarnings(view: View, users: readonly Service[], snapshotTimes
     ? 'ran with the previous data; if it sets up or migrates that data'
     : 'ran after the data was saved; if it migrates that data';
   const completed = jobsToRepeat(view, users, savedAt).map((name) =>
-    warning(
-      'job-not-repeated',
-      name,
-      `the job ${name} ${problem}, repeat it afterward: docker service update --force ${name}`,
-    ),
+    warning('job-not-repeated', name, `the job ${name} ${problem}, repeat it afterward: ruche restart ${name}`),
   );
   const deploying = new Set(users.flatMap((user) => stackInDeployment(view, user) ?? []));
   const pending = Array.from(deploying, (name) =>

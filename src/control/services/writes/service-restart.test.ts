@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { changeProgress } from '../../index.ts';
 import { serviceRestart } from './service-restart.ts';
 
 const web = (image: string) =>
@@ -39,4 +40,23 @@ test('does not spread an update that has failed', () => {
   restart(world, 'web');
   world.run(60);
   expect(() => restart(world, 'web')).toThrow('would spread a failed update');
+});
+
+test.each([
+  ['a job', job('seed', 'job:1')],
+  [
+    'a service that has completed',
+    service('seed', 'job:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }),
+  ],
+])('repeats %s on request, and succeeds only when it has completed again', (_title, seed) => {
+  const world = new StackWorld();
+  world.deploy([seed]);
+  const context = { now: world.clock.now(), random: world.random };
+  world.apply([serviceRestart(world.view, world.named('seed'), context, { repeats: true }).transaction]);
+  const change = { kind: 'update', version: world.named('seed').Version.Index } as const;
+  const progress = () => changeProgress(world.view, world.named('seed'), change, world.clock.now()).state;
+  const completions = () => world.tasks(world.named('seed').ID).filter(({ Status }) => Status.State === 'complete');
+  for (let step = 0; step < 300 && progress() === 'waiting'; step++) world.run(0.1);
+  expect([progress(), completions().length]).toEqual(['succeeded', 2]);
+  expect(world.start([seed]).transaction).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-import { isJob, nameOf, pinOf, type Service } from '../../../model/index.ts';
+import { isJob, isScheduled, nameOf, pinOf, type Service } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { isCompletedOneShot } from '../../replicas/state/index.ts';
@@ -10,11 +10,12 @@ import { serviceUpdate } from './service.ts';
  * Decides the replacement of all tasks of a service. Unlike a forced update, it keeps the pinned image and has no canary:
  * restarting a database must not upgrade it.
  *
+ * @param repeats Allows a job, or a service that has completed, to run again.
  * @throws {RucheError} `restart-impossible`, or as `serviceUpdate` does.
  */
-export function serviceRestart(view: View, service: Service, context: WriteContext): Write {
+export function serviceRestart(view: View, service: Service, context: WriteContext, { repeats = false } = {}): Write {
   const { Spec, Internal } = service;
-  const reason = findObstacle(view, service);
+  const reason = findObstacle(view, service, repeats);
   if (reason !== undefined) throw controlError('restart-impossible', { name: nameOf('service', service), reason });
   const ForceUpdate = (Number(Spec.TaskTemplate?.ForceUpdate ?? 0) + 1) % 2 ** 32;
   const request = {
@@ -28,11 +29,13 @@ export function serviceRestart(view: View, service: Service, context: WriteConte
   return serviceUpdate(view, service, request, context);
 }
 
-function findObstacle(view: View, service: Service): string | undefined {
+function findObstacle(view: View, service: Service, repeats: boolean): string | undefined {
   const { Spec, Internal } = service;
-  if (isJob(Spec)) return 'it is a job';
-  if (isCompletedOneShot(view, service))
-    return `it has completed; to repeat it, run: docker service update --force ${Spec.Name}`;
+  if (isScheduled(Spec)) return `it is a scheduled job; to start a run, use: ruche cron run ${Spec.Name}`;
+  if (Internal.Run !== undefined) return 'it belongs to "ruche run"';
+  const advice = `to repeat it, run: ruche restart ${Spec.Name}`;
+  if (!repeats && isJob(Spec)) return `it is a job; ${advice}`;
+  if (!repeats && isCompletedOneShot(view, service)) return `it has completed; ${advice}`;
   if (Internal.Canary !== undefined) return 'it has a canary; promote or cancel that first';
   if (isRolling(service) || Internal.Image?.State === 'resolving')
     return `it is being updated; see: ruche rollout status ${Spec.Name}`;
