@@ -385,6 +385,7 @@ export {
   type VolumeInventory,
   variableSources,
   variableStatuses,
+  variablesAndRemovals,
   volumeQueries,
   volumesRemovedLater,
   withoutVariables,

@@ -481,6 +481,23 @@ test('a removed variable returns with a local .env, but not with the deployed on
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
+test('a removal awaits a deployment only if the running revision has the variable', async () => {
+  write('ci', { 'compose.yaml': `services: {web: {image: busybox, environment: {A: "\${HOSTS:-all}", B: $KEY}}}` });
+  await env('set', 'KEY=first');
+  await deploy('ci');
+  await env('set', 'HOSTS=wrong');
+  await deploy('ci');
+  await env('rm', 'HOSTS');
+  expect(await statusWarnings()).toContain('not deployed (HOSTS)');
+  await api.root('POST', `${STACK}/rollback`, { Revision: 1 });
+  await finish();
+  expect(`${await statusWarnings()} ${await env('ls')}`).not.toContain('not deployed');
+
+  await env('set', 'KEY=second');
+  await env('rm', 'KEY');
+  expect(await statusWarnings()).toContain('not deployed (KEY)');
+});
+
 test('a plan warns while an env_file keeps a stored variable from a service', async () => {
   const compose = (fields: string) => `services: {web: {image: busybox, env_file: app.env, ${fields}}}`;
   write('ci', { 'compose.yaml': compose(''), 'app.env': 'KEY=leaked\nMODE=production' });

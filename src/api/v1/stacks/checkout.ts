@@ -14,7 +14,7 @@ import {
   seriesName,
   servicesOfStack,
   sourceOf,
-  variableStatuses,
+  variablesAndRemovals,
   withoutVariables,
 } from '../../../control/index.ts';
 import {
@@ -61,7 +61,7 @@ export async function describeCheckout(
   const common = { Variables, OtherAuthors, HostPaths, ...(PreviewDomain && { PreviewDomain }) };
   if (base === undefined) return { ...common, Revision: 0, Payloads: [], Directories: [] };
   const { number, content } = base;
-  const Record = content.Checkout && withoutVariables(content.Checkout, variableStatuses(view, owner));
+  const Record = content.Checkout && withoutVariables(content.Checkout, variablesAndRemovals(view, owner));
   // A branch may well be behind the commit of its stack.
   const Source = owner === stack ? sourceOf(view.get('stack', stackId(stack)), number) : undefined;
   const mounted = content.Services.flatMap(({ Spec }) => payloadFiles(Spec.TaskTemplate?.ContainerSpec ?? {}));

@@ -70,4 +70,4 @@ export { recordsWrittenBy, releaseSnapshotJob } from './rollout/release-snapshot
 export { routeTransferLoop } from './rollout/route-transfer.ts';
 export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
 export { keptVolumeWarnings, nextRestoreWrite, trashExpiryLoop, trashPurge, volumesRemovedLater } from './trash.ts';
-export { decideVariableChange, variableSources, variableStatuses } from './variables.ts';
+export { decideVariableChange, variableSources, variableStatuses, variablesAndRemovals } from './variables.ts';

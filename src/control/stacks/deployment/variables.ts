@@ -9,6 +9,7 @@ import {
   STACK_NAME,
   type StackVariable,
   type StackVariables,
+  stackId,
   stackVariablesId,
   TEMPLATE_TEXT,
   type VariableTemplate,
@@ -18,10 +19,10 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { itemsOf, trashedStacks } from '../../volumes/records/index.ts';
-import { recordedAuthors, variableKey } from './plan/input-authors.ts';
+import { recordedAuthors, usedStoredVariable, variableKey } from './plan/input-authors.ts';
 import { currentVariables, DOTENV, isNewerThan } from './plan/kept-variables.ts';
 import { invalidStack } from './revisions/errors.ts';
-import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
+import { baseRevision, latestRecord, servicesOfStack } from './revisions/lookup.ts';
 import { stackVolumeLocations } from './revisions/stack-volumes.ts';
 
 /** The names that a `.env` file can have. */
@@ -258,7 +259,15 @@ interface VariableStatus extends StackVariable {
   readonly State: 'changed' | 'removed' | 'deployed' | 'unused';
 }
 
-/** Compares the variables of a stack with its running revision. They are sorted by name. */
+/** Returns the stored variables of a stack, and the removals that are newer than its running revision. */
+export function variablesAndRemovals(view: View, stack: string): StackVariable[] {
+  return currentVariables(view.get('stackVariables', stackVariablesId(stack)), baseRevision(view, stack)?.content);
+}
+
+/**
+ * Compares the variables of a stack with its running revision. They are sorted by name. A removal is left out if that
+ * revision does not have the variable, because there is nothing to deploy.
+ */
 export function variableStatuses(view: View, stack: string): VariableStatus[] {
   const stored = view.get('stackVariables', stackVariablesId(stack));
   if (stored === undefined) return [];
@@ -272,7 +281,14 @@ export function variableStatuses(view: View, stack: string): VariableStatus[] {
     if (isNewerThan(base, variable)) return 'changed';
     return used.has(variableKey(variable)) ? 'deployed' : 'unused';
   };
-  return currentVariables(stored, base).map((variable) => ({ ...variable, State: stateOf(variable) }));
+  // A deployment that is in progress or has failed may have given the variable to some services.
+  const record = view.get('stack', stackId(stack));
+  const latest = record && latestRecord(record);
+  const isMixed = latest !== undefined && latest.State !== 'succeeded' && latest.State !== 'rolled-back';
+  const mayRun = (name: string) => isMixed || dotenv.has(name) || usedStoredVariable(used, name);
+  return currentVariables(stored, base)
+    .filter(({ Name, Value }) => Value !== undefined || mayRun(Name))
+    .map((variable) => ({ ...variable, State: stateOf(variable) }));
 }
 
 /** The places in the cluster that can have a value for a variable. A `copy` is a stored variable that version 0.5 took from `.env`. */

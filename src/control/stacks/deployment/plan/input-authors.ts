@@ -67,6 +67,11 @@ function replacedLines(recorded: ReadonlyMap<string, readonly Author[]>): Map<st
   return new Map(entries.map(([key, authors]) => [key.slice(REPLACED_LINE_PREFIX.length), authors]));
 }
 
+/** Reports whether any version of a variable of `ruche env` is among the recorded inputs of a revision. */
+export function usedStoredVariable(recorded: ReadonlyMap<string, readonly Author[]>, name: string): boolean {
+  return [...recorded.keys()].some((key) => key.startsWith(`variable ${name} `));
+}
+
 /** Reports whether any variable of `ruche env` has reached a revision. */
 export function usedStoredVariables(content: RevisionContent): boolean {
   return [...recordedAuthors(content).keys()].some((key) => key.startsWith('variable '));
