@@ -108,7 +108,7 @@ export function withFindings(plan: Plan, findings: readonly Finding[]): Plan {
 }
 
 function describeChange(
-  { proposed: { view }, submission }: DeploymentPlan,
+  { proposed: { view, derivedNodes }, submission }: DeploymentPlan,
   change: ServiceChange,
   manual: readonly FieldChange[] = [],
   hiding: Hiding | undefined,
@@ -116,7 +116,12 @@ function describeChange(
   const { name, action, startsTasks, reason, live, desired } = change;
   const spec = desired?.Spec ?? live?.Spec ?? {};
   const hasFields = desired !== undefined && action !== 'none';
-  const fields = hasFields ? compareFields(view, live && asRevisionService(live), desired, hiding) : [];
+  const differing = hasFields ? compareFields(view, live && asRevisionService(live), desired, hiding) : [];
+  // The lines about the placement name the node that the plan has chosen. Its label appears only if nothing else explains the update.
+  const hidesNode = derivedNodes?.has(name) && differing.length > 1;
+  const fields = hidesNode
+    ? differing.filter(({ Field }) => Field !== 'deploy.labels.ruche.placement.node')
+    : differing;
   const changedManually = new Set(manual.map(({ Field }) => Field));
   const { started, replaced, stopped } = taskEffects(view, change);
   const dataStop = action === 'update' && replaced === 0 && !isJob(spec) ? submission.dataStops?.get(name) : undefined;

@@ -133,7 +133,10 @@ export class AffinityCheck {
   #addGroup(group: AffinityGroup): void {
     const { topology } = group;
     const pinned = pinnedHostOf(group);
-    const rule = pinned === undefined ? describeGroup(group) : `ruche.placement.node=${pinned}`;
+    // A group with data stays with it, whatever the label says.
+    const followsLabel =
+      pinned !== undefined && group.members.every((member) => dataLocations(this.#view, member).length === 0);
+    const rule = followsLabel ? `ruche.placement.node=${pinned}` : describeGroup(group);
     this.#requireLabel(rule, topology);
     const home = this.#homeOf(group);
     if (home === undefined) {
@@ -142,11 +145,7 @@ export class AffinityCheck {
     }
     const homeNode = this.#view.get('node', home);
     const hostname = homeNode?.Description?.Hostname ?? 'a node that is not in the cluster';
-    // A group with data stays with it, whatever the label says.
-    const isStranded =
-      pinned !== undefined &&
-      (homeNode === undefined || !keepsTasks(homeNode)) &&
-      group.members.every((member) => dataLocations(this.#view, member).length === 0);
+    const isStranded = followsLabel && (homeNode === undefined || !keepsTasks(homeNode));
     const unmet = {
       rule,
       reason: `the group is ${topology === undefined ? `on ${hostname}` : `in ${topology}=${home}`}`,

@@ -7,7 +7,8 @@ import type { StartedPlan } from '../../../../../test/support/control/stack-worl
 import { stackRequestOf } from '../../../../compose/index.ts';
 import type { NodeId } from '../../../../model/index.ts';
 import { planMove } from '../../../data/operations/index.ts';
-import { servicesTiedTo } from '../../../placement/groups/index.ts';
+import { AffinityCheck, locateInStore } from '../../../placement/affinity/index.ts';
+import { relationsOf, servicesTiedTo } from '../../../placement/groups/index.ts';
 import { requireAttachable } from '../../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../../runtime/steps.ts';
 import { compareStack } from '../revisions/compare.ts';
@@ -270,14 +271,50 @@ test('a rollback that regroups a running stack needs confirmation', () => {
   ]);
 });
 
-test('a rollback says that a group stays with its moved data', () => {
+test.each([
+  ['a loopback port', { db: { ...loopback(1), ...db } }],
+  ['a log reader', { reader, db, files }],
+])('after a move, the group of %s has nothing to deploy', (_title, services) => {
+  deploy({ db });
+  deploy(services);
+  world.startMove('db');
+  world.work(60);
+  const unchanged = start(services);
+  expect(unchanged.transaction).toBeUndefined();
+  expect(messagesOf(unchanged, 'placement')).toEqual([]);
+  deploy({ ...services, added: loopback(2) });
+  expect(hostsOf(...Object.keys(services), 'added')).toEqual(['host4']);
+});
+
+test.each([
+  ['the same mounts', db],
+  ['other mounts', { ...db, volumes: ['data:/data', 'files:/files'] }],
+])('a rollback from %s does not name the node that the data has left', (_title, later) => {
   deploy({ db: { ...loopback(1), ...db } });
   world.startMove('db');
   world.work(60);
-  deploy({ db: { ...loopback(1), ...db, environment: ['A=b'] } });
+  deploy({ db: { ...loopback(1), ...later, environment: ['A=b'] } });
+  const labels = world.named('db').Spec.Labels;
   const plan = world.startRollback(1);
-  expect(plan.notes.map(({ message }) => message)).toContain('shop_db stays with the data on host4');
+  expect(plan.changes[0]?.desired?.Spec.Labels?.['ruche.placement.node']).toBe(labels?.['ruche.placement.node']);
   expect(messagesOf(plan, 'placement')).toEqual([]);
+});
+
+test('loopback ports stay on their node when the data that has moved them there is gone', () => {
+  deploy({ web: loopback(1), db: { ...db, ...loopback(2) } });
+  world.startMove('db');
+  world.work(60);
+  expect(plan({ web: loopback(1) }).groups).toEqual(['web: kept on host4']);
+});
+
+test('a moved group does not explain its placement with the label of its former node', () => {
+  deploy({ db: { ...loopback(1), ...db } });
+  const former = world.node(nodeOf('db') ?? expect.unreachable());
+  world.startMove('db');
+  world.work(60);
+  const relations = relationsOf(world.view, world.named('db')) ?? expect.unreachable();
+  const unmet = new AffinityCheck(world.view, relations, locateInStore(world.view)).blocking(former);
+  expect(unmet).toEqual({ rule: 'ruche.placement.with of shop_db', reason: 'the group is on host4' });
 });
 
 test('the plan of a regrouping counts the tasks that move, and starts no completed service', () => {

@@ -6,6 +6,7 @@
 import { compareText } from '../../../../base/index.ts';
 import {
   desiredReplicas,
+  equalCanonical,
   hasGroupNode,
   hasRequiredData,
   isJob,
@@ -90,10 +91,63 @@ export function withColocation(
   const Services = content.Services.map((service) => {
     const group = planned.find(({ members }) => members.includes(service.Spec));
     if (group === undefined || kept?.has(nameOfSpec(service.Spec))) return service;
-    return { ...service, Spec: withGroupLabels(stack, service.Spec, group) };
+    return { ...service, Spec: withGroupLabels(groups, stack, service.Spec, group) };
   });
+  const unpinned = planned.flatMap(({ members }) => members).filter((spec) => pinnedHostname(spec) === undefined);
+  const derivedNodes = new Set(unpinned.map(nameOfSpec));
   const notes = findingsAbout('note', stack, { placement: planned.map(describeGroup) });
-  return withFindings({ ...proposed, content: { ...content, Services } }, [...notes, ...warningsOf(unmet)]);
+  const labeled = { ...proposed, content: { ...content, Services }, derivedNodes };
+  return withFindings(labeled, [...notes, ...warningsOf(unmet)]);
+}
+
+/**
+ * Updates `ruche.placement.node` in the copy of an earlier revision, for the groups that follow their data. The label
+ * only says where the data was then, and that node may no longer exist.
+ */
+export function withCurrentNodes(proposed: ProposedRevision): ProposedRevision {
+  const { view, stack, content } = proposed;
+  const specs = content.Services.map(({ Spec }) => Spec);
+  if (!specs.some(hasGroupNode)) return proposed;
+  const groups = new GroupBuilder(view, stack, specs);
+  const derivedNodes = new Set<string>();
+  const Services = content.Services.map((service) => {
+    const { Spec } = service;
+    const members = groups.of(Spec);
+    const [dataHost, ...otherHosts] = groups.dataHostsOf(members);
+    if (!hasGroupNode(Spec) || otherHosts.length > 0 || !followsData(groups, members)) return service;
+    const node = settledNode(groups, Spec, members, Spec.Labels?.[WITH_LABEL]) ?? (pinnedHostname(Spec) && dataHost);
+    if (node === undefined) return service;
+    derivedNodes.add(nameOfSpec(Spec));
+    return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, [NODE_LABEL]: node } } };
+  });
+  return { ...proposed, content: { ...content, Services }, derivedNodes };
+}
+
+/** Reports whether a group has data that it must not leave. That data outweighs the node in its label. */
+function followsData(groups: GroupBuilder, members: NodeGroup): boolean {
+  return members.some((spec) => hasRequiredData(spec) && groups.recordsOf(spec).length > 0);
+}
+
+/**
+ * Returns the live value of a service's `ruche.placement.node`, if its group follows its data and keeps its members and
+ * their mounts. The label then has no effect, so a move, a failover or a restore must not make it a change to deploy.
+ *
+ * @param companions The value that the members get for `ruche.placement.with`.
+ */
+function settledNode(
+  groups: GroupBuilder,
+  spec: ServiceSpec,
+  members: NodeGroup,
+  companions: string | undefined,
+): string | undefined {
+  const mountsOf = ({ TaskTemplate }: ServiceSpec) => TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  const isSettled = (member: ServiceSpec) => {
+    const live = groups.liveSpec(member) ?? {};
+    const hasSameGroup = hasGroupNode(live) && live.Labels?.[WITH_LABEL] === companions;
+    return hasSameGroup && equalCanonical(mountsOf(live), mountsOf(member));
+  };
+  if (!members.every(isSettled) || !followsData(groups, members)) return undefined;
+  return groups.liveSpec(spec)?.Labels?.[NODE_LABEL];
 }
 
 /**
@@ -189,8 +243,11 @@ function chooseHost(context: Context, members: NodeGroup, needs: readonly Need[]
   const [previous] = members.flatMap((spec) => pinnedHostname(groups.liveSpec(spec) ?? {}) ?? []);
   const hostNeed = needs.find(({ kind }) => kind === 'host');
   if (hostNeed !== undefined) {
-    const isPreviousPresent = previous !== undefined && proposed.view.byName('node', previous).length > 0;
-    return dataHost ?? written ?? (isPreviousPresent ? previous : bestHost(context, members, hostNeed));
+    // The label can name a node that the group has left, together with data that it no longer has.
+    const inUse = members.flatMap((spec) => groups.nodesOf(spec));
+    const named = previous === undefined ? [] : proposed.view.byName('node', previous);
+    const isPreviousValid = named.some(({ ID }) => inUse.length === 0 || inUse.includes(ID));
+    return dataHost ?? written ?? (isPreviousValid ? previous : bestHost(context, members, hostNeed));
   }
   // Name the node in the label if the group has data and gains a member. The scheduler knows only the data of services
   // that are in the group already, so a new member that starts first could create its own volume on another node. The
@@ -232,16 +289,22 @@ function bestHost({ groups, proposed, localNode, hosts }: Context, members: Node
  * Returns a spec with the placement labels of its group. Each member names all members, so that the group holds in
  * whichever order they are created.
  */
-function withGroupLabels(stack: string, spec: ServiceSpec, { members, hostname }: PlannedGroup): ServiceSpec {
+function withGroupLabels(
+  groups: GroupBuilder,
+  stack: string,
+  spec: ServiceSpec,
+  { members, hostname }: PlannedGroup,
+): ServiceSpec {
   const shortName = (name: string) => {
     const key = name.slice(stack.length + 1);
     return name === `${stack}_${key}` && /^[a-zA-Z0-9]/.test(key) ? key : name;
   };
   const names = members.map(nameOfSpec).map(shortName).sort();
+  const companions = names.length > 1 ? names.join(',') : spec.Labels?.[WITH_LABEL];
   const Labels = {
     ...spec.Labels,
-    [NODE_LABEL]: pinnedHostname(spec) ?? hostname ?? 'auto',
-    ...(names.length > 1 && { [WITH_LABEL]: names.join(',') }),
+    [NODE_LABEL]: pinnedHostname(spec) ?? settledNode(groups, spec, members, companions) ?? hostname ?? 'auto',
+    ...(companions !== undefined && { [WITH_LABEL]: companions }),
   };
   return { ...spec, Labels };
 }

@@ -122,8 +122,11 @@ export class GroupBuilder {
     const dataHosts = this.dataHostsOf(group);
     if (dataHosts.length > 1)
       return `the data is on ${dataHosts.sort().join(' and ')}, until "ruche volume move" brings it together`;
-    const chosenHosts = new Set(group.flatMap((spec) => pinnedHostname(spec) ?? []));
-    return chosenHosts.size > 1 ? 'the labels ruche.placement.node name different nodes' : undefined;
+    const pinned = group.filter((spec) => pinnedHostname(spec) !== undefined);
+    // Data outweighs the label, which may still name a node that the data has left.
+    const effectiveHosts = new Set(pinned.map((spec) => this.dataHostsOf(this.of(spec))[0] ?? pinnedHostname(spec)));
+    const disagree = new Set(pinned.map(pinnedHostname)).size > 1 && effectiveHosts.size > 1;
+    return disagree ? 'the labels ruche.placement.node name different nodes' : undefined;
   }
 
   #merge(a: ServiceSpec, b: ServiceSpec): void {

@@ -4,6 +4,7 @@ import { type Finding, findingsAbout } from '../../../runtime/write-context.ts';
 import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
 import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
 import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effects.ts';
+import { withCurrentNodes } from './colocation.ts';
 import { emptiedVariables } from './emptied-variables.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { emptyRevision, type ProposedRevision, proposeRollback, withFindings } from './proposed-revision.ts';
@@ -102,7 +103,7 @@ function copyRevision(
   caller.authorizeNetworks(contentOf(view, stack, number).Networks.flatMap(({ Spec }) => Spec ?? []));
   const { permissions, visible } = caller;
   const proposed = proposeRollback(view, stack, number, { now, random, permissions, visible });
-  return { ...proposed, ...(withData && { restores: withData.snapshots }) };
+  return { ...withCurrentNodes(proposed), ...(withData && { restores: withData.snapshots }) };
 }
 
 /** Says where the data of the services is, and asks before they stop using any of it. */

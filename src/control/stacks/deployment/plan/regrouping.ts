@@ -25,7 +25,7 @@ interface RunningMember {
 
 /** Adds `move` to the changes of the services whose tasks join their group. A warning with the code `regrouped` needs confirmation. */
 export function planRegrouping(
-  { view, stack, origin }: ProposedRevision,
+  { view, stack, origin, kept, derivedNodes }: ProposedRevision,
   changes: readonly ServiceChange[],
 ): { readonly changes: readonly ServiceChange[]; readonly findings: readonly Finding[] } {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
@@ -45,6 +45,7 @@ export function planRegrouping(
     for (const [name, move] of movesOf(members, hostname)) moves.set(name, move);
     if (group.some((spec) => assumingOneMachine.has(spec))) regrouped.push(describeTies(tied, group, hostname, moves));
   }
+  const requested = specs.filter((spec) => !derivedNodes?.has(nameOfSpec(spec)) && !kept?.has(nameOfSpec(spec)));
   return {
     changes: changes.map((change) => {
       const move = moves.get(change.name);
@@ -52,7 +53,7 @@ export function planRegrouping(
     }),
     findings: [
       ...warningsAbout(stack, { regrouped, outage: describeAbandonedPorts(running, moves) }),
-      ...specs.flatMap((spec) => describeOverriddenPin(groups, spec, { stack, origin })),
+      ...requested.flatMap((spec) => describeOverriddenPin(groups, spec, { stack, origin })),
     ],
   };
 }
