@@ -259,6 +259,7 @@ const drainEffect = named('DrainEffect', {
   ServiceID: text(),
   Tasks: integer("The number of the service's tasks with this outcome."),
   Outcome: oneOf('moves', 'moves-without-data', 'stops', 'pending'),
+  UsesStandby: optional(flag('Whether the tasks move to their standby, with all data.')),
   Reason: text(),
 });
 export type DrainEffect = Type.Static<typeof drainEffect>;

@@ -6,8 +6,8 @@ import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import type { State } from '../data/states.ts';
-import type { DataReplica, MoveRequest, NodeSummary, VolumeOperationInfo } from '../data/types.ts';
+import { isActive, type State } from '../data/states.ts';
+import type { DataReplica, DrainEffect, MoveRequest, NodeSummary, VolumeOperationInfo } from '../data/types.ts';
 import { hasEnded, isCancelable, OPERATIONS, PROGRESS_MS, VOLUMES_MS } from '../data/volumes.ts';
 import { Ago, Badge, Card, Command, Failure, Notice, Table } from './basics.tsx';
 import { Select } from './fields.tsx';
@@ -74,8 +74,27 @@ export function VolumeOperations() {
   );
 }
 
+export function useDrainPreview(node: NodeSummary) {
+  const { tasksByNode } = useCluster();
+  return useApi(v1('GET /nodes/{id}/drain-preview', { id: node.ID }), {
+    everyMs: 5_000,
+    version: `${node.Version} ${tasksByNode.get(node.ID)?.filter(isActive).length}`,
+  });
+}
+
+/** Returns the replicas with a volume that no standby takes over. A job has no task to move, but it can share such a volume. */
+function leftByDrain(replicas: readonly DataReplica[], effects: readonly DrainEffect[]): DataReplica[] {
+  const usesStandby = (replica: DataReplica) => {
+    const own = effects.filter(({ ServiceID }) => ServiceID === replica.ServiceID);
+    return own.length > 0 && own.every(({ UsesStandby }) => UsesStandby);
+  };
+  const moving = new Set(replicas.filter(usesStandby).flatMap(({ Volumes }) => Volumes));
+  return replicas.filter(({ Volumes }) => Volumes.length === 0 || Volumes.some((name) => !moving.has(name)));
+}
+
 /** Offers to move the data that a drain would leave behind. */
 export function MoveOffer({ node }: { node: NodeSummary }) {
+  const preview = useDrainPreview(node);
   const { data: all } = useApi(OPERATIONS, { everyMs: PROGRESS_MS });
   // The moves that had ended before the dialog was opened are on the page of the volumes.
   const [earlier, setEarlier] = useState<readonly string[]>();
@@ -83,10 +102,12 @@ export function MoveOffer({ node }: { node: NodeSummary }) {
   const moves = (all ?? []).filter(
     ({ ID, Kind, Source }) => Kind === 'node' && Source === node.Name && !earlier?.includes(ID),
   );
-  const { data: replicas = [], error } = useApi(v1('GET /nodes/{id}/data-replicas', { id: node.ID }), {
+  const { data: onNode = [], error } = useApi(v1('GET /nodes/{id}/data-replicas', { id: node.ID }), {
     everyMs: VOLUMES_MS,
     version: moves.map(({ Phase }) => Phase).join(),
   });
+  const isLoading = preview.data === undefined && !preview.error;
+  const replicas = isLoading ? [] : leftByDrain(onNode, preview.data ?? []);
   const isMoving = ({ Name }: DataReplica) => moves.some((move) => move.Replica === Name && isCancelable(move));
   const remaining = replicas.filter((replica) => !isMoving(replica));
   if (replicas.length + moves.length === 0) return <Failure error={error} />;

@@ -2,13 +2,13 @@ import { useState } from 'react';
 import { Action, Confirm } from '../components/action.tsx';
 import { Badge, Command, Loading, Table } from '../components/basics.tsx';
 import { Entries } from '../components/entries.tsx';
-import { MoveOffer } from '../components/moves.tsx';
+import { MoveOffer, useDrainPreview } from '../components/moves.tsx';
 import { ServiceLink } from '../components/objects.tsx';
-import { get, post, useApi, v1 } from '../data/api.ts';
+import { get, post, useApi } from '../data/api.ts';
 import { useCluster, useStatus } from '../data/cluster.ts';
 import { changeFlags, count, quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import { isActive, type State } from '../data/states.ts';
+import type { State } from '../data/states.ts';
 import type { DrainEffect, Node, NodeSummary } from '../data/types.ts';
 
 type NodeProps = { node: NodeSummary };
@@ -107,11 +107,8 @@ const outcomes: Record<DrainEffect['Outcome'], State> = {
 };
 
 function DrainPreview({ node }: NodeProps) {
-  const { serviceById, tasksByNode } = useCluster();
-  const { data, error } = useApi(v1('GET /nodes/{id}/drain-preview', { id: node.ID }), {
-    everyMs: 5_000,
-    version: `${node.Version} ${tasksByNode.get(node.ID)?.filter(isActive).length}`,
-  });
+  const { serviceById } = useCluster();
+  const { data, error } = useDrainPreview(node);
   if (data === undefined) return <Loading error={error} />;
   const rows = Object.keys(outcomes)
     .flatMap((outcome) => data.filter(({ Outcome }) => Outcome === outcome))

@@ -160,6 +160,18 @@ describe('an outage', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEO
     await rm(root, { recursive: true, force: true });
   }, TEST_TIMEOUT_MS);
 
+  test('a drain offers no move for data that its standby takes over', async () => {
+    const { Hostname: primary } = await waitForStandby();
+    await using page = await logInAs('ada');
+    await page.getByRole('link', { name: 'Nodes' }).first().click();
+    await page.getByRole('link', { name: primary }).first().click();
+    const replicas = page.waitForResponse(/data-replicas/);
+    await button(page, `Drain ${primary}`).click();
+    await replicas;
+    await see(page, 'Its standby takes over, with all data');
+    expect(await page.getByText('A drain leaves the data').count()).toBe(0);
+  });
+
   test('the first page shows each application, and what it would lose before and after a backup', async () => {
     await using page = await logInAs('olga');
     const shop = card(page, 'shop');

@@ -142,6 +142,7 @@ function drainEffects({ services, relocations }: PredictionWithStandbys): readon
       ServiceID: service.ID,
       Tasks: group.length,
       Outcome,
+      ...(group.every(({ usesStandby }) => usesStandby) && { UsesStandby: true }),
       Reason: drainReason(group[0], relocationsOf(relocations, service)),
     }));
   });
