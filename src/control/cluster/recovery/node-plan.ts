@@ -1,9 +1,16 @@
 /** Gives up one node that is down, for `ruche node replace`. */
 import type { Instant } from '../../../base/index.ts';
-import { describeVolumes, type Node, nameOf, type Service } from '../../../model/index.ts';
+import {
+  copyHolderOf,
+  describeVolumes,
+  type Node,
+  nameOf,
+  type Service,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { type ReplicaState, replicasOf } from '../../replicas/state/index.ts';
-import { type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
+import { timeOfDay, type Warning, type WriteContext, warning } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
 import {
   allTrashedStacks,
@@ -41,6 +48,7 @@ export function planNodeRecovery(
     warnings: [
       ...rejoinWarnings(view, node),
       ...standbyWarnings,
+      ...newerCopyWarnings(view, node),
       ...warnings,
       ...outages,
       ...trashWarnings(view, node),
@@ -53,6 +61,23 @@ function rejoinWarnings(view: View, node: Node): Warning[] {
   const rejoined = describeRejoinedData(view, [...view.find('volumeRecord', 'node', node.ID)]);
   if (rejoined === undefined) return [];
   return [warning('data-at-risk', nameOf('node', node), `this may give up newer data, because ${rejoined.advice}`)];
+}
+
+/** Warns if the node is a standby whose copy may be the newest data, because the primary is lost or an older state has replaced it. */
+function newerCopyWarnings(view: View, node: Node): Warning[] {
+  const { DownSince = view.storeTime } = node.Internal;
+  const lostAt = Date.parse(timeOfDay(view, DownSince));
+  const mayBeNewer = (record: VolumeRecord) => {
+    if (copyHolderOf(record) === node.ID && view.get('node', record.NodeID)?.Status.State !== 'ready') return true;
+    // The status reports the writes that a failover has left on a former primary.
+    if (record.Standby?.NodeID !== node.ID || record.FormerPrimaries?.includes(node.ID)) return false;
+    return record.Branches?.some(({ At }) => Date.parse(At) >= lostAt) === true;
+  };
+  const names = [...view.list('volumeRecord')].filter(mayBeNewer).map(({ Name }) => Name);
+  if (names.length === 0) return [];
+  const volumes = describeVolumes([...new Set(names)].sort());
+  const message = `${nameOf('node', node)} is the standby of ${volumes}, and its disk may have writes that no available copy or backup has; if it can return, wait for that`;
+  return [warning('data-at-risk', volumes, message)];
 }
 
 /** Warns about the volumes of removed stacks that are lost with the trash of a node. */

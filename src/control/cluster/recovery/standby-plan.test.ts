@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
+import { FailoverWorld } from '../../../../test/support/control/failover-world.ts';
 import { web } from '../../../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../../../test/support/control/standby-world.ts';
 import { World } from '../../../../test/support/control/world.ts';
 import { type BackupSnapshot, STACK_LABEL } from '../../../model/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
+import { dataRelocation } from '../../volumes/records/index.ts';
 import { nodeRecovery, planNodeRecovery } from './node-plan.ts';
 
 /** Loses a node with two independent services. Their backups are newer than their copies by `backupLeadMs`. */
@@ -87,4 +89,23 @@ test.each([
   const records = [...world.view.list('volumeRecord')];
   world.apply(records.map((record) => putIfUnchanged('volumeRecord', { ...record, ...restored })));
   expect(planNodeRecovery(world.view, node, sources).promotions).toHaveLength(count);
+});
+
+test('the replacement of a standby warns only if its copy may be the newest', () => {
+  const world = new FailoverWorld();
+  const sources = { snapshots: [], inventories: new Map() };
+  const warnings = () => planNodeRecovery(world.view, world.node(world.standby), sources).warnings;
+  const atRisk = [{ code: 'data-at-risk', message: expect.stringContaining('is the standby of volume shop_data') }];
+  world.loseNode(world.standby);
+  expect(warnings()).toEqual([]);
+  world.losePrimary();
+  expect(warnings()).toMatchObject(atRisk);
+
+  const target = world.addNode();
+  const record = world.volume;
+  const volume = { Name: record.Name, Driver: 'local', Labels: {}, Options: {} };
+  const relocation = { nodeId: target.ID, relocated: [{ volume, record, branch: {} }], slots: [] };
+  world.apply([dataRelocation(world.view, relocation, world.context)]);
+  expect(world.volume.NodeID).toBe(target.ID);
+  expect(warnings()).toMatchObject(atRisk);
 });
