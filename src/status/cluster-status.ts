@@ -177,7 +177,7 @@ export function* assessCluster(
   const readable = report.Warnings.filter(({ Stack }) => permissions?.views(Stack) ?? true);
   const readableProblems = statusProblems(view, { ...report, Warnings: readable });
   const Diagnosis = Quorum.Available
-    ? diagnose(view, Services.Unconverged, readableProblems, Failovers, permissions)
+    ? diagnose(view, Services.Unconverged, readableProblems, { Failovers, Warnings: readable }, permissions)
     : undefined;
   return {
     ClusterID: view.cluster()?.ID ?? '',

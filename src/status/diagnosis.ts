@@ -20,6 +20,7 @@ import { locksAtStart, remediesOfProblem } from './remedies.ts';
 import { serviceProblem } from './status-problems.ts';
 
 type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
+type Warnings = Readonly<ClusterStatus['Warnings']>;
 type Unconverged = ClusterStatus['Services']['Unconverged'][number];
 
 /**
@@ -32,7 +33,7 @@ export function diagnose(
   view: View,
   unconverged: readonly Unconverged[],
   problems: readonly ClusterProblem[],
-  failovers: readonly FailoverProgress[],
+  { Failovers: failovers, Warnings }: { readonly Failovers: readonly FailoverProgress[]; readonly Warnings: Warnings },
   permissions: Permissions | undefined,
 ): Diagnosis | undefined {
   const outage = problems.find(isOutage);
@@ -46,7 +47,10 @@ export function diagnose(
     .filter((entry) => isStopped(entry) && isRelated(entry) && !isPreview(view, entry.Service.Stack))
     .sort((a, b) => trueFirst(!isOwn(a), !isOwn(b)));
   const [lostNode] = stopped.flatMap(({ Service }) => lostNodesOf(view, Service.ID as ServiceId));
-  if (lostNode !== undefined) return diagnoseLostNode(view, lostNode, permissions);
+  if (lostNode !== undefined) {
+    const related = Warnings.filter(({ Stack }) => outage?.Stack === undefined || outage.Stack === Stack);
+    return diagnoseLostNode(view, lostNode, permissions, findPromotion(view, lostNode, related));
+  }
   const [culprit] = stopped;
   const canary = problems.find(({ Key }) => Key === outage?.Key.replace('outage/', 'canary/'));
   const problem = culprit === undefined ? (canary ?? outage ?? problems[0]) : serviceProblem(culprit);
@@ -79,7 +83,15 @@ function diagnoseFailover(view: View, failover: FailoverProgress): Diagnosis {
   return { Cause, Remedy: `wait for the automatic failover: ${describeProgress(failover)}` };
 }
 
-function diagnoseLostNode(view: View, node: Node, permissions: Permissions | undefined): Diagnosis {
+/** Returns the command that promotes a standby of a lost node, if a warning offers it because there is no automatic failover. */
+function findPromotion(view: View, node: Node, warnings: Warnings): string | undefined {
+  const keys = new Set(Array.from(view.find('volumeRecord', 'node', node.ID), ({ ID }) => `failover/${ID}`));
+  const remedies = warnings.flatMap(({ Key = '', Remedies = [] }) => (keys.has(Key) ? Remedies : []));
+  const promotion = remedies.find(({ Kind }) => Kind === 'switch-to-standby');
+  return promotion && commandOf(promotion);
+}
+
+function diagnoseLostNode(view: View, node: Node, permissions: Permissions | undefined, promotion?: string): Diagnosis {
   const name = nameOf('node', node);
   const Cause = describeLoss(view, node);
   const hasRejoined = findRejoinedNode(view, node) !== undefined;
@@ -103,7 +115,8 @@ function diagnoseLostNode(view: View, node: Node, permissions: Permissions | und
     const Remedy = `run on ${name}: ${command}`;
     return { Cause: `the daemon on node ${name} has stopped${isLockable ? ' or is locked' : ''}`, Remedy };
   }
-  const check = `check the power and the network of ${name}`;
+  const fallback = promotion === undefined ? '' : `; if it stays down, continue from its standby with: ${promotion}`;
+  const check = `check the power and the network of ${name}${fallback}`;
   const unlock = `if ${name} has restarted, it is locked, so run there: docker swarm unlock`;
   return { Cause, Remedy: isLockable ? `${unlock}; otherwise, ${check}` : check };
 }

@@ -56,6 +56,15 @@ test('the status promises no return if the copy is too old, or the standby is do
   expect(assess(world).Failovers).toBeUndefined();
 });
 
+test('after a refused failover, the diagnosis names the command that promotes the standby', () => {
+  const world = new FailoverWorld({ labels: { 'ruche.unreachable.action': 'keep' } });
+  world.losePrimary();
+  const standby = nameOf('node', world.node(world.standby));
+  expect(assess(world).Diagnosis?.Remedy).toMatch(
+    new RegExp(`^check the power .* ruche volume move \\S+ ${standby} --accept-data-loss$`),
+  );
+});
+
 test('a user sees only the failovers of their stacks', () => {
   const world = new FailoverWorld();
   world.losePrimary();

@@ -14,7 +14,7 @@ export function stackProblems(view: View, permissions: Permissions | undefined):
     if (State !== 'failed' && State !== 'rollback-failed') return [];
     if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
-    const advice = `see "ruche stack history ${Name}", and deploy it again or roll it back`;
+    const advice = `see "ruche stack history ${Name}", and deploy it again, or run: ruche rollback ${Name}`;
     return {
       Key: `stack/${Name}`,
       Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,

@@ -119,8 +119,8 @@ function findCopyObstacle(
   if (report.state === 'behind') {
     if (outage === undefined) return { kind: 'blocked', reason: `the copy on ${host} has too much lag` };
     // Without a quorum, the managers notice a lost node much later, and the service may have stopped long before.
-    const lag = `${formatMs(report.ageMs)} when the managers found the node lost`;
-    return { kind, reason: `the copy on ${host} had a lag of ${lag}` };
+    const age = `${timeOfDay(view, report.copy.confirmedAt)}, ${formatMs(report.ageMs)} before the managers noticed the failure`;
+    return { kind, reason: `the copy on ${host} is from ${age}, and they cannot rule out writes in between` };
   }
   if (report.state !== 'mismatched') return { kind, reason: `${host} has no complete copy` };
   const time = timeOfDay(view, report.copy.confirmedAt);

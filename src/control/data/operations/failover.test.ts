@@ -149,7 +149,9 @@ describe('a dead pool', () => {
     world.run(100);
     const choose = (ageMs: number) => chooseCopy(world.view, world.newestOperation, world.inventory(ageMs), world.now);
     expect(choose(165_000)).toMatchObject({ snapshotIds: ['s1'] });
-    expect(choose(175_000)).toMatchObject({ refusal: expect.stringContaining('had a lag') });
+    expect(choose(175_000)).toMatchObject({
+      refusal: expect.stringContaining('before the managers noticed the failure'),
+    });
   });
 
   test('keeps the data if it recovers before the promotion', () => {
