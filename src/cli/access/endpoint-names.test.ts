@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { serveJson } from '../../../test/support/json-server.ts';
 import { createProgram } from '../program.ts';
-import { describeRestoredNames } from './endpoint-names.ts';
+import { describeRestoredNames, preferredUrl } from './endpoint-names.ts';
 
 /** It has no aliases, and it reaches no machine. */
 const FAKE_SSH = `#!/bin/sh
@@ -98,4 +98,14 @@ test.each([
   const { notes } = await run(line, 'root@192.0.2.1', []);
   expect(notes).toContain('the disk of old may still have the CA key');
   expect(notes).toContain('still take old for a manager: other.');
+});
+
+test.each([
+  [['10.0.0.1', '10.0.0.5'], '10.0.0.5', '10.0.0.5'],
+  [['old.example', 'new.example'], 'new.example', 'new.example'],
+  [['ruche.example', '[fd00::5]'], '[fd00::5]', 'ruche.example'],
+  [['10.0.0.1', '10.0.0.5'], 'localhost', '10.0.0.1'],
+])('among %j, a login at %s gives users %s', (hosts, login, expected) => {
+  const urls = hosts.map((host) => `https://${host}:2443`);
+  expect(preferredUrl(urls, `${login}:2443`)).toBe(`https://${expected}:2443`);
 });

@@ -87,3 +87,17 @@ function describeKeptNames(kept: readonly string[], others: readonly string[]): 
   const options = others.map((name) => `--name ${formatShellArgument(name)}`).join(' ') || '--name HOST';
   return `the HTTPS endpoint still lists ${formatList(kept)}. To drop a name that no longer points to a manager, list those that do, as in: ruche endpoint enable ${options}`;
 }
+
+/**
+ * Chooses the URL of the endpoint to give to users. The first one can belong to a lost server, as after a restore, so
+ * that of the caller's own login is preferred. But an IP address never replaces a DNS name.
+ *
+ * @param loginHost The host and the port of the caller's login, if it uses the endpoint.
+ */
+export function preferredUrl(urls: readonly string[], loginHost: string | undefined): string | undefined {
+  const isAddress = (url: string) => isIP(new URL(url).hostname.replace(/^\[|\]$/g, '')) !== 0;
+  const [first] = urls;
+  const own = urls.find((url) => new URL(url).host === loginHost);
+  if (first === undefined || own === undefined) return first;
+  return isAddress(own) && !isAddress(first) ? first : own;
+}

@@ -8,6 +8,7 @@ import { readTextFile } from '../input-files.ts';
 import { collect, parseSeconds } from '../options.ts';
 import { alignColumns, formatUtcTime, printResult, writeError } from '../output.ts';
 import { readSecret } from '../prompt.ts';
+import { preferredUrl } from './endpoint-names.ts';
 import {
   addGrants,
   apiCommand,
@@ -73,7 +74,11 @@ export function registerEndpoint(program: Command): void {
       show(flags, info);
     });
   apiCommand(endpoint, 'status', 'Print the addresses, the single sign-on settings and the login command').action(
-    async (flags: CommonFlags) => show(flags, await fetchApi(await resolveDaemon(flags), v1('GET /endpoint'))),
+    async (flags: CommonFlags) => {
+      const daemon = await resolveDaemon(flags);
+      const loginHost = typeof daemon !== 'string' && 'tls' in daemon ? daemon.url.host : undefined;
+      show(flags, await fetchApi(daemon, v1('GET /endpoint')), loginHost);
+    },
   );
 }
 
@@ -119,11 +124,12 @@ async function update(flags: CommonFlags, change: (current: EndpointInfo) => End
   show(flags, await fetchApi(daemon, v1('POST /endpoint', { body: { ...change(current), Version: current.Version } })));
 }
 
-function show(flags: CommonFlags, info: EndpointInfo): void {
+function show(flags: CommonFlags, info: EndpointInfo, loginHost?: string): void {
   const { Enabled, URLs, FloatingURL, CACertificate, Rotation, Sso, GroupGrants } = info;
+  const url = preferredUrl(URLs, loginHost);
   const rows = [
     ['Endpoint:', Enabled ? URLs.join(', ') : 'disabled'],
-    ...(Enabled ? [['Dashboard:', `${FloatingURL ?? URLs[0]}/ui/`]] : []),
+    ...(Enabled ? [['Dashboard:', `${FloatingURL ?? url}/ui/`]] : []),
     ...(Rotation ? [['CA rotated:', formatUtcTime(Rotation.At)]] : []),
     ...(Rotation?.GraceUntil ? [['Grace period ends:', formatUtcTime(Rotation.GraceUntil)]] : []),
     ['Single sign-on:', Sso?.Issuer ?? 'disabled'],
@@ -134,7 +140,7 @@ function show(flags: CommonFlags, info: EndpointInfo): void {
     flags,
     info,
     ...alignColumns(rows),
-    ...(Enabled ? ['\nUsers log in with:\n', `    ruche login ${URLs[0]}${trust}`] : []),
+    ...(Enabled ? ['\nUsers log in with:\n', `    ruche login ${url}${trust}`] : []),
   );
   if (info.Error !== undefined) throw cliError('endpoint-not-served', { reason: info.Error });
 }
