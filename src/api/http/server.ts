@@ -160,6 +160,12 @@ async function serve(options: HttpOptions, request: IncomingMessage, output: Ser
   }
 }
 
+/**
+ * Each layer of an upgraded connection waits for its end: TLS, the limiters, the middleware and the route. A WebSocket
+ * has more than the ten listeners above which Node warns of a leak.
+ */
+const MAX_UPGRADE_LISTENERS = 24;
+
 /** Serves an upgrade request, whose socket Node has detached from the HTTP server. It never rejects. */
 async function serveUpgrade(
   options: HttpOptions,
@@ -169,6 +175,7 @@ async function serveUpgrade(
 ): Promise<void> {
   // A connection reset is a normal way for a raw stream to end. The `close` event that follows aborts the exchange.
   socket.on('error', () => socket.destroy());
+  socket.setMaxListeners(MAX_UPGRADE_LISTENERS);
   try {
     const response = await handle(options, { request, output: socket, isUpgrade: true });
     if (response.kind === 'upgrade') {
