@@ -33,3 +33,8 @@ test('a task that cannot serve does not look healthy', () => {
   const tasks = list([{ NodeID: 'lost' }, { Slot: 2, Unready: true }, { Slot: 3, State: 'ready' }]);
   expect(tasks.map(({ Status }) => Status)).toEqual(['unknown (node down)', 'running (not ready)', 'waiting to start']);
 });
+
+test('lists an old task on a node that is down after its replacement was scaled away', () => {
+  const old = { NodeID: 'lost', DesiredState: 'remove' } as const;
+  expect(list([old, { State: 'shutdown', DesiredState: 'remove' }])).toMatchObject([{ Status: 'unknown (node down)' }]);
+});

@@ -96,8 +96,10 @@ export function withTasks(inventory: Inventory, services: readonly ServiceSummar
         Status: statusOf(inventory, task),
         PreviousError: history[at + 1]?.Error,
       }));
+      const hasLiveTask = history.some(shouldRun);
+      const mayRun = ({ State, Status }: ListedTask) => Status === 'stopping' || (State === 'running' && !hasLiveTask);
       return described.filter(
-        (task, at) => flags.all || shouldRun(task) || task.Status === 'stopping' || (at === 0 && isUnreplaced(task)),
+        (task, at) => flags.all || shouldRun(task) || mayRun(task) || (at === 0 && isUnreplaced(task)),
       );
     });
     return { ...service, Tasks };
@@ -107,8 +109,7 @@ export function withTasks(inventory: Inventory, services: readonly ServiceSummar
 const shouldRun = ({ DesiredState }: TaskSummary) => DesiredState !== 'shutdown' && DesiredState !== 'remove';
 
 /** The newest task of a replica stays in the list if it has ended on its own, or if its node is down. */
-const isUnreplaced = ({ State, DesiredState }: TaskSummary) =>
-  State === 'running' || (DesiredState === 'shutdown' && State !== 'shutdown');
+const isUnreplaced = ({ State, DesiredState }: TaskSummary) => DesiredState === 'shutdown' && State !== 'shutdown';
 
 function statusOf({ objects }: Inventory, task: TaskSummary): string {
   // The state `ready` means that the container has not been started yet.
