@@ -496,6 +496,21 @@ test('a move says why its task is not ready while it waits', () => {
   expect(startObstacle(scene.view, move)).toMatch(/^shop_app: .*port/);
 });
 
+test('a restart waits for a task that is replaced just as the update completes', () => {
+  const scene = new Scene('slow to start');
+  scene.prepare();
+  scene.commit(serviceRestart(scene.view, scene.app, scene.context).transaction);
+  const result = scene.follow('update');
+  scene.run(30);
+  expect(scene.app.UpdateStatus?.State).toBe('completed');
+  scene.turn();
+  scene.kill();
+  scene.run(20);
+  expect(result()).toBe('waiting');
+  scene.run(60);
+  expect(result()).toBe('succeeded');
+});
+
 test('scaling says why it succeeds between two runs of a replica', () => {
   const scene = new Scene('exiting at intervals');
   scene.turn();

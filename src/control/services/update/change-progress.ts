@@ -1,5 +1,13 @@
 import { type Instant, plural } from '../../../base/index.ts';
-import { clockOffsetMs, desiredSlots, nameOf, parseInstant, type Service, type Task } from '../../../model/index.ts';
+import {
+  clockOffsetMs,
+  desiredSlots,
+  nameOf,
+  parseInstant,
+  type Service,
+  type Task,
+  updateDeadlineMs,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
   describeReplica,
@@ -21,6 +29,9 @@ import {
 } from '../../replicas/tasks/index.ts';
 import { updateObstacle } from './budget.ts';
 import { describeFailedUpdate } from './failure.ts';
+
+/** How long a task may take to start after an update, if its service has no deadline. */
+const START_TIMEOUT_MS = 120_000;
 
 /** A write of one service that a user waits for. */
 export interface AwaitedChange {
@@ -51,7 +62,7 @@ export function changeProgress(view: View, service: Service, change: AwaitedChan
   const ready = replicas.filter(isUp).length;
   const message = findInterruption(view, service, change);
   if (message !== undefined) return { ready, desired, state: 'failed', message };
-  return { ready, desired, ...outcomeOf(view, service, change, replicas, desired) };
+  return { ready, desired, ...outcomeOf(view, service, change, replicas, desired, now) };
 }
 
 function findInterruption(view: View, service: Service, { kind, version }: AwaitedChange): string | undefined {
@@ -69,13 +80,17 @@ function outcomeOf(
   { kind }: AwaitedChange,
   replicas: readonly ReplicaState[],
   desired: number,
+  now: Instant,
 ): Outcome {
   const replacesTasks = kind !== 'scale';
   const wait = describeWait(view, replicas)?.message;
   // The update decides how many failures it tolerates, and whether it rolls back.
   if (replacesTasks && isRolling(service)) return { state: 'waiting', message: updateObstacle(service) ?? wait };
   // With the failure action `continue`, an update completes although its tasks fail.
-  if (replacesTasks && service.UpdateStatus !== undefined && replicas.some((replica) => isDown(service, replica))) {
+  const hasShortfall = replicas.some(
+    (replica) => isDown(service, replica) && !mayStillStart(view, service, replica, now),
+  );
+  if (replacesTasks && service.UpdateStatus !== undefined && hasShortfall) {
     const shortfall = `only ${replicas.filter(isUp).length} of ${desired} tasks are ready`;
     return { state: 'failed', message: `${service.UpdateStatus.Message}, but ${shortfall}${wait ? ` (${wait})` : ''}` };
   }
@@ -121,4 +136,15 @@ function describeUnconfirmedStop(view: View, leftovers: readonly Task[]): Outcom
 function isDown(service: Service, replica: ReplicaState): boolean {
   if (replica.state !== 'waiting') return replica.state === 'failed';
   return !isSettled(replica) && !(replica.lastExit !== undefined && isCleanExit(service, replica.lastExit));
+}
+
+/**
+ * Reports whether the task of a replica is starting, and has time left. A reboot can replace a task just as the update completes.
+ * The end of the update limits the time too, because each restart creates a new task.
+ */
+function mayStillStart(view: View, { Spec, UpdateStatus }: Service, replica: ReplicaState, now: Instant): boolean {
+  if (replica.state !== 'waiting' || replica.task === undefined) return false;
+  if (replica.reason === 'unassigned' || replica.reason === 'node-down') return false;
+  const times = [replica.task.CreatedAt, UpdateStatus?.CompletedAt].map((time = '') => parseInstant(time) ?? 0);
+  return now + clockOffsetMs(view) < Math.min(...times) + (updateDeadlineMs(Spec) ?? START_TIMEOUT_MS);
 }
