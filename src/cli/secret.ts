@@ -91,8 +91,8 @@ async function updateServices(daemon: DaemonAddress, { Services }: RotationResul
 }
 
 /** Returns whether the routes and published ports that responded before the rotation still do. */
-async function compare(daemon: DaemonAddress, { Responses = [] }: RotationResult): Promise<boolean> {
-  const { regressions, stillBroken } = await waitForResponses(daemon, Responses);
+async function compare(daemon: DaemonAddress, { Responses = [], IsRepeat = false }: RotationResult): Promise<boolean> {
+  const { regressions, stillBroken } = await waitForResponses(daemon, Responses, IsRepeat);
   for (const problem of stillBroken) writeError(`Warning: ${printable(problem)}\n`);
   for (const problem of regressions) print(paint('red', printable(problem)));
   return regressions.length === 0;

@@ -17,6 +17,7 @@ const rotationResultSchema = named('RotationResult', {
     }),
     'The services that use this version. Their rolling updates have only started.',
   ),
+  IsRepeat: Type.Optional(flag('This version existed before, so `Responses` can already show its effect.')),
   Responses: Type.Optional(
     list(
       entryPointResponseSchema,

@@ -69,6 +69,11 @@ test('the privilege for a secret covers its rotated versions, but not their rota
   expect((await run('shop_reader')).status).toBe(200);
 });
 
+test('a rotation says whether it repeats the current content', async () => {
+  const isRepeat = async () => (await rotate('shop_data')).body.IsRepeat;
+  expect([await isRepeat(), await isRepeat()]).toEqual([undefined, true]);
+});
+
 test('the audit log has runs and rotations, but neither their values nor the renewals', async () => {
   await api.deploy(stackService('shop_reader', await withSecret('shop_data')));
   const { ID, Name } = (await run('shop_web', { Command: ['login', 'hunter2'], Env: ['KEY=hunter2'] })).body;

@@ -17,3 +17,8 @@ test.each([
   const { regressions, stillBroken } = compareResponses(responses(before), responses(after));
   expect([regressions.length, stillBroken.length]).toEqual(counts);
 });
+
+test('repeating a change does not turn its failure into a warning', () => {
+  const regressionsOf = (after: number) => compareResponses(responses(500), responses(after), true).regressions;
+  expect([regressionsOf(500), regressionsOf(200)]).toEqual([[expect.stringContaining('still fails')], []]);
+});

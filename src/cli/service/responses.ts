@@ -10,8 +10,16 @@ const RECOVERY_MS = 30_000;
 /** The pause between two requests to an application, in milliseconds. */
 const RETRY_MS = 1_000;
 
-/** Describes the entry points that have failed with a change, and those that had already failed before it. */
-export function compareResponses(before: readonly EntryPointResponse[], after: readonly EntryPointResponse[]) {
+/**
+ * Describes the entry points that have failed with a change, and those that had already failed before it.
+ *
+ * @param isRepeat Whether the change had been made before. An earlier failure can then be its effect, so it counts too.
+ */
+export function compareResponses(
+  before: readonly EntryPointResponse[],
+  after: readonly EntryPointResponse[],
+  isRepeat = false,
+) {
   const regressions: string[] = [];
   const stillBroken: string[] = [];
   for (const { Service, Name, Address, Status } of before) {
@@ -20,13 +28,18 @@ export function compareResponses(before: readonly EntryPointResponse[], after: r
     const problem = describeStatus(response);
     if (isRegression(Status, response))
       regressions.push(`${Service}: ${Address} worked before, and now fails: ${problem}`);
-    else if (severityOf(response) === 2) stillBroken.push(`${Service}: ${Address} still fails: ${problem}`);
+    else if (severityOf(response) === 2)
+      (isRepeat ? regressions : stillBroken).push(`${Service}: ${Address} still fails: ${problem}`);
   }
   return { regressions, stillBroken };
 }
 
 /** Waits until all entry points respond as well as before, or until `RECOVERY_MS` has passed. Returns the last comparison. */
-export async function waitForResponses(daemon: DaemonAddress, before: readonly EntryPointResponse[]) {
+export async function waitForResponses(
+  daemon: DaemonAddress,
+  before: readonly EntryPointResponse[],
+  isRepeat: boolean,
+) {
   const names = [...new Set(before.map(({ Service }) => Service))];
   const read = (id: string) =>
     retryDuringOutage('update', () => fetchApi(daemon, v1('GET /services/{id}/responses', { id })));
@@ -34,7 +47,7 @@ export async function waitForResponses(daemon: DaemonAddress, before: readonly E
   for (let isFirst = true; ; isFirst = false) {
     const results = await Promise.all(names.map(read));
     const after = results.flatMap(({ Responses }) => Responses);
-    const comparison = compareResponses(before, after);
+    const comparison = compareResponses(before, after, isRepeat);
     const [regression] = comparison.regressions;
     if (regression === undefined || performance.now() >= deadline) return comparison;
     if (isFirst) printPlain(`Waiting up to ${RECOVERY_MS / 1_000} s for a recovery. ${regression}`);

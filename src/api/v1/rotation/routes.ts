@@ -66,7 +66,10 @@ async function rotate(ports: ApiPorts, exchange: Exchange, kind: PayloadKind, Da
   // Only an authorized rotation sends requests to the tasks.
   const before = await consistentView(swarm, signal);
   const users: Service[] = [];
-  decide(before, requireManager(swarm).storeNow(), exchange.param('id'), ({ services }) => users.push(...services));
+  const planned = decide(before, requireManager(swarm).storeNow(), exchange.param('id'), ({ services }) =>
+    users.push(...services),
+  );
+  const repeat = before.get(kind, planned.successor.ID) && { IsRepeat: true };
   const Responses = await readResponses(ports, before, withTheirStacks(before, users), signal);
 
   let step = await commitStep(exchange.param('id'));
@@ -79,7 +82,14 @@ async function rotate(ports: ApiPorts, exchange: Exchange, kind: PayloadKind, Da
     IsJob: isJob(Spec) || Internal.KeepsCompletion === true,
     IsMounted: references(Spec.TaskTemplate?.ContainerSpec ?? {}).some(({ id }) => id === successor.ID),
   }));
-  return { ID: successor.ID, Name: successor.Spec.Name ?? '', Services, Responses, ...warningFields(warnings) };
+  return {
+    ID: successor.ID,
+    Name: successor.Spec.Name ?? '',
+    Services,
+    Responses,
+    ...repeat,
+    ...warningFields(warnings),
+  };
 }
 
 /** Adds the other services of their stacks, because wrong content in a back end breaks the site in front of it. */
