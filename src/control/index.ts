@@ -421,6 +421,7 @@ export {
   isLeftBehind,
   isLoadingDump,
   isOutdatedMark,
+  isUnusedButRequired,
   itemsOf,
   listOperations,
   locateData,

@@ -199,11 +199,15 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
     .filter(({ IsRequired, Replicas }) => IsRequired && !Replicas.some((replica) => replica.endsWith(`.${node.ID}`)))
     .map(({ Name }) => Name)
     .filter((volume) => !survives(volume));
-  if (required.length > 0)
+  if (required.length > 0) {
+    const remedy = (await hasJoinedAgain(cluster, node))
+      ? 'its machine has joined again, so see "ruche status" for how to keep it'
+      : 'discard it with "ruche volume rm"';
     throw machineError(
       name,
-      `it has data in ${formatList(required)} that no move covers; discard it with "ruche volume rm", or use --force to leave it behind`,
+      `it has data in ${formatList(required)} that no move covers; ${remedy}, or use --force to leave it behind`,
     );
+  }
   // A move also takes along the tasks that only read, so the tasks are checked after it.
   if (moving.length > 0) return;
   // The tasks of the former node never end, and their volumes stay in the cluster with the machine.

@@ -1,6 +1,6 @@
 import { trueFirst } from '../base/index.ts';
 import { type ClusterStatus, commandOf, type FailoverProgress } from '../contract/index.ts';
-import { describeRejoinedData, findRejoinedNode, isPreview, outageOf } from '../control/index.ts';
+import { describeRejoinedData, findRejoinedNode, isPreview, isUnusedButRequired, outageOf } from '../control/index.ts';
 import {
   type ClusterProblem,
   conditionsOf,
@@ -98,7 +98,8 @@ function diagnoseLostNode(view: View, node: Node, permissions: Permissions | und
   if (node.Internal.HasLeft || hasRejoined) {
     const records = [...view.find('volumeRecord', 'node', node.ID)];
     const hasData = records.some(
-      ({ IsRequired, Claims }) => IsRequired && Claims.some(({ Slot }) => Slot !== undefined),
+      (record) =>
+        isUnusedButRequired(record) || (record.IsRequired && record.Claims.some(({ Slot }) => Slot !== undefined)),
     );
     if (!hasData) return { Cause, Remedy: `run: ruche node rm ${node.ID}` };
     const otherwise = `otherwise, run: ruche node replace ${node.ID}`;

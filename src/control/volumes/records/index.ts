@@ -84,7 +84,13 @@ export {
   recordsOfSlot,
   slotOfClaim,
 } from './records.ts';
-export { describeRejoinedData, findRejoinedNode, hasRejoinedWithoutTasks, mayBeSameHost } from './rejoined.ts';
+export {
+  describeRejoinedData,
+  findRejoinedNode,
+  hasRejoinedWithoutTasks,
+  isUnusedButRequired,
+  mayBeSameHost,
+} from './rejoined.ts';
 export { dataRelocation, oldCopyOf, type RelocatedVolume } from './relocation.ts';
 export {
   dataMountsOn,

@@ -77,14 +77,21 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
     const loss = isOnRemovedNode ? `was on ${host}, which was removed` : onNode;
     return `${volume} ${loss}; continue with the copy on its standby: ruche volume move ${argument} ${standby} --accept-data-loss`;
   }
-  if (isOnRemovedNode)
-    return `${volume} was on ${host}, which was removed; restore it, or continue without its data: ruche volume reset ${argument}`;
+  if (isOnRemovedNode) return describeRemovedNode(view, Name, host);
   const standby = holder ?? view.get('node', record.Standby?.NodeID ?? '');
   if (Problem === 'diverged') return describeDivergence(Name, host, standby && nameOf('node', standby));
   const restore = Problem === 'missing' ? unfinishedRestoreCommand(view, record) : undefined;
   if (restore !== undefined)
     return `${volume} has not been restored from the trash yet; to finish that, run: ${restore}`;
   return Problem && describeVolumeProblem(Name, host, Problem);
+}
+
+/** Nothing else is known about a removed node, so a node with its hostname may be its host. */
+function describeRemovedNode(view: View, name: string, host: string): string {
+  const reset = `ruche volume reset ${formatShellArgument(name)}`;
+  const hasNamesake = view.byName('node', host).some(({ Status }) => Status.State !== 'down');
+  const handover = `if ${host} has joined again with its disk, run "${reset} --to ${formatShellArgument(host)}"; otherwise, `;
+  return `${describeVolumes([name])} was on ${host}, which was removed; ${hasNamesake ? handover : ''}restore it, or continue without its data: ${reset}`;
 }
 
 /**

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../model/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
 import { recordHandover, volumeReset } from './discard.ts';
 import { verifyCopy } from './holders.ts';
+import { describeRecordProblem } from './problems.ts';
 import { describeRejoinedData, hasRejoinedWithoutTasks, mayBeSameHost } from './rejoined.ts';
 
 function setUp() {
@@ -69,4 +70,16 @@ test('a record that is handed to its rejoined host keeps its identity, and the s
   world.apply([recordHandover(world.view, record, nodeOf(id), { now: world.clock.now(), random: world.random })]);
   expect(records()).toMatchObject([{ ID, NodeID: id, Generation: Generation + 1, Claims }]);
   expect(verifyCopy(world.view, id, snapshot).isVerified).toBe(true);
+});
+
+test('the advice keeps the data of a removed stack, also after the removal of the former node', () => {
+  const { world, join, records } = setUp();
+  const id = join('second');
+  const [record = expect.unreachable()] = records();
+  const unused = { ...record, Claims: [], Standby: undefined };
+  expect(describeRejoinedData(world.view, [unused])?.command).toBe(`ruche volume reset shop_db --to ${id}`);
+  expect(describeRejoinedData(world.view, [{ ...unused, IsRequired: false }])).toBeUndefined();
+  const onRemovedNode = { ...unused, NodeID: 'removed' as NodeId };
+  expect(describeRecordProblem(world.view, onRemovedNode)).toContain(`reset shop_db --to ${record.Hostname}`);
+  expect(describeRecordProblem(world.view, { ...onRemovedNode, Hostname: 'other' })).not.toContain('--to');
 });

@@ -2,6 +2,7 @@
 import { formatShellArgument } from '../../../base/index.ts';
 import { clockOffsetMs, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isLeftBehind } from './records.ts';
 
 /** A host can join again before the managers have marked its former node as down. That takes less than this. */
 const DETECTION_MS = 60_000;
@@ -45,6 +46,11 @@ export function hasRejoinedWithoutTasks(view: View, former: Node): boolean {
   return former.Internal.HasLeft === true || (!bootIds.includes(undefined) && bootIds[0] !== bootIds[1]);
 }
 
+/** Reports whether a record has data that must be kept although no service uses it, as after the removal of its stack. */
+export function isUnusedButRequired(record: VolumeRecord): boolean {
+  return record.Claims.length === 0 && record.IsRequired && !isLeftBehind(record);
+}
+
 export interface RejoinedData {
   readonly command: string;
   /** The command, and the conditions under which it loses nothing. */
@@ -56,13 +62,14 @@ export interface RejoinedData {
 /**
  * Says how to continue with volumes on a host that has joined again, or returns `undefined` if it has not.
  *
- * @param records Those of one node. The ones that no service uses are left out.
+ * @param records Those of one node. Those that no service uses count only if their data is required.
  */
 export function describeRejoinedData(view: View, records: readonly VolumeRecord[]): RejoinedData | undefined {
   const former = view.get('node', records[0]?.NodeID ?? '');
   const rejoined = findRejoinedNode(view, former);
   // The replica of a global service cannot change its node.
-  const isMovable = ({ Claims }: VolumeRecord) => Claims.length > 0 && Claims.every(({ Slot }) => Slot !== undefined);
+  const isMovable = (record: VolumeRecord) =>
+    isUnusedButRequired(record) || (record.Claims.length > 0 && record.Claims.every(({ Slot }) => Slot !== undefined));
   const names = records.filter(isMovable).map(({ Name }) => Name);
   if (former === undefined || rejoined === undefined || names.length === 0) return undefined;
 
