@@ -10,8 +10,8 @@ const BACKEND_HEADER = 'ruche-backend';
 /** Has `all` or `none` for each backend whose route has the label. */
 export const COMPRESSION_MAP = 'compression.map';
 
-/** A query of an API is compressed too, but an upload goes straight to its task. */
-const MAX_BODY_BYTES = 16 * 1024;
+/** A query of an API is compressed too, but the response to an upload is not. */
+export const MAX_SMALL_BODY_BYTES = 16 * 1024;
 
 /** HAProxy matches these as prefixes. None may match `text/event-stream`, because version 2.6 holds back the last bytes of an event. */
 const ASSET_TYPES = 'text/css text/javascript application/javascript application/x-javascript image/svg+xml';
@@ -36,7 +36,7 @@ export const compressionLines = [
   'acl wants_compression req.fhdr(sec-fetch-dest) -m str script style worker',
   `acl wants_compression ${MODE} -m str all`,
   'acl is_small method GET',
-  `acl is_small req.hdr(content-length) -m int le ${MAX_BODY_BYTES}`,
+  `acl is_small req.hdr(content-length) -m int le ${MAX_SMALL_BODY_BYTES}`,
   'acl accepts_gzip req.hdr(accept-encoding) -i -m beg gzip',
   `acl skips_compression ${MODE} -m str none`,
   'acl skips_compression req.hdr(upgrade) -m found',
@@ -53,6 +53,15 @@ export const compressionLines = [
 /** A script that later fetches the same URL must not get the weakened ETag from a cache. */
 const VARY_BY_DESTINATION = `http-response add-header Vary Sec-Fetch-Dest if { res.fhdr(etag) -m beg '"' }`;
 
+/** The lines of a backend whose server is the private frontend. */
+export const privateBackendLines = [
+  // The private frontend logs the request.
+  'http-request set-log-level silent',
+  `http-request set-header ${BACKEND_HEADER} %[var(txn.route)]`,
+  // Clients must not share a connection, because NTLM authenticates it as a whole.
+  'http-reuse never',
+];
+
 const typesByMode = { assets: ASSET_TYPES, all: `${ASSET_TYPES} ${DOCUMENT_TYPES}` };
 
 export const compressingBackends = Object.entries(typesByMode).map(([mode, types]) => ({
@@ -61,17 +70,13 @@ export const compressingBackends = Object.entries(typesByMode).map(([mode, types
     'compression algo gzip',
     `compression type ${types}`,
     ...(mode === 'assets' ? [VARY_BY_DESTINATION] : []),
-    // The private frontend logs the request.
-    'http-request set-log-level silent',
-    `http-request set-header ${BACKEND_HEADER} %[var(txn.route)]`,
-    // Clients must not share a connection, because NTLM authenticates it as a whole.
-    'http-reuse never',
+    ...privateBackendLines,
     `server route ${SOCKET}`,
   ],
 }));
 
 /** Restores the variables of the public frontend, which has checked or replaced all of these headers. */
-export const compressedFrontendLines = [
+export const privateFrontendLines = [
   `bind ${SOCKET} mode 600`,
   // The connection ends with that of its client.
   'timeout http-keep-alive 24d',

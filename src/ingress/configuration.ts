@@ -15,9 +15,9 @@ import {
 } from './canonical-request.ts';
 import {
   COMPRESSION_MAP,
-  compressedFrontendLines,
   compressingBackends,
   compressionLines,
+  privateFrontendLines,
   renderCompressionMap,
 } from './compression.ts';
 import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
@@ -34,6 +34,7 @@ import {
   serversOfBackend,
 } from './plan.ts';
 import { rateTables, routeOptionLines, userLine } from './route-options.ts';
+import { LUA_UPLOAD_FILTER, UPLOAD_BACKEND, UPLOAD_BIND_LINE, uploadBackendLines, uploadLines } from './uploads.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
@@ -184,8 +185,9 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       ...healthLines,
       ...routingLines,
     ]),
-    section('frontend compressed', [...compressedFrontendLines, ...accessLogLines(settings)]),
+    section('frontend private', [UPLOAD_BIND_LINE, ...privateFrontendLines, ...accessLogLines(settings)]),
     ...compressingBackends.map(({ name, lines }) => section(`backend ${name}`, lines)),
+    section(`backend ${UPLOAD_BACKEND}`, uploadBackendLines),
     section('frontend auth', authFrontendLines),
     ...rateTables.map(({ name, line }) => section(`backend ${name}`, [line])),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
@@ -197,7 +199,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
   ];
   return new Map([
     [paths.configuration, sections.join('\n')],
-    [paths.luaActions, LUA_ACTIONS + LUA_AUTHENTICATE],
+    [paths.luaActions, LUA_ACTIONS + LUA_UPLOAD_FILTER + LUA_AUTHENTICATE],
     // The filter keeps the names in the default certificate from hiding other certificates.
     [paths.defaultCertificateList, `${paths.defaultCertificate} ${FALLBACK_HOST}\n`],
     ...renderErrorPages(settings.ErrorPage),
@@ -421,6 +423,7 @@ const routingLines = [
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
   `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
   ...compressionLines,
+  ...uploadLines,
   'use_backend handover-https if is_handover over_tls',
   'use_backend handover-http if is_handover',
   'use_backend %[var(txn.route)]',
@@ -472,7 +475,7 @@ function backendLines(
   routing: Routing,
   { sourceAddress }: HostOptions,
 ): readonly string[] {
-  const { name, route } = backend;
+  const { name, route, cookieKey = name } = backend;
   const lines = [
     'balance roundrobin',
     `source ${sourceAddress}`,
@@ -484,12 +487,12 @@ function backendLines(
   if (route.Allow.length > 0) lines.push(...allowed.acls, `http-request deny unless ${allowed.condition()}`);
   lines.push(...routeOptionLines(backend, routing));
   if (route.Sticky) {
-    // The value is a hash of the key and the task's address, so all nodes agree on it.
-    const cookie = `ruche-${hash('sha256', name).slice(0, 8)}`;
+    // The value is a hash of the key and the task's address and port, so all nodes agree on it.
+    const cookie = `ruche-${hash('sha256', cookieKey).slice(0, 8)}`;
     const secure = route.Tls === 'off' ? '' : ' secure';
     lines.push(
       `cookie ${cookie} insert indirect nocache dynamic httponly${secure} attr SameSite=Lax`,
-      `dynamic-cookie-key ${name}`,
+      `dynamic-cookie-key ${cookieKey}`,
     );
   }
   return [...lines, ...servers.map((server) => `server ${server.name} ${serverOptions(server)}`)];

@@ -15,10 +15,12 @@ end
 
 local bodies = { ['502'] = read_body('${pageFile('bad-gateway')}'), ['504'] = read_body('${pageFile('timeout')}') }
 
-core.register_action('respond', { 'tcp-res' }, function(txn, status)
+local function respond(txn, status)
   local headers = { ['content-type'] = { 'text/html; charset=utf-8' }, ['cache-control'] = { 'no-store' } }
   txn:done({ status = tonumber(status), headers = headers, body = bodies[status] })
-end, 1)
+end
+
+core.register_action('respond', { 'tcp-res' }, respond, 1)
 
 core.register_action('wait', { 'tcp-res' }, function(txn, timeout_ms)
   local remaining_ms = txn:get_var('txn.started_at') + tonumber(timeout_ms) - txn.f:date(0, 'ms')

@@ -32,6 +32,8 @@ export interface Backend {
   /** Empty for a service outside stacks. */
   readonly stack: string;
   readonly route: HttpRoute;
+  /** For a sticky route, the name of the first backend with which it shares its cookie. */
+  readonly cookieKey?: string | undefined;
   /** The backend that `route.ForwardAuth` names, if it exists. */
   readonly authBackend?: string | undefined;
   /** Whether this is the `authBackend` of any backend. */
@@ -176,6 +178,7 @@ function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPl
   const skipped = new Set<ServiceId>();
   for (const { ID, Stack = '', Routes = [] } of services.toSorted((a, b) => compareText(a.ID, b.ID))) {
     const names = new Set<string>();
+    const cookieKeys = new Map<string, string>();
     for (const route of Routes) {
       if (!SAFE_ID.test(ID) || !isValidRoute(route) || names.has(route.Name)) {
         skipped.add(ID);
@@ -184,7 +187,11 @@ function planRouting({ settings, services }: ProxyPlan['sources']): Pick<ProxyPl
       names.add(route.Name);
       // The name has a dot, which distinguishes it from the fixed backends of the configuration.
       const name = `${ID}.${route.Name || '_'}`;
-      backends.push({ name, serviceId: ID, stack: Stack, route });
+      // A session must reach one task on all paths. A cookie's value depends on the port, and its attributes on TLS.
+      const cookieKind = `${route.Port} ${route.Tls === 'off'}`;
+      if (route.Sticky && !cookieKeys.has(cookieKind)) cookieKeys.set(cookieKind, name);
+      const cookie = route.Sticky && { cookieKey: cookieKeys.get(cookieKind) };
+      backends.push({ name, serviceId: ID, stack: Stack, route, ...cookie });
       for (const host of route.Hosts) {
         const claim = { host, path: route.Path, stack: Stack };
         const earlier = claims.get(host) ?? [];

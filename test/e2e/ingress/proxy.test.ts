@@ -686,15 +686,17 @@ test('without its daemon, a proxy gives up working routes only if another proxy 
   await waitForStatus(health, 200);
 });
 
-test('a cookie keeps a client on its task, across a reload, until that task stops', async () => {
-  records.putService('web', { host: 'a.test', port, tls: 'off', sticky: 'true' });
+test('a cookie keeps a client on its task, across routes and a reload, until that task stops', async () => {
+  const login = { 'login.host': 'a.test', 'login.path': '/login', 'login.port': port, 'login.tls': 'off' };
+  records.putService('web', { host: 'a.test', port, tls: 'off', sticky: 'true', ...login, 'login.sticky': 'true' });
   await startTask('web', 1);
   await apply();
   const stopSecond = await startTask('web', 2);
   await apply();
   const replies = [await send(plain('a.test')), await send(plain('a.test'))];
   const cookie = replies.find(({ echo }) => echo?.name === 't2')?.headers['set-cookie']?.[0]?.split(';')[0] ?? '';
-  const servers = () => Promise.all([1, 2, 3].map(() => serverOf(plain('a.test', { headers: { cookie } }))));
+  const servers = () =>
+    Promise.all(['/', '/login', '/login'].map((path) => serverOf(plain('a.test', { path, headers: { cookie } }))));
   expect(await servers()).toEqual(['t2', 't2', 't2']);
   await reload('other');
   expect(await servers()).toEqual(['t2', 't2', 't2']);
@@ -1058,6 +1060,64 @@ test.each([
     return headers[':status'];
   };
   expect(await Promise.all(Array.from({ length: 50 }, upload))).toEqual(Array(50).fill(status));
+});
+
+describe('large uploads over HTTP/2', () => {
+  const COUNT = 30;
+  const body = Buffer.alloc(2 * 2 ** 20);
+
+  /** Sends the uploads on one connection, and returns the status and the body of each response, or its error. */
+  async function upload(handler: RequestListener): Promise<string[]> {
+    let attempts = 0;
+    const server = createHttpServer((request, response) => {
+      attempts += 1;
+      handler(request, response);
+    });
+    await listen(server, port, '127.0.1.1');
+    onTestFinished(() => void server.close().closeAllConnections());
+    records.putService('web', { host: 'a.test', port });
+    records.putTask('t1', 'web', '127.0.1.1');
+    proxy.updateCertificates({ put: [await certificate('a.test')] });
+    await apply();
+    const client = http2.connect(`https://127.0.0.1:${ports.HttpsPort}`, { ca: ca.certificate, servername: 'a.test' });
+    onTestFinished(() => client.destroy());
+    const results: string[] = [];
+    for (let count = 0; count < COUNT; count++) {
+      const length = count % 2 === 0 && { 'content-length': body.length };
+      const stream = client.request({ ':method': 'POST', ':authority': 'a.test', ...length });
+      const result = Promise.withResolvers<string>();
+      let text = '';
+      stream.on('response', (headers) => (text = `${headers[':status']} `)).on('data', (chunk) => (text += chunk));
+      stream.on('end', () => result.resolve(text)).on('error', ({ message }) => result.resolve(message));
+      stream.end(body);
+      results.push(await result.promise);
+      stream.close(http2.constants.NGHTTP2_CANCEL);
+    }
+    expect(attempts).toBe(COUNT);
+    const readStreams = () => sendCommand(join(directory, 'sockets/worker'), 'show sess');
+    await expect.poll(readStreams).not.toMatch(/fe=(ingress|private)/);
+    return results;
+  }
+
+  test('get status 502 if their task resets the connection', async () => {
+    const results = await upload(({ socket }) => socket.resetAndDestroy());
+    expect(results).toEqual(Array(COUNT).fill(expect.stringMatching(/^502 .*<\/html>/s)));
+  });
+
+  test('get a status if their task responds early and closes the connection', async () => {
+    const results = await upload((_request, response) => response.writeHead(413, { connection: 'close' }).end());
+    expect(results).toEqual(Array(COUNT).fill(expect.stringMatching(/^(413|502) /)));
+    expect(results).toContain('413 ');
+  });
+
+  test("arrive with the client's address, and get the whole response", async () => {
+    const text = 'x'.repeat(300_000);
+    const results = await upload((request, response) => {
+      const { 'x-forwarded-for': client, 'ruche-backend': backend } = request.headers;
+      request.resume().on('end', () => response.end(`${client} ${backend} ${text}`));
+    });
+    expect(new Set(results)).toEqual(new Set([`200 127.0.0.1 undefined ${text}`]));
+  });
 });
 
 test('an upload over HTTP/2 can send 1 MiB in one round trip', async () => {

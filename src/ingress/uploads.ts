@@ -1,0 +1,49 @@
+// If a task resets its connection during an upload, HAProxy 2.6 aborts the request before any rule of `failed-requests.ts` runs,
+// and refuses the HTTP/2 stream. Only a filter runs after that, and the backend of a route cannot have one. Uploads therefore pass
+// through a backend with a filter, and then through the private frontend. See docs/decisions/89-failed-requests.md.
+import { MAX_SMALL_BODY_BYTES, privateBackendLines } from './compression.ts';
+
+const SOCKET = 'unix@sockets/uploads';
+
+export const UPLOAD_BACKEND = 'upload';
+
+/** Responds with status 502 if a stream is about to end without a response. It must follow `LUA_ACTIONS`, which defines `respond`. */
+export const LUA_UPLOAD_FILTER = `
+local Upload = { id = 'upload', flags = filter.FLT_CFG_FL_HTX }
+Upload.__index = Upload
+
+function Upload:new() return setmetatable({}, Upload) end
+
+-- HAProxy calls this for each direction. It still forwards a response that it has received but not analyzed.
+function Upload:end_analyze(txn)
+  if self.has_ended then return end
+  self.has_ended = true
+  if txn:get_var('txn.has_responded') or (txn.f:status() or 0) >= 200 then return end
+  respond(txn, '502')
+end
+
+core.register_filter('upload', Upload, function(upload) return upload end)
+`;
+
+/** The rules of the public frontend, after it has set `txn.route`. A small body is sent at once, so it needs no filter. */
+export const uploadLines = [
+  '.if version_before(2.8)',
+  `acl is_small_body req.hdr(content-length) -m int le ${MAX_SMALL_BODY_BYTES}`,
+  // Over HTTP/2, no header announces a body without a length.
+  'acl is_small_body internal.htx.has_eom -m bool',
+  'acl is_stream req.hdr(upgrade) -m found',
+  'acl is_stream req.hdr(content-type) -i -m beg application/grpc',
+  // For a client with HTTP/1.1, the step over HTTP/2 would make a response that was cut look complete.
+  `use_backend ${UPLOAD_BACKEND} if { fc_http_major ge 2 } !is_small_body !is_stream { var(txn.route) -m found }`,
+  '.endif',
+];
+
+export const uploadBackendLines = [
+  'filter lua.upload',
+  'http-after-response set-var(txn.has_responded) bool(true)',
+  ...privateBackendLines,
+  // With HTTP/1.1, an early response would race with the end of this connection too.
+  `server route ${SOCKET} proto h2`,
+];
+
+export const UPLOAD_BIND_LINE = `bind ${SOCKET} mode 600 proto h2`;
