@@ -34,7 +34,14 @@ import {
   serversOfBackend,
 } from './plan.ts';
 import { rateTables, routeOptionLines, userLine } from './route-options.ts';
-import { LUA_UPLOAD_FILTER, UPLOAD_BACKEND, UPLOAD_BIND_LINE, uploadBackendLines, uploadLines } from './uploads.ts';
+import {
+  LUA_UPLOAD_FILTER,
+  UPLOAD_BACKEND,
+  UPLOAD_BIND_LINE,
+  UPLOAD_LIST,
+  uploadBackendLines,
+  uploadLines,
+} from './uploads.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
@@ -458,7 +465,9 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
         restricted.push(`${key.toLowerCase()} ${restrictedBackends.has(backend) ? backend : UNRESTRICTED}\n`);
     }
   }
+  const unrestricted = backends.filter(({ name, route }) => !restrictedBackends.has(name) && !route.Maintenance);
   return [
+    [UPLOAD_LIST, unrestricted.map(({ name }) => `${name}\n`).join('')],
     [NODE_LIST, renderNodeList(routing)],
     [COMPRESSION_MAP, renderCompressionMap(backends)],
     [paths.health, 'state ok\n'],

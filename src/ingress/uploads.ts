@@ -7,6 +7,9 @@ const SOCKET = 'unix@sockets/uploads';
 
 export const UPLOAD_BACKEND = 'upload';
 
+/** Lists the backends whose uploads take this way. It can lose an early response, so it omits those that refuse requests themselves. */
+export const UPLOAD_LIST = 'uploads.list';
+
 /** Responds with status 502 if a stream is about to end without a response. It must follow `LUA_ACTIONS`, which defines `respond`. */
 export const LUA_UPLOAD_FILTER = `
 local Upload = { id = 'upload', flags = filter.FLT_CFG_FL_HTX }
@@ -34,7 +37,7 @@ export const uploadLines = [
   'acl is_stream req.hdr(upgrade) -m found',
   'acl is_stream req.hdr(content-type) -i -m beg application/grpc',
   // For a client with HTTP/1.1, the step over HTTP/2 would make a response that was cut look complete.
-  `use_backend ${UPLOAD_BACKEND} if { fc_http_major ge 2 } !is_small_body !is_stream { var(txn.route) -m found }`,
+  `use_backend ${UPLOAD_BACKEND} if { fc_http_major ge 2 } !is_small_body !is_stream { var(txn.route) -m str -f ${UPLOAD_LIST} }`,
   '.endif',
 ];
 
@@ -42,7 +45,6 @@ export const uploadBackendLines = [
   'filter lua.upload',
   'http-after-response set-var(txn.has_responded) bool(true)',
   ...privateBackendLines,
-  // With HTTP/1.1, an early response would race with the end of this connection too.
   `server route ${SOCKET} proto h2`,
 ];
 
