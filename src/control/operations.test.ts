@@ -610,10 +610,35 @@ describe('a one-shot service that has completed', () => {
     expect(newRuns()).toHaveLength(2);
   });
 
-  test('is named by a rollback that creates it again', () => {
+  test('does not run again when a rollback creates it, unlike a service that was running', () => {
     const world = deploySeed();
+    const worker = service('worker', 'worker:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+    world.deploy([db, seed('seed:1'), worker]);
+    for (const _round of ['first', 'second']) {
+      world.deploy([db]);
+      expect(world.startRollback().questions).toEqual([]);
+      expect(world.finish().State).toBe('succeeded');
+      world.run(30);
+      expect([world.tasks(world.named('seed').ID), world.running(world.named('worker').ID).length]).toEqual([[], 1]);
+    }
+  });
+
+  test('does not run again when an automatic rollback creates it', () => {
+    const world = deploySeed();
+    const asJob = service('seed', 'crash:1', { Mode: { ReplicatedJob: {} } });
+    const { ID } = world.named('seed');
+    expect(world.deploy([db, asJob]).State).toBe('rolled-back');
+    world.run(30);
+    expect(world.named('seed').ID).not.toBe(ID);
+    expect(world.tasks(world.named('seed').ID)).toEqual([]);
+  });
+
+  test('makes a rollback ask if its completion is not known', () => {
+    const world = deploySeed();
+    world.deploy([db, seed('seed:2')]);
     world.deploy([db]);
-    expect(world.startRollback().warnings).toMatchObject([{ code: 'job-repeated', subject: 'shop_seed' }]);
+    const question = { severity: 'question', code: 'job-repeated', subject: 'shop_seed' };
+    expect(world.startRollback(1).questions).toContainEqual(expect.objectContaining(question));
   });
 
   test('is named by a restore of data from before its last run', () => {

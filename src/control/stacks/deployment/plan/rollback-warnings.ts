@@ -13,7 +13,7 @@ import {
   restartPolicy,
   volumesOfSnapshot,
 } from '../../../../model/index.ts';
-import { type Finding, findingsAbout, type Warning, warning } from '../../../runtime/write-context.ts';
+import { type Finding, finding, findingsAbout, type Warning, warning } from '../../../runtime/write-context.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { mayHaveConvertedData } from '../revisions/stack-volumes.ts';
 import { writtenVolumes } from '../revisions/volume-handover.ts';
@@ -37,19 +37,18 @@ export function convertedDataWarnings(
 }
 
 /**
- * Warns that a rollback which brings back a removed one-shot service runs it again. Its old tasks are gone, so nothing
- * shows that it has already completed.
+ * Asks before a rollback creates a service that may have completed before, because a seed would overwrite the data. Its
+ * old tasks are gone, and only the revision that ran when it was removed records how they had ended.
  */
-export function repeatedRunWarnings({ name, action, desired }: ServiceChange): Warning[] {
+export function repeatedRunQuestions({ name, action, desired }: ServiceChange): Finding[] {
   if (desired === undefined || (action !== 'create' && action !== 'replace')) return [];
   const { Spec, HadCompleted } = desired;
-  if (HadCompleted) return [];
+  if (HadCompleted !== undefined) return [];
   const mayComplete =
     labelValue(Spec, 'ruche.may-complete') || restartPolicy(Spec.TaskTemplate ?? {}).condition !== 'any';
   if (!mayComplete || isJob(Spec) || hasHttpRoutes(Spec.Labels)) return [];
-  return [
-    warning('job-repeated', name, `${name}: it is created again; if it sets up or migrates data, it repeats that`),
-  ];
+  const message = `${name}: it is created again; if it sets up or migrates data, it repeats that`;
+  return [finding('question', 'job-repeated', name, message)];
 }
 
 /**

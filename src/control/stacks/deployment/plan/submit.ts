@@ -41,7 +41,7 @@ import { planRegrouping } from './regrouping.ts';
 import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, newRevisions, revisionCreation } from './revision-history.ts';
-import { convertedDataWarnings, missingImageRefusals, repeatedRunWarnings } from './rollback-warnings.ts';
+import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from './rollback-warnings.ts';
 
 export interface SubmitOptions extends WriteContext {
   readonly user: string | undefined;
@@ -133,7 +133,7 @@ export function decideSubmission(
     ...relevant.map(withNamedSubject),
   ];
   if (origin === 'rollback')
-    findings.push(...convertedDataWarnings(proposed, changes), ...changes.flatMap(repeatedRunWarnings));
+    findings.push(...convertedDataWarnings(proposed, changes), ...changes.flatMap(repeatedRunQuestions));
   const baseline = takeBaseline(proposed, changes, fallback?.content, now);
   findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
   findings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));

@@ -10,7 +10,7 @@ import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
 import { observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { withPause } from './progress.ts';
 import { awaitedSnapshot } from './release-snapshots.ts';
-import { cleanUp, removeServices } from './remove-and-clean-up.ts';
+import { cleanUp, recordCompletions, removeServices } from './remove-and-clean-up.ts';
 import { RolloutStep } from './update-services.ts';
 import { Batch } from './write-batch.ts';
 
@@ -92,6 +92,7 @@ function advance(
 ): { readonly next: StoredStack | undefined; readonly scanned?: number } {
   const { Phase, Data, Rollback } = stack.Deployment;
   if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
+  if (recordCompletions(view, stack, batch)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
       if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };

@@ -5,13 +5,17 @@
 import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
 import {
   hasFeatureLevel,
+  haveSameContainers,
   isHostPath,
   LEVEL_0_6,
   pinOf,
   type RevisionContent,
   type RevisionRecord,
+  type RevisionService,
+  type Service,
   type ServiceProgress,
   type StoredStack,
+  serviceModeKind,
   stackRevisionId,
   stackVariablesId,
   type VolumeRecord,
@@ -22,7 +26,7 @@ import { timeOfDay } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
 import { payloadRemoval, serviceRemoval, unusedNetworkRemoval } from '../../../services/writes/index.ts';
 import { recordRemoval, servicesOfRecord } from '../../../volumes/records/index.ts';
-import { matchesDuringDeployment } from '../revisions/compare.ts';
+import { matchesDuringDeployment, specFor } from '../revisions/compare.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
 import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import { withNote, withResult } from './fail-deployment.ts';
@@ -65,6 +69,30 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
   if (!batch.isEmpty) return withDeployment(updated, { ProgressAt: now });
   if (!isLate) return updated;
   return withResult(withNote(updated, `The tasks of ${formatList(stopping)} have not stopped yet.`), result);
+}
+
+/**
+ * Records in the previous revision which of the services that are about to be removed have completed. Their tasks go with
+ * them, and a rollback must not run a seed again. The removal of a whole stack records that in the trash instead.
+ *
+ * @returns Whether it has added a write. A revision can be large, so the step must not add others.
+ */
+export function recordCompletions(view: View, stack: StoredStack, batch: Batch): boolean {
+  const { Phase, Rollback, Services } = stack.Deployment;
+  if ((Phase !== 'rollout' && Phase !== 'removal') || Rollback !== undefined) return false;
+  const { Origin, RollbackTo: previous = stack.Current } = latestRecord(stack);
+  if (Origin === 'removal' || previous === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return false;
+  const names = new Set(
+    Services.flatMap(({ Name, Action }) => (Action === 'remove' || Action === 'replace' ? Name : [])),
+  );
+  if (names.size === 0) return false;
+  return updateRevision(view, stack, previous, batch, (service, live) => {
+    if (live === undefined || !names.has(nameOfSpec(service.Spec))) return service;
+    const hasSameMode = serviceModeKind(live.Spec) === serviceModeKind(service.Spec);
+    if (!hasSameMode || !haveSameContainers(live.Spec, specFor(live, service))) return service;
+    const HadCompleted = isCompletedOneShot(view, live);
+    return HadCompleted === service.HadCompleted ? service : { ...service, HadCompleted };
+  });
 }
 
 /**
@@ -182,20 +210,32 @@ function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
  * Adds the images that tags were resolved to during the deployment to its revision, so that a rollback restores them.
  */
 function recordPins(view: View, stack: StoredStack, batch: Batch): void {
-  const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, latestRecord(stack).Number));
-  if (revision === undefined || stack.Deployment.Rollback !== undefined) return;
-  const { Content } = revision.Internal;
-  const liveServices = servicesOfStack(view, stack.Spec.Name);
-  const Services = Content.Services.map((service) => {
-    const live = liveServices.get(nameOfSpec(service.Spec));
+  if (stack.Deployment.Rollback !== undefined) return;
+  updateRevision(view, stack, latestRecord(stack).Number, batch, (service, live) => {
     const Pin =
       service.Pin === undefined && matchesDuringDeployment(live, service) ? pinOf(live?.Internal.Image) : undefined;
     return Pin === undefined ? service : { ...service, Pin };
   });
-  if (Services.every((service, index) => service === Content.Services[index])) return;
+}
+
+/** Adds a write of a stored revision to the batch, unless `update` returns each of its services as it is. Reports whether it did. */
+function updateRevision(
+  view: View,
+  stack: StoredStack,
+  number: number,
+  batch: Batch,
+  update: (service: RevisionService, live: Service | undefined) => RevisionService,
+): boolean {
+  const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number));
+  if (revision === undefined) return false;
+  const { Content } = revision.Internal;
+  const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const Services = Content.Services.map((service) => update(service, liveServices.get(nameOfSpec(service.Spec))));
+  if (Services.every((service, index) => service === Content.Services[index])) return false;
   const object = { ...revision, Internal: { ...revision.Internal, Content: { ...Content, Services } } };
   batch.add({
     preconditions: [unchanged('stackRevision', revision)],
     changes: [{ kind: 'put', table: 'stackRevision', object }],
   });
+  return true;
 }

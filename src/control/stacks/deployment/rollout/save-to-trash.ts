@@ -75,10 +75,11 @@ function releaseItems(view: View, stack: StoredStack): StackItem[] {
 
 /** Marks the one-shot services that had completed. Their tasks go with the stack, and a seed must not overwrite the restored data. */
 function withCompletions(content: RevisionContent, { Deployment }: StoredStack): RevisionContent {
-  const completed = new Set(Deployment.Services.flatMap(({ Name, HadCompleted }) => (HadCompleted ? Name : [])));
-  const Services = content.Services.map(({ HadCompleted: _earlier, ...service }) =>
-    completed.has(nameOfSpec(service.Spec)) ? { ...service, HadCompleted: true as const } : service,
-  );
+  const removed = new Map(Deployment.Services.map(({ Name, HadCompleted }) => [Name, HadCompleted === true]));
+  const Services = content.Services.map((service) => {
+    const HadCompleted = removed.get(nameOfSpec(service.Spec));
+    return HadCompleted === undefined ? service : { ...service, HadCompleted };
+  });
   return { ...content, Services };
 }
 
