@@ -1,8 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { v1 } from '../contract/index.ts';
-import { type Node, nameOf, SSH_LABEL } from '../model/index.ts';
+import { type DrainEffect, type ServiceSummary, v1 } from '../contract/index.ts';
+import { isInProgress, type Node, nameOf, SSH_LABEL } from '../model/index.ts';
 import { getNode, updateNode } from '../provision/index.ts';
 import { announceManagers, withdrawManager } from './access/endpoint-names.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
@@ -88,17 +88,39 @@ function changedSpec(spec: Node['Spec'], { availability, role, labelAdd, labelRm
   };
 }
 
-/** Warns about the tasks that a drain would leave without a node or without their data, and asks whether to continue. */
+/** Warns about the harm that a drain would do, and asks whether to continue. */
 async function confirmDrain(daemon: DaemonAddress, node: Node, { yes }: UpdateFlags): Promise<void> {
   const effects = await fetchApi(daemon, v1('GET /nodes/{id}/drain-preview', { id: node.ID }));
-  const harmful = effects.filter(({ Outcome }) => Outcome === 'pending' || Outcome === 'moves-without-data');
-  if (harmful.length === 0) return;
+  if (effects.length === 0) return;
   const { objects } = await readInventory(daemon, ['service']);
-  for (const { ServiceID, Outcome, Reason } of harmful) {
-    const service = objects.get(ServiceID);
-    const serviceName = service?.Kind === 'service' ? service.Name : ServiceID;
-    const effect = Outcome === 'pending' ? 'stops and cannot move' : 'moves without its data';
-    printNote(`Warning: ${serviceName} ${effect}: ${Reason}`);
-  }
-  if (!yes) await confirm(`Drain ${printable(nameOf('node', node))}?`);
+  const services = [...objects.values()].filter((object) => object.Kind === 'service');
+  const stacks = await fetchApi(daemon, v1('GET /stacks'));
+  const deploying = stacks.flatMap(({ Name, Latest }) => (Latest && isInProgress(Latest.State) ? Name : []));
+  const warnings = describeDrainRisks(effects, services, deploying);
+  for (const warning of warnings) printNote(`Warning: ${warning}`);
+  if (warnings.length > 0 && !yes) await confirm(`Drain ${printable(nameOf('node', node))}?`);
+}
+
+/**
+ * Names the services that a drain would leave without a node or without their data, and the releases that it would interrupt.
+ *
+ * @param deploying The names of the stacks whose deployment is in progress.
+ */
+export function describeDrainRisks(
+  effects: readonly DrainEffect[],
+  services: ReadonlyArray<Pick<ServiceSummary, 'ID' | 'Name' | 'Stack'>>,
+  deploying: readonly string[],
+): string[] {
+  const serviceOf = (id: string) => services.find(({ ID }) => ID === id);
+  const harmful = effects.filter(({ Outcome }) => Outcome === 'pending' || Outcome === 'moves-without-data');
+  const stacks = new Set(effects.map(({ ServiceID }) => serviceOf(ServiceID)?.Stack));
+  return [
+    ...harmful.map(({ ServiceID, Outcome, Reason }) => {
+      const effect = Outcome === 'pending' ? 'stops and cannot move' : 'moves without its data';
+      return `${serviceOf(ServiceID)?.Name ?? ServiceID} ${effect}: ${Reason}`;
+    }),
+    ...deploying
+      .filter((stack) => stacks.has(stack))
+      .map((stack) => `${stack} is being deployed, and the drain can stop a migration halfway; wait for the release`),
+  ];
 }

@@ -32,6 +32,7 @@ export async function removeStack(
   const name = await requireStack(givenName);
   if (parentStackOf(name) !== undefined && (await removePreview(daemon, name, yes === true))) return;
   if (volumes && (await lacksPrivilege(daemon, 'containers'))) throw cliError('stack-volumes-denied');
+  if (volumes) await checkVolumeRemoval(daemon, name);
   if (volumes && !yes)
     await confirm(`This moves the volumes of ${name} on all nodes to the trash, with its variables. Continue?`);
   else if (givenName === undefined && !yes) await confirm(`Remove the stack ${name}? Its volumes and variables stay.`);
@@ -91,6 +92,13 @@ async function printForeignVolumes(
 
 function stackFilter(stack: string): string {
   return encodeURIComponent(JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] }));
+}
+
+/** Throws if the last step of a removal with volumes would be refused, as during a restore, so that none of it starts. */
+async function checkVolumeRemoval(daemon: DaemonAddress, name: string): Promise<void> {
+  const query = { 'forget-volumes': true, 'dry-run': true };
+  const response = await callApi(daemon, v1('DELETE /stacks/{name}', { name, query }));
+  if (!response.ok && response.status !== 404) throw responseError(response);
 }
 
 /** Returns false if there is no such stack. */
