@@ -90,7 +90,7 @@ export async function checkProjectFiles(
       const conflict = `${subject}: ${conflictCause(risks, found)} ${listConflicts(found)}`;
       if (policy.resolution === undefined) unresolved.push(conflict);
       else if (policy.resolution === 'keep') report('warning', `${conflict}; the volume's version stays`);
-      else report('question', `${conflict}; the volume's version is lost`);
+      else report('question', `${conflict}; the volume's version is lost, and does not go to the trash`);
     }
   }
   if (unresolved.length === 0) return findings;
