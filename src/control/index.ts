@@ -425,6 +425,7 @@ export {
   itemsOf,
   listOperations,
   locateData,
+  mayBeRemovedWithStack,
   mayBeSameHost,
   nameOfReplica,
   nodesWithNewerData,

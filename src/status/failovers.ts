@@ -20,6 +20,7 @@ import {
   jobsUndoneIn,
   listOperations,
   mainWriterOf,
+  mayBeRemovedWithStack,
   nameOfGroup,
   outageOf,
   poolHealthOf,
@@ -36,6 +37,7 @@ import {
   copyHolderOf,
   describeVolumes,
   hasOperationEnded,
+  locksOf,
   type Node,
   nameOf,
   type Task,
@@ -113,7 +115,7 @@ function describeKeptWrites(
   // The node sets its volume aside only while the record exists.
   if ([...view.find('volumeRecord', 'volume', first.Name)].length === 0) return '';
   const when = former.Status.State === 'ready' ? host : `when ${host} is back, it`;
-  return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind", which you can export; see: ruche volume snapshot ls ${argument}`;
+  return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind" once no standalone container uses the volume there, and you can export that; see: ruche volume snapshot ls ${argument}`;
 }
 
 /** Says how to get back the data of a lost primary. */
@@ -133,15 +135,20 @@ function describeRepair(view: View, primary: Node): string {
 export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Finding[] {
   const toTimeOfDay = (time: Instant) => time + clockOffsetMs(view);
   const problems = new Map<string, Finding>();
-  const report = (event: 'restore' | 'failover', name: string, Stack: string | undefined) => {
+  const report = (event: string, name: string, Stack: string | undefined) => {
     const Command = `ruche restart ${name}`;
-    const Message = `a ${event} has gone back to data from before the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
+    const Message = `${event} the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
     const Remedies: Remedy[] = [{ Kind: 'command', Command }];
     problems.set(name, { Key: `failover/job/${name}`, Message, Remedies, ...(Stack && { Stack }) });
   };
   const restoredSince = Math.max(since, toTimeOfDay(view.storeTime) - UNDONE_JOB_MS);
-  for (const record of view.list('volumeRecord'))
-    for (const name of jobsUndoneIn(view, record, restoredSince)) report('restore', name, record.Stack);
+  for (const record of view.list('volumeRecord')) {
+    const isForeign = record.Branches?.at(-1)?.From === undefined;
+    const event = isForeign
+      ? `volume ${record.Name} has received data from elsewhere since`
+      : 'a restore has gone back to data from before';
+    for (const name of jobsUndoneIn(view, record, restoredSince)) report(event, name, record.Stack);
+  }
   for (const { Spec, Status } of listOperations(view)) {
     const { Stack, MovedSlots } = Spec;
     const { CopiedAt, PromotedAt } = Status;
@@ -150,7 +157,7 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
     const users = writers.filter((service) => stackOf(service) === Stack);
     const repeated = jobsToRepeat(view, users, toTimeOfDay(PromotedAt));
     const undone = jobsToRepeat(view, users, toTimeOfDay(CopiedAt)).filter((name) => !repeated.includes(name));
-    for (const name of undone) report('failover', name, Stack);
+    for (const name of undone) report('a failover has gone back to data from before', name, Stack);
   }
   return [...problems.values()];
 }
@@ -165,6 +172,7 @@ function describeGroup(
   // The warning about the volume says how to choose between its copies.
   const hasDiverged = failoverGroup.records.some(({ Problem }) => Problem === 'diverged');
   if (hasDiverged && view.get('node', record.NodeID)?.Status.State === 'ready') return undefined;
+  if (failoverGroup.records.some((each) => mayBeRemovedWithStack(view, each))) return undefined;
   const group = findStandbyGroup(view, record);
   const writer = group && mainWriterOf(group);
   if (group === undefined || writer === undefined) return describeUnsyncedGroup(view, failoverGroup, record);
@@ -179,7 +187,7 @@ function describeGroup(
   if (!isPrimaryLost(view, group)) {
     const isDrained = primary?.Spec.Availability === 'drain';
     const mustMove = isDrained || poolHealthOf(primary) === 'failing';
-    const rejection = mustMove ? findDepartureObstacle(view, group) : undefined;
+    const rejection = mustMove ? (findDepartureObstacle(view, group) ?? lastMoveError(view, record)) : undefined;
     if (rejection === undefined) return undefined;
     const source = isDrained ? `the drained node ${host}` : `the failing disk of ${host}`;
     return { ...subject, Message: `${names} cannot move from ${source} to the standby: ${rejection}` };
@@ -201,6 +209,16 @@ function describeGroup(
   const { advice, Remedies } = adviseOnRefusal(view, group, record);
   const Message = `${names} did not fail over from ${host}: ${state.reason}; ${advice}`;
   return { ...subject, Message, ...(Remedies.length > 0 && { Remedies }) };
+}
+
+/** Returns why the last move of a volume from its node has failed. Only the node knows some obstacles, such as a standalone container. */
+function lastMoveError(view: View, { Name, NodeID }: VolumeRecord): string | undefined {
+  const last = listOperations(view)
+    .filter((operation) => locksOf(operation).includes(volumeLock(NodeID, Name)))
+    .sort((a, b) => a.Version.Index - b.Version.Index)
+    .at(-1);
+  const isDeparture = last?.Spec.Source.Kind === 'node' && last.Spec.Source.NodeID === NodeID;
+  return isDeparture && last.Status.Phase === 'failed' ? last.Status.Error : undefined;
 }
 
 /** Lists the ways to continue after a refused failover, beginning with the one that loses the least. */

@@ -3,7 +3,7 @@ import { FailoverWorld, requestOf } from '../../test/support/control/failover-wo
 import { OperationWorld } from '../../test/support/control/operation-world.ts';
 import { job, toImage, web } from '../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../test/support/control/standby-world.ts';
-import { listOperations } from '../control/index.ts';
+import { listOperations, operationCreation, planImport, planRestore } from '../control/index.ts';
 import { nameOf, Permissions, STACK_LABEL } from '../model/index.ts';
 import { failoverFindings, undoneJobs } from './failovers.ts';
 import type { ProtectionSource } from './protection-source.ts';
@@ -242,6 +242,22 @@ describe('a restore to before a migration', () => {
     expect(undone()).toEqual([]);
   });
 
+  test('is reported for the data of another stack too, however new it is', () => {
+    const { world, release, undone } = afterMigration();
+    const own = world.snapshot('db', 'files');
+    const Volume = own.Volume?.replace('shop', 'prod') ?? '';
+    const foreign = { ...own, Stack: 'prod', Service: 'prod_db', Volume, VolumeIDs: ['other'] };
+    const plan = planRestore(world.view, { snapshots: [foreign], node: undefined, name: undefined, stack: 'shop' });
+    const imported = planImport(world.view, { name: own.Volume ?? '', node: undefined, stack: undefined });
+    const advice = expect.objectContaining({ code: 'job-not-repeated', subject: 'shop_migrate' });
+    for (const { warnings } of [plan, imported]) expect(warnings).toContainEqual(advice);
+    world.commit(operationCreation(world.view, 'op', plan, world.now));
+    world.work(30);
+    expect(undone()).toEqual(['failover/job/shop_migrate']);
+    release('migrate:3');
+    expect(undone()).toEqual([]);
+  });
+
   test('is no problem if the job goes back to its earlier version too', () => {
     const { restore, rollBack, undone } = afterMigration();
     rollBack(1);
@@ -278,6 +294,19 @@ test('the crashes on a failed disk no longer count once the service runs on its 
   expect([world.runningOn('db'), crashLoop()]).toEqual([[world.standby], undefined]);
   crashTwice();
   expect(crashLoop()?.Message).toContain('failing repeatedly');
+});
+
+test('says why the move from a drained node has failed', () => {
+  const world = new FailoverWorld();
+  world.setAvailability(world.primary, 'drain');
+  while (listOperations(world.view).length === 0) world.step();
+  const [move = expect.unreachable()] = listOperations(world.view);
+  const Status = { ...move.Status, Phase: 'failed', Error: 'container abc still uses volume shop_data' } as const;
+  world.apply([
+    { preconditions: [], changes: [{ kind: 'put', table: 'volumeOperation', object: { ...move, Status } }] },
+  ]);
+  const [finding] = failoverFindings({ view: world.view, now: world.now, responses: new Map() });
+  expect(finding?.Message).toMatch(/cannot move from the drained node .*: container abc still uses/);
 });
 
 test('a drained standby is named as such, with both ways out', () => {

@@ -195,7 +195,7 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   const steps = [
     ...(isKept ? describeHandover(view, record, target) : await describeLoss()),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
-    ...jobWarnings(view, users).map(({ message }) => `Warning: ${message}.`),
+    ...jobWarnings(view, users, 'empty').map(({ message }) => `Warning: ${message}.`),
   ];
   const plan = planOf(exchange, request, { id: record.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;

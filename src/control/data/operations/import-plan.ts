@@ -4,6 +4,7 @@
  */
 import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { jobWarnings } from '../../replicas/state/index.ts';
 import { warning } from '../../runtime/write-context.ts';
 import { findClaim, hasVolumeHost, replicasWithVolumes } from '../../volumes/records/index.ts';
 import { impossible } from './errors.ts';
@@ -42,9 +43,10 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
   const volumes = [{ name, isOwned: stack !== undefined, ...(record && { RecordID: record.ID }) }];
   const origins = origin === undefined ? [] : [origin];
   const plan = planReplacement(view, replicas, { source: { Kind: 'upload' }, node, origins, stack, volumes });
-  if (record !== undefined || stack !== undefined) return plan;
+  const warnings = [...plan.warnings, ...jobWarnings(view, plan.services, 'foreign')];
+  if (record !== undefined || stack !== undefined) return { ...plan, warnings };
   const message = `${name} will belong to no stack, as an external volume does, so operators cannot see it and "ruche rollback --data" leaves it out; to give it to a stack, add --stack`;
-  return { ...plan, warnings: [...plan.warnings, warning('volume', name, message)] };
+  return { ...plan, warnings: [...warnings, warning('volume', name, message)] };
 }
 
 function chooseNode(view: View, { name, node }: ImportTarget, record: VolumeRecord | undefined): Node {

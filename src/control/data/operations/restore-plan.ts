@@ -113,8 +113,17 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   const times = request.snapshots.map((snapshot) =>
     writtenBefore(snapshot, view.get('volumeRecord', snapshot.VolumeIDs?.[0] ?? '')),
   );
-  const warnings = [...plan.warnings, ...groupWarnings(view, plan), ...jobWarnings(view, plan.services, times)];
+  const data = request.snapshots.some((snapshot) => isForeign(view, snapshot, request)) ? 'foreign' : times;
+  const warnings = [...plan.warnings, ...groupWarnings(view, plan), ...jobWarnings(view, plan.services, data)];
   return { ...plan, warnings };
+}
+
+/** Reports whether a snapshot is not from the history of the volume that it replaces. One of another cluster can have the same name. */
+function isForeign(view: View, snapshot: BackupSnapshot, { name, stack }: RestoreRequest): boolean {
+  const { Volume, Stack, VolumeIDs: [id] = [] } = snapshot;
+  if ((name ?? Volume) !== Volume || (stack ?? Stack) !== Stack) return true;
+  const replaced = findOriginal(view, Volume ?? '', id, Stack);
+  return id !== undefined && replaced !== undefined && replaced.ID !== id;
 }
 
 /** Names the other services of the group, whose data would no longer match the restored volumes. */

@@ -1,6 +1,7 @@
 /** A one-shot service that has completed counts as a job. Ruche repeats neither by itself after a loss of data. */
 import type { Instant } from '../../../base/index.ts';
 import {
+  type Branch,
   clockOffsetMs,
   endedOnItsOwn,
   hasCompleted,
@@ -9,6 +10,7 @@ import {
   isAncestorAt,
   isJob,
   isScheduled,
+  parentStackOf,
   pinDigest,
   pinOf,
   restartPolicy,
@@ -146,8 +148,11 @@ export function jobsToRepeat(view: View, users: readonly Service[], savedAt?: nu
  *
  * @param since A time of day in milliseconds since the epoch. What was discarded earlier is left out.
  */
-export function jobsUndoneIn(view: View, { Stack, Branches = [] }: VolumeRecord, since: number): string[] {
-  const recent = Branches.filter(({ At, From }) => From !== undefined && Date.parse(At) >= since);
+export function jobsUndoneIn(view: View, { Stack, Claims, Branches = [] }: VolumeRecord, since: number): string[] {
+  // Data from elsewhere discards nothing in a new or unused volume, and that of a preview is disposable.
+  const isInUse = Claims.length > 0 && parentStackOf(Stack) === undefined;
+  const discardsData = ({ From, Generation }: Branch) => From !== undefined || (isInUse && Generation > 1);
+  const recent = Branches.filter((branch) => discardsData(branch) && Date.parse(branch.At) >= since);
   if (Stack === undefined || recent.length === 0) return [];
   const timestamp = (time: number) => new Date(time).toISOString();
   const isInData = (time: number, at = END_OF_TIME) => isAncestorAt(Branches, { Time: timestamp(time) }, timestamp(at));
@@ -168,16 +173,21 @@ function runsOnce({ Spec, Internal }: Service): boolean {
 /**
  * Returns a warning for each job that `jobsToRepeat` names, and for a deployment that may still run one.
  *
- * @param snapshotTimes The times of the snapshots that the users continue with. Without any, they continue with empty data.
+ * @param data What the users continue with: the times of their own snapshots, empty data, or foreign data. That comes
+ *   from an archive or another volume, so its age does not tell which jobs have run with it.
  */
-export function jobWarnings(view: View, users: readonly Service[], snapshotTimes: readonly string[] = []): Warning[] {
-  const isEmpty = snapshotTimes.length === 0;
-  const savedAt = isEmpty
-    ? undefined
-    : Math.min(...snapshotTimes.map((time) => Date.parse(time) + SNAPSHOT_ROUNDING_MS));
-  const problem = isEmpty
-    ? 'ran with the previous data; if it sets up or migrates that data'
-    : 'ran after the data was saved; if it migrates that data';
+export function jobWarnings(
+  view: View,
+  users: readonly Service[],
+  data: readonly string[] | 'empty' | 'foreign',
+): Warning[] {
+  const savedAt =
+    typeof data === 'string' ? undefined : Math.min(...data.map((time) => Date.parse(time) + SNAPSHOT_ROUNDING_MS));
+  const problem = {
+    empty: 'ran with the previous data; if it sets up or migrates that data',
+    foreign: 'may not have run with the new data; if it migrates that data',
+    older: 'ran after the data was saved; if it migrates that data',
+  }[typeof data === 'string' ? data : 'older'];
   const completed = jobsToRepeat(view, users, savedAt).map((name) =>
     warning('job-not-repeated', name, `the job ${name} ${problem}, repeat it afterward: ruche restart ${name}`),
   );

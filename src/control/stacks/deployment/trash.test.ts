@@ -123,6 +123,16 @@ test('a removed stack returns with a failed release that had stayed, because its
   expect(world.images).toMatchObject({ db: 'db:2' });
 });
 
+test('the status says how to finish a removal that has kept the records, instead of advising an older copy', () => {
+  const world = new TrashWorld();
+  world.deployWith('first');
+  world.remove();
+  const [record = expect.unreachable()] = world.view.list('volumeRecord');
+  expect(describeRecordProblem(world.view, { ...record, Problem: 'missing' })).toContain(
+    'ruche stack rm shop --volumes',
+  );
+});
+
 test('the status says how to finish an interrupted restore, instead of advising a reset', () => {
   const world = removed();
   world.restore();

@@ -64,7 +64,13 @@ export {
   mayHaveData,
   satisfiesConstraints,
 } from './placement.ts';
-export { describeNewerData, describeRecordProblem, nodesWithNewerData, volumeRecordProblems } from './problems.ts';
+export {
+  describeNewerData,
+  describeRecordProblem,
+  mayBeRemovedWithStack,
+  nodesWithNewerData,
+  volumeRecordProblems,
+} from './problems.ts';
 export { canRebuild, emptyOtherCopies, hasOtherMember, replicatingService } from './rebuild.ts';
 export { volumeRecordLoop } from './record-loop.ts';
 export {

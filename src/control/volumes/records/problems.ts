@@ -7,6 +7,7 @@ import {
   type Node,
   nameOf,
   type Permissions,
+  stackId,
   undoCommandOf,
   type VolumeRecord,
   volumesOfOperation,
@@ -69,6 +70,7 @@ export function describeRecordProblem(view: View, record: VolumeRecord): string 
   const undo = Problem === 'replaced' ? abandonedRestoreUndo(view, record) : undefined;
   if (undo !== undefined)
     return `${volume} on ${host} is left from a restore that was abandoned; get the previous data back from the trash: ${undo}`;
+  if (mayBeRemovedWithStack(view, record)) return describeUnfinishedRemoval(view, record);
   // A backup or a reset would lose more than the standby's copy does.
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder !== undefined && (isOnRemovedNode || Problem === 'missing' || Problem === 'replaced')) {
@@ -92,6 +94,27 @@ function describeRemovedNode(view: View, name: string, host: string): string {
   const hasNamesake = view.byName('node', host).some(({ Status }) => Status.State !== 'down');
   const handover = `if ${host} has joined again with its disk, run "${reset} --to ${formatShellArgument(host)}"; otherwise, `;
   return `${describeVolumes([name])} was on ${host}, which was removed; ${hasNamesake ? handover : ''}restore it, or continue without its data: ${reset}`;
+}
+
+/**
+ * Reports whether a missing volume belongs to a removed stack. A removal that cannot reach a node keeps the records, and
+ * the volume in the trash is then newer than the copy of its standby.
+ */
+export function mayBeRemovedWithStack(view: View, record: VolumeRecord): boolean {
+  const { Stack, Problem } = record;
+  if (Problem !== 'missing' || Stack === undefined || view.get('node', record.NodeID) === undefined) return false;
+  const isRemoved = view.get('stack', stackId(Stack))?.History.at(-1)?.Origin === 'removal';
+  return isRemoved && trashedStacks(view, Stack).length > 0 && unfinishedRestoreCommand(view, record) === undefined;
+}
+
+function describeUnfinishedRemoval(view: View, record: VolumeRecord): string {
+  const stack = formatShellArgument(record.Stack ?? '');
+  const problem = `${describeVolumes([record.Name])} is missing on ${hostnameOfData(view, record)}, and its stack was removed`;
+  const advice = `finish that with "ruche stack rm ${stack} --volumes", or undo it with "ruche restore ${stack} --from-trash"`;
+  const holder = view.get('node', copyHolderOf(record) ?? '');
+  if (holder === undefined) return `${problem}; ${advice}`;
+  const promotion = `ruche volume move ${formatShellArgument(record.Name)} ${nameOf('node', holder)} --accept-data-loss`;
+  return `${problem}; ${advice}; only if "ruche volume ls --trash" lacks the volume, continue with its standby: ${promotion}`;
 }
 
 /**
