@@ -21,7 +21,7 @@ async function removeWithVolumes(outcome: object, overrides: object = {}) {
   const deletions: string[] = [];
   const daemon = await serveJson(({ method, url = '' }, response) => {
     const path = new URL(url, 'http://daemon').pathname.replace(/^.*\/v1[.\d]*/, '');
-    if (method === 'DELETE') deletions.push(path);
+    if (method === 'DELETE') deletions.push(url.includes('dry-run=true') ? 'a dry run' : path);
     const body = responses[`${method} ${path}`];
     if (body === undefined) response.statusCode = 404;
     return body ?? { message: 'not found' };
@@ -37,14 +37,14 @@ async function removeWithVolumes(outcome: object, overrides: object = {}) {
 
 test('removes the volumes of a stack after its services, and then their records', async () => {
   const { deletions, output } = await removeWithVolumes({ State: 'succeeded' });
-  expect(deletions).toEqual(['/stacks/shop', '/volumes/shop_data', '/stacks/shop']);
+  expect(deletions).toEqual(['a dry run', '/stacks/shop', '/volumes/shop_data', '/stacks/shop']);
   expect(output).toContain('The stack shop is removed.');
   expect(process.exitCode).toBeUndefined();
 });
 
 test('keeps the volumes and reports no success if the removal of the stack fails', async () => {
   const { deletions, output } = await removeWithVolumes({ State: 'failed', Failure: { Message: 'it timed out' } });
-  expect(deletions).toEqual(['/stacks/shop']);
+  expect(deletions).toEqual(['a dry run', '/stacks/shop']);
   expect(output).toContain('failed: it timed out');
   expect(output).not.toContain('is removed');
   expect(process.exitCode).toBe(1);
