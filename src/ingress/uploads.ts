@@ -28,7 +28,7 @@ end
 core.register_filter('upload', Upload, function(upload) return upload end)
 `;
 
-/** The rules of the public frontend, after it has set `txn.route`. A small body is sent at once, so it needs no filter. */
+/** The rules of the public frontend, after it has set `txn.route`. A small body is sent in one piece, so it needs no filter. */
 export const uploadLines = [
   '.if version_before(2.8)',
   `acl is_small_body req.hdr(content-length) -m int le ${MAX_SMALL_BODY_BYTES}`,

@@ -336,7 +336,7 @@ test.each([
   ['restart: "no"', 1],
   ['deploy: {restart_policy: {condition: none}}', 1],
   ['restart: on-failure', 0],
-])('a health check with %s has %i warnings that it can stop the service for good', (policy, count) => {
+])('a health check with %s has %i warnings that it can stop the service permanently', (policy, count) => {
   const { notes } = stackOf(single(`services: {app: {image: a, healthcheck: {test: check}, ${policy}}}`));
   expect(notes.filter(({ message }) => message.includes('starts no other'))).toHaveLength(count);
 });

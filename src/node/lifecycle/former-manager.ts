@@ -6,7 +6,7 @@ import { managerVerify, type Peers } from '../../rpc/index.ts';
  * the CA key, so a worker that has missed the removal cannot tell from its certificate, or from anything that it says.
  *
  * It takes a majority, because the removed manager could say the same about the others. A manager that does not respond
- * counts as having no objection, so that workers follow the survivor of a lost quorum.
+ * counts as having no objection, so that workers follow a manager that has forced a new cluster.
  */
 export function isFormerManager(
   peers: Pick<Peers, 'call' | 'closeWhenIdle'>,

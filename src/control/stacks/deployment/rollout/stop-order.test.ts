@@ -47,7 +47,7 @@ test('a move stops a service after its dependents, also under a new leader', () 
   expect(holdStatus(world.view, 'test')?.stopping).toEqual([]);
 });
 
-test('a failover stops all services at once', () => {
+test('a failover stops all services at the same time', () => {
   const { hold, losesDatabase } = deployWorker();
   hold({});
   expect(losesDatabase()).toBe(true);
