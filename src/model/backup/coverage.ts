@@ -18,8 +18,8 @@ import type { SavedSnapshot } from './kinds.ts';
 export const MIN_COMPARED_VOLUME_BYTES = 1_024 * 1_024;
 /** The output of `pg_dump` for a database without tables is smaller than this. */
 const MIN_PLAUSIBLE_DUMP_BYTES = 1_024;
-/** The ratio is this generous because even an empty database has up to a few hundred megabytes of logs and catalogs. */
-const MAX_PLAUSIBLE_RATIO = 100_000;
+/** The ratio is this generous because a database with a few rows can have a gigabyte of write-ahead logs. */
+const MAX_PLAUSIBLE_RATIO = 1_000_000;
 
 /**
  * Returns the mounts whose files a backup saves.

@@ -212,6 +212,12 @@ describe('the status', () => {
     expect(saveDump(5_000, { VolumeBytes: 100 * 2 ** 20 })).toBe(0);
   });
 
+  test('does not report the dump of a small database whose volume is mostly write-ahead logs', () => {
+    const { saveDump } = begin();
+    expect(saveDump(2_500, { VolumeBytes: 2 ** 30 })).toBe(0);
+    expect(saveDump(2_500, { VolumeBytes: 5 * 2 ** 30 })).toBe(1);
+  });
+
   test('does not call a backup complete after the service has got another volume', () => {
     const { world, ID, now, save } = begin();
     save(1);
