@@ -48,9 +48,18 @@ export type DisposableKind =
   | 'project-files'
   | 'preview';
 
+/** The retention no longer keeps a snapshot. */
+interface RetentionRequest {
+  readonly cause: 'retention';
+  readonly copy: Copy;
+  /** The copies on this node. */
+  readonly others: readonly Copy[];
+  /** Whether the snapshot has aged through a leap of the wall clock. */
+  readonly isAgeInDoubt?: boolean;
+}
+
 export type DeletionRequest =
-  /** The retention no longer keeps a snapshot. `others` are the copies on this node. */
-  | { readonly cause: 'retention'; readonly copy: Copy; readonly others: readonly Copy[] }
+  | RetentionRequest
   /** `ageMs` is the store time that the copy has spent in the trash. */
   | { readonly cause: 'expiry'; readonly copy: Copy; readonly ageMs: number }
   | { readonly cause: 'purge'; readonly copy: Copy }
@@ -74,11 +83,7 @@ export function decideDeletion(request: DeletionRequest): DeletionVerdict {
 
   switch (request.cause) {
     case 'retention':
-      if (copy.isInTrash || copy.form === 'volume') return 'keep';
-      // The last complete copy of a former standby always goes to the trash. A newer snapshot on the node does not
-      // replace it, because that can be from an interrupted sync, and would not match the group's other volumes.
-      if (copy.form === 'former-standby') return 'trash';
-      return request.others.some((other) => isNewerState(other, copy)) ? 'delete' : 'trash';
+      return decideRetention(request);
     case 'expiry':
       return copy.isInTrash && request.ageMs >= TRASH_MS ? 'delete' : 'keep';
     case 'space': {
@@ -88,6 +93,15 @@ export function decideDeletion(request: DeletionRequest): DeletionVerdict {
     default:
       return unreachable(request);
   }
+}
+
+function decideRetention({ copy, others, isAgeInDoubt }: RetentionRequest): DeletionVerdict {
+  if (copy.isInTrash || copy.form === 'volume') return 'keep';
+  if (isAgeInDoubt) return 'trash';
+  // The last complete copy of a former standby always goes to the trash. A newer snapshot on the node does not
+  // replace it, because that can be from an interrupted sync, and would not match the group's other volumes.
+  if (copy.form === 'former-standby') return 'trash';
+  return others.some((other) => isNewerState(other, copy)) ? 'delete' : 'trash';
 }
 
 /**

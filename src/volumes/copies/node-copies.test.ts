@@ -154,6 +154,48 @@ describe('the retention', () => {
   });
 });
 
+describe('a clock that jumps ahead', () => {
+  const MINUTE_MS = 60_000;
+  const DAY_MS = 24 * 60 * MINUTE_MS;
+
+  /** Returns a node that has taken a snapshot in each of three minutes. They expire after a week. */
+  async function nodeWithHistory(): Promise<FakeNode> {
+    const node = await FakeNode.marked();
+    for (const [index, id] of ['first', 'second', 'third'].entries()) {
+      node.wall = index * MINUTE_MS;
+      node.addSnapshot(id, { takenAt: node.wall, unchangedUntil: node.wall, expiresAt: node.wall + 7 * DAY_MS });
+    }
+    await node.copies.applyRetention();
+    return node;
+  }
+
+  test.each([
+    ['two hours', 120 * MINUTE_MS, ['first in the trash', 'second in the trash', 'third']],
+    ['a month', 30 * DAY_MS, ['first in the trash', 'second in the trash', 'third in the trash']],
+  ])('by %s moves snapshots to the trash instead of deleting them', async (_name, jumpMs, remaining) => {
+    const node = await nodeWithHistory();
+    node.wall += jumpMs;
+    await node.copies.applyRetention();
+    await node.copies.applyRetention();
+    expect(await node.list()).toEqual(remaining);
+  });
+
+  test('during a reboot deletes nothing, although a new snapshot comes before the retention', async () => {
+    const node = await nodeWithHistory();
+    node.wall += 30 * DAY_MS;
+    node.restart();
+    node.addSnapshot('new', { takenAt: node.wall, unchangedUntil: node.wall, expiresAt: node.wall + 7 * DAY_MS });
+    await node.copies.applyRetention();
+    expect(await node.list()).toEqual(['first in the trash', 'second in the trash', 'third in the trash', 'new']);
+  });
+
+  test('is not assumed if the time passes normally', async () => {
+    const node = await nodeWithHistory();
+    for (; node.wall < 120 * MINUTE_MS; node.wall += MINUTE_MS) await node.copies.applyRetention();
+    expect(await node.list()).toEqual(['third']);
+  });
+});
+
 describe('a removal', () => {
   test('moves a volume with a record to the trash, and its snapshots follow when the record is gone', async () => {
     const node = await FakeNode.marked();

@@ -27,7 +27,13 @@ import {
   type VolumeMark,
   type VolumeMarks,
 } from '../host/marks.ts';
-import { findObsolete, intoTrash, type LocalSnapshot } from '../pool/retention.ts';
+import {
+  findObsolete,
+  findObsoleteByLeap,
+  intoTrash,
+  type LocalSnapshot,
+  lastActivityBefore,
+} from '../pool/retention.ts';
 import type { PoolUsage } from '../pool/usage.ts';
 import { type Copy, type DeletionRequest, decideDeletion, disposeOf, isNewerState } from './deletion.ts';
 import { chooseForSpace, orderHistories } from './space.ts';
@@ -91,9 +97,14 @@ export class NodeCopies {
   readonly #readers = new Set<{ readonly id: string }>();
   /** The wall times of the last deletions for space. */
   readonly #deletedEarlyAt = new Map<'snapshots' | 'trash', number>();
+  /** The wall time at which the daemon started. */
+  readonly #startedAt: number;
+  /** The wall time at which the retention was last applied. */
+  #retentionAppliedAt: number | undefined;
 
   constructor(options: NodeCopiesOptions) {
     this.#options = options;
+    this.#startedAt = options.wall();
   }
 
   /** Whether the trash has a volume. The managers must then review this node's copies, even if it has no btrfs pool. */
@@ -219,20 +230,28 @@ export class NodeCopies {
     return snapshots.change(id, (snapshot) => intoTrash(snapshot, wall()));
   }
 
-  /** Deletes the snapshots that the retention no longer keeps. The last state of any data goes to the trash instead. */
+  /**
+   * Deletes the snapshots that the retention no longer keeps. The last state of any data goes to the trash instead, and
+   * so does a snapshot that has aged through a leap of the clock.
+   */
   async applyRetention(): Promise<void> {
     const { snapshots, wall } = this.#options;
-    for (const snapshot of findObsolete(snapshots.list(), wall())) {
+    const now = wall();
+    const stored = snapshots.list();
+    const previous = this.#retentionAppliedAt ?? lastActivityBefore(stored, this.#startedAt);
+    const doubtful = new Set(findObsoleteByLeap(stored, previous, now));
+    for (const snapshot of findObsolete(stored, now)) {
       const live = await this.#liveCopyOf(snapshot);
       // The request is built again under the lock, because the newer snapshot can be deleted meanwhile.
       const requestFor = (copy: Copy): DeletionRequest => {
         const others = [...this.#stored(copy.recordId), ...live];
-        return { cause: 'retention', copy, others };
+        return { cause: 'retention', copy, others, isAgeInDoubt: doubtful.has(snapshot) };
       };
       const copy = this.#ofSnapshot(snapshot);
       if (decideDeletion(requestFor(copy)) === 'trash') await this.trashSnapshot(snapshot.id);
       else await this.#delete(copy, requestFor);
     }
+    this.#retentionAppliedAt = now;
   }
 
   /**

@@ -38,6 +38,8 @@ const DAY_MS = 24 * HOUR_MS;
  * snapshots.
  */
 const MAX_REQUESTED_SNAPSHOTS = 100;
+/** If more time passes between two applications of the retention, the clock has jumped, or the node was off. */
+const MAX_TIME_STEP_MS = HOUR_MS;
 
 /**
  * Returns the interval at which snapshots of an age are kept. Each interval is a multiple of the previous one, so a
@@ -81,4 +83,24 @@ export function findObsolete(snapshots: readonly LocalSnapshot[], now: number): 
       return Math.floor(takenAt / spacingMs) === Math.floor(next.takenAt / spacingMs);
     });
   });
+}
+
+/**
+ * Returns the snapshots that are obsolete only because the time has leapt from `previous` to `now`. A node cannot
+ * distinguish downtime from a clock that is wrong, so their age is in doubt.
+ */
+export function findObsoleteByLeap(
+  snapshots: readonly LocalSnapshot[],
+  previous: number,
+  now: number,
+): LocalSnapshot[] {
+  if (now - previous <= MAX_TIME_STEP_MS) return [];
+  const obsoleteBefore = new Set(findObsolete(snapshots, previous));
+  return findObsolete(snapshots, now).filter((snapshot) => !obsoleteBefore.has(snapshot));
+}
+
+/** Returns the last time before `limit` at which the node took or renewed one of the snapshots, or else `limit`. */
+export function lastActivityBefore(snapshots: readonly LocalSnapshot[], limit: number): number {
+  const times = snapshots.map(({ unchangedUntil }) => unchangedUntil).filter((time) => time < limit);
+  return times.length === 0 ? limit : times.reduce((latest, time) => Math.max(latest, time));
 }

@@ -63,7 +63,7 @@ export class Host {
   files = new MemoryTaskFiles();
   engine: SimulatedEngine;
   agentFile = new AgentFile();
-  data = new HostVolumes(() => this.wall());
+  data: HostVolumes;
   readonly diskFaults: DiskFaultState = { extraLatency: 0, hangs: 0, blockedSyncs: [], syncTriggers: new Map() };
   readonly eventFilter: EventFilter;
   readonly startGate = new Gate();
@@ -103,6 +103,7 @@ export class Host {
     this.#timeline = timeline;
     this.#random = random;
     this.#skipSync = skipSync;
+    this.data = new HostVolumes(this.wall);
     this.link = healthyLink(name);
     this.eventFilter = { isDropping: false, onDropped: () => count('branch engine event dropped') };
     this.disk = this.#newDisk();
