@@ -328,6 +328,14 @@ describe('a job that uses the volume of a group', () => {
       expect(world.obstacle()).toBeUndefined();
     });
 
+    test('does not hold up the failover from a hung disk, which can store no lease and report no stop', () => {
+      const { world } = setUp();
+      world.agents.powerOff(world.primary);
+      world.report(world.primary, { PoolHealth: 'dead' });
+      world.work(120);
+      expect(world.task).toMatchObject({ NodeID: world.standby, Status: { State: 'running' } });
+    });
+
     test('is stopped before a drain moves the data', () => {
       const { world, id } = setUp();
       world.setAvailability(world.primary, 'drain');

@@ -17,10 +17,11 @@ import {
   type StandbyCopy,
   type StandbyInventory,
   sourceAs,
+  type Task,
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { fencedAt, nodeFencedAt } from '../../replicas/tasks/index.ts';
+import { fencedAt, hasLease, nodeFencedAt } from '../../replicas/tasks/index.ts';
 import { timeOfDay, type WriteContext } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { holdStatus } from '../../volumes/holds/index.ts';
@@ -65,9 +66,14 @@ export function findLoss(view: View, operation: VolumeOperation): string | undef
  * Returns the store time from which the held tasks are known to have stopped, or `undefined` to wait for a report. A
  * primary with a dead pool may never send one, so the expiry of a revoked lease counts too. A primary that is down sends
  * none, so an automatic failover waits until that node is fenced.
+ *
+ * A job without a lease does not count. If it was assigned after the disk had hung, its node can neither confirm a lease
+ * nor report a stop. Its completion on the old copy would not be accepted.
  */
 export function whenFenced(view: View, operation: VolumeOperation): Instant | undefined {
-  const times = (holdStatus(view, operation.ID)?.stopping ?? []).map((task) => fencedAt(view, task));
+  const isAwaited = (task: Task) => hasLease(view, task) || task.JobIteration === undefined;
+  const stopping = holdStatus(view, operation.ID)?.stopping ?? [];
+  const times = stopping.filter(isAwaited).map((task) => fencedAt(view, task));
   if (!times.every((time) => time !== undefined)) return undefined;
   const { NodeID, DownSince } = sourceAs('standby', operation);
   const primary = DownSince === undefined ? undefined : view.get('node', NodeID);
