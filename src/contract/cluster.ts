@@ -792,7 +792,7 @@ export const clusterOperations = {
     permission: ['service', 'read'],
     requiredQuery: {
       version: integer("The service's version after the change."),
-      kind: oneOf('update', 'rollback', 'scale'),
+      kind: oneOf('update', 'repeat', 'rollback', 'scale'),
     },
     response: changeProgressSchema,
   },

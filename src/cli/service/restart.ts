@@ -86,13 +86,14 @@ export async function restartInOrder(
     for (const { name, trigger } of steps) {
       remaining.shift();
       const { ServiceID, Version } = await readRollout(daemon, name);
-      const query = { version: Version, ...(jobs.includes(name) && { repeat: true }) };
+      const kind = jobs.includes(name) ? 'repeat' : 'update';
+      const query = { version: Version, ...(kind === 'repeat' && { repeat: true }) };
       const request = v1('POST /services/{id}/restart', { id: ServiceID, query });
       const started = await fetchApi(daemon, request);
       const reason = trigger === undefined ? '' : `, because it depends on ${trigger} with "restart: true"`;
       printPlain(`Restarting ${name}${reason}.`);
       if (!detach || hasDependent(dependencies, name, remaining))
-        await waitForChange(daemon, { kind: 'update', started }, timeoutSeconds);
+        await waitForChange(daemon, { kind, started }, timeoutSeconds);
     }
   } finally {
     stopListening();

@@ -14,7 +14,7 @@ export interface ChangeFlags extends ConnectionOptions, StackFlag {
 }
 
 export interface Change {
-  readonly kind: 'update' | 'rollback' | 'scale';
+  readonly kind: 'update' | 'repeat' | 'rollback' | 'scale';
   /** The status right after the change. */
   readonly started: RolloutStatus;
 }

@@ -35,8 +35,11 @@ const START_TIMEOUT_MS = 120_000;
 
 /** A write of one service that a user waits for. */
 export interface AwaitedChange {
-  /** An `update` or a `rollback` replaces tasks. `scale` waits for no update or canary, so it accepts tasks of any version. */
-  readonly kind: 'update' | 'rollback' | 'scale';
+  /**
+   * An `update` or a `rollback` replaces tasks. A `repeat` is an update whose tasks must complete. `scale` waits for no
+   * update or canary, so it accepts tasks of any version.
+   */
+  readonly kind: 'update' | 'repeat' | 'rollback' | 'scale';
   /** The service's `Version.Index` after the write. */
   readonly version: number;
 }
@@ -98,6 +101,8 @@ function outcomeOf(
   if (failed !== undefined)
     return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
   if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
+  if (kind === 'repeat' && replicas.some(({ state }) => state !== 'completed'))
+    return { state: 'waiting', message: 'waiting for the tasks to complete' };
   // The user may go on to copy a volume or to turn off a machine.
   const leftovers = findLeftovers(view, service, kind);
   const stopping = kind === 'scale' ? leftovers.filter((task) => isKnownToRun(view, task)).length : 0;

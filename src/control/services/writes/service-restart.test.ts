@@ -53,10 +53,24 @@ test.each([
   world.deploy([seed]);
   const context = { now: world.clock.now(), random: world.random };
   world.apply([serviceRestart(world.view, world.named('seed'), context, { repeats: true }).transaction]);
-  const change = { kind: 'update', version: world.named('seed').Version.Index } as const;
+  const change = { kind: 'repeat', version: world.named('seed').Version.Index } as const;
   const progress = () => changeProgress(world.view, world.named('seed'), change, world.clock.now()).state;
   const completions = () => world.tasks(world.named('seed').ID).filter(({ Status }) => Status.State === 'complete');
   for (let step = 0; step < 300 && progress() === 'waiting'; step++) world.run(0.1);
   expect([progress(), completions().length]).toEqual(['succeeded', 2]);
   expect(world.start([seed]).transaction).toBeUndefined();
+});
+
+test('the repeat of a service fails if its task fails after the monitor period', () => {
+  const world = new StackWorld();
+  world.deploy([service('seed', 'job:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } })]);
+  world.agents.setBehavior('job:1', { exitsAfterMs: 20_000, exitCode: 1 });
+  const context = { now: world.clock.now(), random: world.random };
+  world.apply([serviceRestart(world.view, world.named('seed'), context, { repeats: true }).transaction]);
+  const change = { kind: 'repeat', version: world.named('seed').Version.Index } as const;
+  const progress = () => changeProgress(world.view, world.named('seed'), change, world.clock.now()).state;
+  world.run(15);
+  expect(progress()).toBe('waiting');
+  world.run(15);
+  expect(progress()).toBe('failed');
 });
