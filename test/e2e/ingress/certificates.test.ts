@@ -187,18 +187,24 @@ test(
     });
     await page.getByRole('row', { name: /wiki\.test.*Valid/ }).waitFor();
 
-    // Rotating a secret in the dashboard also moves the routes that use it.
+    // Rotating a secret in the dashboard also moves the routes that use it, unless they could not serve it.
+    await docker('service update --detach --label-add ruche.http.host=*.blog.test blog');
     await page.getByRole('link', { name: 'Secrets' }).click();
     await page.getByRole('link', { name: 'wildcard', exact: true }).click();
     await page.getByRole('button', { name: 'Rotate wildcard' }).click();
-    await page.getByRole('dialog').locator('textarea').fill('junk');
-    await page.getByRole('dialog').getByRole('button', { name: 'Rotate', exact: true }).click();
+    const dialog = page.getByRole('dialog');
+    const rotateTo = async (content: string) => {
+      await dialog.locator('textarea').fill(content);
+      await dialog.getByRole('button', { name: 'Rotate', exact: true }).click();
+    };
+    await rotateTo('junk');
+    await dialog.getByText('cannot use the new content for *.blog.test').waitFor();
+    const issuer = certificateIssuer(Date);
+    const { certificate, privateKey } = await issuer.issue(await issuer.createCa(), '*.blog.test', 90 * 24 * 3_600_000);
+    await rotateTo(`${certificate}\n${privateKey}`);
     await expect
       .poll(() => certificateOf('*.blog.test'), WAIT)
-      .toMatchObject({
-        Source: 'secret:wildcard.v2',
-        Problem: expect.stringContaining('the previous certificate is served until'),
-      });
+      .toMatchObject({ Source: 'secret:wildcard.v2', State: 'valid' });
   },
   TEST_TIMEOUT_MS,
 );
