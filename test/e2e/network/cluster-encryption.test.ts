@@ -18,8 +18,6 @@ describe('the encryption of a cluster', requiresDockerd, () => {
   const status = async () => (await run(process.execPath, command('status'))).stdout;
   const settings = async () => JSON.parse(await ruche('cluster inspect')).Spec;
   const runningTasks = () => docker('service ps -q --filter desired-state=running web client');
-  const setLinkMtu = (bytes: number, port: string) =>
-    succeed('nsenter', [...cluster.bridgeNsenterArgs, 'ip', 'link', 'set', port, 'mtu', String(bytes)]);
 
   function on(node: string, script: string): Promise<string> {
     const [program = '', ...args] = cluster.nsenterPrefix(node);
@@ -37,6 +35,13 @@ describe('the encryption of a cluster', requiresDockerd, () => {
       `nft 'table ip wall { chain input { type filter hook input priority 0; udp dport ${port} drop; }; }'`,
     );
     return { [Symbol.asyncDispose]: async () => void (await on(node, 'nft delete table ip wall')) };
+  }
+
+  /** Drops the large UDP packets that reach a node. TCP is exempt, because it would stall without an ICMP error. */
+  async function narrowPath(node: string, maxBytes: number): Promise<AsyncDisposable> {
+    const rules = `type filter hook prerouting priority -500; ip protocol udp ip length > ${maxBytes} drop;`;
+    await on(node, `nft 'table ip narrow { chain path { ${rules} }; }'`);
+    return { [Symbol.asyncDispose]: async () => void (await on(node, 'nft delete table ip narrow')) };
   }
 
   /** Fetches a large response through a route, a published port and an overlay. Returns whether a capture can read it. */
@@ -131,19 +136,16 @@ describe('the encryption of a cluster', requiresDockerd, () => {
       await expect(cluster.join(node)).rejects.toThrow(`${direction} do not arrive`);
     }
     expect(await cluster.nodes()).toHaveLength(2);
-    await setLinkMtu(1400, 'p1');
+    await using _path = await narrowPath('node2', 1400);
     await cluster.join(node);
     await expectTaskMtu(1250);
-    await setLinkMtu(1500, 'p1');
   });
 
   test('delivers large responses over a path that silently drops large packets', async () => {
-    const rules = 'type filter hook prerouting priority -500; ip protocol udp ip length > 1280 drop;';
-    await on('node1', `nft 'table ip narrow { chain path { ${rules} }; }'`);
+    await using _path = await narrowPath('node1', 1280);
     expect(await ruche('cluster update --encryption')).toContain('at most 1280 bytes');
     await expectTaskMtu(1130);
     expect(await isReadable()).toBe(false);
-    await on('node1', 'nft delete table ip narrow');
   });
 
   test('stays on while the VXLAN port is blocked', async () => {
