@@ -13,7 +13,9 @@ export async function corruptOnDisk(stateDirectory: string, file: string, text: 
   await succeed('sync', ['--file-system', file]);
   const extents = await succeed('filefrag', ['-v', `-b${BLOCK_BYTES}`, file]);
   const [, block] = /^ *0: +\d+\.\. *\d+: +(\d+)\.\./m.exec(extents) ?? [];
-  const mapping = await succeed('btrfs-map-logical', ['-l', String(Number(block) * BLOCK_BYTES), poolFile]);
+  // By default, the program maps 16 KiB, and it fails if that reaches past the pool's last extent.
+  const range = ['-l', String(Number(block) * BLOCK_BYTES), '-b', String(BLOCK_BYTES)];
+  const mapping = await succeed('btrfs-map-logical', [...range, poolFile]);
   const [, position] = / physical (\d+) /.exec(mapping) ?? [];
   if (position === undefined) throw new Error(`${file} has no extent in ${poolFile}:\n${extents}\n${mapping}`);
   await using disk = await open(poolFile, 'r+');
