@@ -23,6 +23,9 @@ import { remediesSchema } from './remedies.ts';
 
 const optional = Type.Optional;
 
+/** The changes of a service whose progress a client can follow. */
+export const changeKinds = ['update', 'repeat', 'rollback', 'scale'] as const;
+
 const labels = Type.Unsafe<Readonly<Record<string, string>>>({ type: 'object', additionalProperties: text() });
 const taskState = oneOf(...(Object.keys(taskStateOrder) as TaskState[]));
 const stack = optional(text('The stack that the object belongs to.'));
@@ -792,7 +795,7 @@ export const clusterOperations = {
     permission: ['service', 'read'],
     requiredQuery: {
       version: integer("The service's version after the change."),
-      kind: oneOf('update', 'repeat', 'rollback', 'scale'),
+      kind: oneOf(...changeKinds),
     },
     response: changeProgressSchema,
   },

@@ -19,6 +19,7 @@ export {
   type ChangeProgress,
   type ClusterStatus,
   type ClusterUsage,
+  changeKinds,
   clusterUsageSchema,
   type DnsZoneStatus,
   type DomainForecast,

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type ChangeProgress, type RolloutStatus, v1 } from '../../contract/index.ts';
+import { type ChangeProgress, type changeKinds, type RolloutStatus, v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printable, printPlain } from '../output.ts';
@@ -14,7 +14,7 @@ export interface ChangeFlags extends ConnectionOptions, StackFlag {
 }
 
 export interface Change {
-  readonly kind: 'update' | 'repeat' | 'rollback' | 'scale';
+  readonly kind: (typeof changeKinds)[number];
   /** The status right after the change. */
   readonly started: RolloutStatus;
 }

@@ -16,6 +16,17 @@ secrets: {shared: {external: true}}
 configs: {shared: {external: true}}
 networks: {shared: {external: true}}
 `;
+/** The first run completes. Each later one fails after the monitor period, with its number as the exit code. */
+const ONE_SHOT_PROJECT = `name: once
+services:
+  seed:
+    image: busybox
+    restart: "no"
+    command: [sh, -c, 'echo >>/data/runs; n=$$(wc -l </data/runs); test $$n = 1 || { sleep 6; exit $$n; }']
+    volumes: [data:/data]
+    deploy: {update_config: {monitor: 1s}}
+volumes: {data: {}}
+`;
 const PROJECT = `
 name: shop
 services:
@@ -146,6 +157,18 @@ test('scaling asks before it can split a volume, and changes no service until th
 test('a job that is named runs again', async () => {
   expect(await failure('restart migrate')).toContain('Run shop_migrate again');
   expect(await ruche('restart migrate --yes')).toContain('shop_migrate: 1/1 ready');
+});
+
+test('the restart of a one-shot service reports a late failure, also when it is retried', async () => {
+  const project = await mkdtemp(join(directory, 'once-'));
+  onTestFinished(() => rm(project, { recursive: true }));
+  await writeFile(join(project, 'compose.yaml'), ONE_SHOT_PROJECT);
+  await ruche('deploy --yes', project);
+  await expect.poll(() => ruche('ps', project)).toContain('complete');
+
+  expect(await failure('restart seed --yes', project)).toContain('exit (2)');
+  expect(await failure('restart seed --yes', project)).toContain('exit (3)');
+  await ruche('stack rm once --yes --volumes', project);
 });
 
 test('a failed restart spares the remaining services', async () => {

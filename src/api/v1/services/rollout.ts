@@ -1,5 +1,5 @@
 import type { Instant } from '../../../base/index.ts';
-import type { RolloutStatus } from '../../../contract/index.ts';
+import { changeKinds, type RolloutStatus } from '../../../contract/index.ts';
 import {
   type AwaitedChange,
   budgetOverride,
@@ -100,9 +100,8 @@ export function rolloutHandlers(ports: ApiPorts) {
 }
 
 function parseChange({ queryParams: query }: Exchange<'kind' | 'version'>): AwaitedChange {
-  const kind = query.get('kind');
-  if (kind !== 'update' && kind !== 'rollback' && kind !== 'scale')
-    throw invalid('kind must be update, rollback or scale');
+  const kind = changeKinds.find((known) => known === query.get('kind'));
+  if (kind === undefined) throw invalid(`kind must be one of: ${changeKinds.join(', ')}`);
   return { kind, version: parseVersionParam(query, 'service') };
 }
 

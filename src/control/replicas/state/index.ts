@@ -7,6 +7,7 @@ export { describeReplica, describeTask, describeWait, type Explanation } from '.
 export { findDisconnection, findDisconnections } from './disconnected.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';
 export {
+  classifyRetry,
   completionsOf,
   findEarlyCompletion,
   hasSkippedRun,

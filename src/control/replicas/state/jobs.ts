@@ -5,11 +5,13 @@ import {
   clockOffsetMs,
   endedOnItsOwn,
   hasCompleted,
+  hasHttpRoutes,
   haveSameContainers,
   type ImagePin,
   isAncestorAt,
   isJob,
   isScheduled,
+  labelValue,
   parentStackOf,
   pinDigest,
   pinOf,
@@ -51,6 +53,24 @@ export function isCompletedOneShot(view: View, service: Service): boolean {
   if (isJob(service.Spec) || view.taskTotals(service.ID).running > 0) return false;
   const completed = completionsOf(view, service).length;
   return completed > 0 && completed >= slotsOf(view, service).desired;
+}
+
+/**
+ * Classifies an update that has replaced a task which had already ended, in a service that may complete. The spec of a
+ * one-shot service is like that of a server, so only the task history can distinguish them. Reads all tasks of the service.
+ *
+ * @returns `one-shot` if an earlier task has completed, `unknown` if none has, and nothing for any other update.
+ */
+export function classifyRetry(view: View, service: Service): 'one-shot' | 'unknown' | undefined {
+  const { Spec } = service;
+  const restartsAlways = restartPolicy(Spec.TaskTemplate ?? {}).condition === 'any';
+  const mayComplete = !restartsAlways || labelValue(Spec, 'ruche.may-complete');
+  if (!mayComplete || hasHttpRoutes(Spec.Labels)) return undefined;
+
+  const replaced = [...view.tasksOfService(service.ID)].filter((task) => isOutdated(view, service, task));
+  const lastRun = newestOf(replaced.filter((task) => endedOnItsOwn(task) || runningSince(task) !== undefined));
+  if (lastRun === undefined || !endedOnItsOwn(lastRun)) return undefined;
+  return replaced.some((task) => isCompletion(view, service, task)) ? 'one-shot' : 'unknown';
 }
 
 /**

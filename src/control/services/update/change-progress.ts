@@ -10,6 +10,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
+  classifyRetry,
   describeReplica,
   describeWait,
   isCleanExit,
@@ -101,7 +102,9 @@ function outcomeOf(
   if (failed !== undefined)
     return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
   if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
-  if (kind === 'repeat' && replicas.some(({ state }) => state !== 'completed'))
+  const isComplete = replicas.every(({ state }) => state === 'completed');
+  const retry = kind === 'update' && !isComplete ? classifyRetry(view, service) : undefined;
+  if (!isComplete && (kind === 'repeat' || retry === 'one-shot'))
     return { state: 'waiting', message: 'waiting for the tasks to complete' };
   // The user may go on to copy a volume or to turn off a machine.
   const leftovers = findLeftovers(view, service, kind);
@@ -111,6 +114,8 @@ function outcomeOf(
   if (missingPrimary !== undefined) return { state: 'waiting', message: missingPrimary };
   const unconfirmed = describeUnconfirmedStop(view, leftovers);
   if (unconfirmed !== undefined) return unconfirmed;
+  if (retry === 'unknown')
+    return { state: 'succeeded', message: 'still running; if it runs only once, check its result with "ruche ps"' };
   if (replicas.every(isUp)) return { state: 'succeeded' };
   return { state: 'succeeded', message: 'a replica that exits at intervals is between two runs' };
 }

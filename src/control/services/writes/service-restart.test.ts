@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { changeProgress } from '../../index.ts';
 import { serviceRestart } from './service-restart.ts';
@@ -73,4 +73,49 @@ test('the repeat of a service fails if its task fails after the monitor period',
   expect(progress()).toBe('waiting');
   world.run(15);
   expect(progress()).toBe('failed');
+});
+
+describe('the restart of a service whose last task has failed', () => {
+  const once = service('seed', 'job:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+
+  function restartAndFollow(world: StackWorld) {
+    const context = { now: world.clock.now(), random: world.random };
+    world.apply([serviceRestart(world.view, world.named('seed'), context, { repeats: true }).transaction]);
+    const change = { kind: 'update', version: world.named('seed').Version.Index } as const;
+    return () => changeProgress(world.view, world.named('seed'), change, world.clock.now());
+  }
+
+  test.each([
+    [0, 'succeeded'],
+    [1, 'failed'],
+  ])('waits for the exit code %i if an earlier task has completed', (exitCode, state) => {
+    const world = new StackWorld();
+    world.agents.setBehavior('job:1', { exitsAfterMs: 1_000, exitCode: 0 });
+    world.deploy([once]);
+    world.agents.setBehavior('job:1', { exitsAfterMs: 20_000, exitCode: 1 });
+    restartAndFollow(world);
+    world.run(30);
+
+    world.agents.setBehavior('job:1', { exitsAfterMs: 20_000, exitCode });
+    const progress = restartAndFollow(world);
+    world.run(15);
+    expect(progress().state).toBe('waiting');
+    world.run(15);
+    expect(progress().state).toBe(state);
+  });
+
+  test('succeeds with a warning if none has completed, and a later restart of that server has none', () => {
+    const world = new StackWorld();
+    world.agents.setBehavior('job:1', { exitsAfterMs: 20_000, exitCode: 1 });
+    world.deploy([once]);
+    world.run(30);
+
+    world.agents.setBehavior('job:1', {});
+    const afterCrash = restartAndFollow(world);
+    world.run(15);
+    expect(afterCrash()).toMatchObject({ state: 'succeeded', message: expect.stringContaining('still running') });
+    const whileRunning = restartAndFollow(world);
+    world.run(15);
+    expect(whileRunning()).toEqual({ state: 'succeeded', ready: 1, desired: 1 });
+  });
 });
