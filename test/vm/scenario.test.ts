@@ -142,7 +142,7 @@ test('keeps a volume with snapshots in a btrfs pool, for a task in a user namesp
     'stat -f -c %t /data | dd conv=fsync >>/data/starts; exec sleep 86400',
   );
   await expect.poll(() => inTask('notes', 'cat /data/starts')).toBe(BTRFS);
-  expect(await inTask('notes', 'xargs </proc/self/uid_map')).toBe(`0 ${2 ** 30} ${2 ** 30}`);
+  expect(await inTask('notes', 'xargs </proc/self/uid_map')).toBe(`0 ${2 ** 30} 3000000000`);
   await writeNote('before-reboot');
   snapshotBeforeReboot = await takeSnapshot();
   await writeNote('current');
