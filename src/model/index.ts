@@ -112,6 +112,7 @@ export {
   isFeatureLevelHeld,
   LEVEL_0_5,
   LEVEL_0_6,
+  LEVEL_0_7,
   type RucheVersion,
   releaseOfLevel,
 } from './cluster/feature-level.ts';

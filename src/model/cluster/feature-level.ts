@@ -4,13 +4,16 @@ import type { Cluster } from './cluster.ts';
 export const LEVEL_0_5 = 4;
 /** The feature level of the kinds, labels and fields that Ruche 0.6 adds. */
 export const LEVEL_0_6 = 5;
+/** The feature level of the kinds, labels and fields that Ruche 0.7 adds. */
+export const LEVEL_0_7 = 6;
 
-export type FeatureLevel = typeof LEVEL_0_5 | typeof LEVEL_0_6;
+export type FeatureLevel = typeof LEVEL_0_5 | typeof LEVEL_0_6 | typeof LEVEL_0_7;
 
 /** The first release that supports each feature level. */
 export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = {
   [LEVEL_0_5]: '0.5',
   [LEVEL_0_6]: '0.6',
+  [LEVEL_0_7]: '0.7',
 };
 
 /** Something that a cluster may store only from a certain feature level on. */
@@ -34,7 +37,7 @@ export interface RucheVersion {
  */
 export const featureLevels = {
   OldestLevel: LEVEL_0_5,
-  NewestLevel: LEVEL_0_6,
+  NewestLevel: LEVEL_0_7,
 } as const satisfies Partial<RucheVersion>;
 
 /** Reports whether the cluster has reached a feature level. Control loops check this before they use a new feature. */
