@@ -13,13 +13,9 @@
 export { planBaselineExamination, planResponseExamination } from './comparison/baseline.ts';
 export { type ExamineNode, examineServices } from './comparison/examine.ts';
 export { releaseVerdictJob } from './comparison/verdict.ts';
-export { type AcceptedRequest, acceptStackRequest } from './plan/accept-request.ts';
-export { manualChanges, onlyMoves, taskEffects } from './plan/change-effects.ts';
-export { checksBeforeColocation } from './plan/colocation.ts';
-export type { FoundVolume, VolumeInventory } from './plan/existing-volumes.ts';
-export { seededMounts } from './plan/hidden-files.ts';
-export type { AnonymousData, ImagePaths } from './plan/implicit-volumes.ts';
-export { inputAuthors, usedStoredVariables } from './plan/input-authors.ts';
+export { inputAuthors, usedStoredVariables } from './plan/checkout/input-authors.ts';
+export { withoutVariables } from './plan/checkout/kept-variables.ts';
+export { manualChanges, onlyMoves, taskEffects } from './plan/effects/change-effects.ts';
 export {
   type Caller,
   type PlanInputs,
@@ -28,9 +24,20 @@ export {
   type VolumeInputs,
   volumeQueries,
 } from './plan/inputs.ts';
-export { withoutVariables } from './plan/kept-variables.ts';
+export { checksBeforeColocation } from './plan/placement/colocation.ts';
+export { predictFit } from './plan/placement/predict-placement.ts';
+export {
+  type HostState,
+  hasStartRequirements,
+  type StartCheck,
+  startObstacles,
+} from './plan/placement/start-requirements.ts';
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
-export { predictFit } from './plan/predict-placement.ts';
+export { type InheritedInput, type ProposedRevision, reusableCredentials } from './plan/proposed-revision.ts';
+export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
+export { defaultRollbackTarget } from './plan/rollback/rollback-target.ts';
+export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';
+export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
 export {
   admitPreview,
   findKeptPayload,
@@ -41,13 +48,11 @@ export {
   isUndeployedPreview,
   previewsOf,
   stacksWithPreparations,
-} from './plan/previews.ts';
-export { type InheritedInput, type ProposedRevision, reusableCredentials } from './plan/proposed-revision.ts';
-export { defaultRollbackTarget } from './plan/rollback-target.ts';
-export { type HostState, hasStartRequirements, type StartCheck, startObstacles } from './plan/start-requirements.ts';
-export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
-export type { Submission } from './plan/submit.ts';
-export { type TagLookup, tagLookups } from './plan/tag-lookups.ts';
+} from './plan/submission/previews.ts';
+export type { Submission } from './plan/submission/submit.ts';
+export type { FoundVolume, VolumeInventory } from './plan/volumes/existing-volumes.ts';
+export { seededMounts } from './plan/volumes/hidden-files.ts';
+export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export {
   baseRevision,

@@ -39,7 +39,7 @@ import {
   trashedRecordsOf,
   trashedStacks,
 } from '../../volumes/records/index.ts';
-import { revisionCreation } from './plan/revision-history.ts';
+import { revisionCreation } from './plan/submission/revision-history.ts';
 import { servicesOfStack } from './revisions/lookup.ts';
 import { DEFAULT_TIMEOUT_MS } from './rollout/progress.ts';
 

@@ -4,11 +4,11 @@ import type { Author, NetworkSpec, NodeId, RevisionContent, StackRequest } from 
 import type { View } from '../../../../store/index.ts';
 import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
 import type { Examinations } from '../comparison/examine.ts';
-import type { AcceptedRequest } from './accept-request.ts';
-import { type VolumeInventory, volumesToLookUp } from './existing-volumes.ts';
-import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
+import type { HostState } from './placement/start-requirements.ts';
 import type { ProposedRevision, RevisionContext } from './proposed-revision.ts';
-import type { HostState } from './start-requirements.ts';
+import type { AcceptedRequest } from './request/accept-request.ts';
+import { type VolumeInventory, volumesToLookUp } from './volumes/existing-volumes.ts';
+import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './volumes/implicit-volumes.ts';
 
 export interface DeployRequest {
   readonly kind: 'deploy';

@@ -3,15 +3,15 @@ import type { View } from '../../../../store/index.ts';
 import { type Finding, findingsAbout } from '../../../runtime/write-context.ts';
 import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
 import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
-import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effects.ts';
-import { withCurrentNodes } from './colocation.ts';
-import { emptiedVariables } from './emptied-variables.ts';
+import { emptiedVariables } from './checkout/emptied-variables.ts';
+import { dataAtRisk, dataLeftBehind, describePlannedData } from './effects/change-effects.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
+import { withCurrentNodes } from './placement/colocation.ts';
 import { emptyRevision, type ProposedRevision, proposeRollback, withFindings } from './proposed-revision.ts';
-import { describeLostProtections } from './protection.ts';
-import { rollbackTarget } from './rollback-target.ts';
+import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
-import { decideSubmission, type Submission } from './submit.ts';
+import { decideSubmission, type Submission } from './submission/submit.ts';
+import { describeLostProtections } from './volumes/protection.ts';
 
 /** What a request would do, and the state on which that was decided. */
 export interface DeploymentPlan {

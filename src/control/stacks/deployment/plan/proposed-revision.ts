@@ -61,8 +61,8 @@ import {
 } from '../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../revisions/payload-versions.ts';
 import { describePartialHandover } from '../revisions/volume-handover.ts';
-import { type AcceptedRequest, keepsService } from './accept-request.ts';
-import { addsSocketUser, withLiveDerivedLabels } from './derived-labels.ts';
+import { type AcceptedRequest, keepsService } from './request/accept-request.ts';
+import { addsSocketUser, withLiveDerivedLabels } from './request/derived-labels.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
 export interface ProposedRevision {

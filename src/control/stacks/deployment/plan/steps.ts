@@ -2,19 +2,19 @@
  * Lists the steps that plan a deployment. A group is a set of services that must run on one node, with their volumes
  * there.
  */
-import { withChangedFileWarnings } from './changed-files.ts';
-import { withColocation } from './colocation.ts';
-import { withComposeStartup } from './compose-startup.ts';
-import { withConnectionWarnings } from './connections.ts';
-import { withExistingVolumes } from './existing-volumes.ts';
-import { withHiddenFileWarnings } from './hidden-files.ts';
-import { nameImplicitVolumes } from './implicit-volumes.ts';
-import { withAuthors } from './input-authors.ts';
+import { withChangedFileWarnings } from './checkout/changed-files.ts';
+import { withAuthors } from './checkout/input-authors.ts';
+import { withUpdatedDotenv } from './checkout/kept-variables.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
-import { withUpdatedDotenv } from './kept-variables.ts';
+import { withColocation } from './placement/colocation.ts';
+import { withConnectionWarnings } from './placement/connections.ts';
 import { type ProposedRevision, proposeRequest, withFindings } from './proposed-revision.ts';
-import { protectionNeeds, withDataMoves, withProtectionLabels, withProtectionWarnings } from './protection.ts';
-import { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
+import { withComposeStartup } from './specs/compose-startup.ts';
+import { withExistingVolumes } from './volumes/existing-volumes.ts';
+import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
+import { nameImplicitVolumes } from './volumes/implicit-volumes.ts';
+import { protectionNeeds, withDataMoves, withProtectionLabels, withProtectionWarnings } from './volumes/protection.ts';
+import { withStandbyAdvice, withStandbyGroups } from './volumes/standby-groups.ts';
 
 /** One step from a request to a revision. It returns the revision with its own changes and findings, and has no side effects. */
 export interface PlanStep {

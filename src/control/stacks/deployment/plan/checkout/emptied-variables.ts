@@ -1,0 +1,23 @@
+import { formatList, sanitizeLine } from '../../../../../base/index.ts';
+import type { ServiceSpec } from '../../../../../model/index.ts';
+import type { ServiceChange } from '../../revisions/compare.ts';
+
+/** Describes the environment variables that would lose their values, as when a checkout lacks its `.env` file. */
+export function emptiedVariables(changes: readonly ServiceChange[]): string[] {
+  return changes.flatMap(({ name, live, desired }) => {
+    const before = environmentOf(live?.Spec);
+    const emptied = [...environmentOf(desired?.Spec)].filter(([key, value]) => value === '' && before.get(key));
+    if (emptied.length === 0) return [];
+    const names = sanitizeLine(formatList(emptied.map(([key]) => key)));
+    return `${name}: ${names} would become empty, although the running service has a value`;
+  });
+}
+
+function environmentOf(spec: ServiceSpec | undefined): Map<string, string> {
+  const variables = new Map<string, string>();
+  for (const entry of spec?.TaskTemplate?.ContainerSpec?.Env ?? []) {
+    const [name = ''] = entry.split('=', 1);
+    variables.set(name, entry.slice(name.length + 1));
+  }
+  return variables;
+}

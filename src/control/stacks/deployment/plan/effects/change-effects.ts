@@ -1,0 +1,381 @@
+/**
+ * Describes for a plan what a deployment does to tasks and to data, and what was changed outside deployments. A volume
+ * record is the entry in the cluster's store that tracks which node has the current data of a volume.
+ *
+ * A group is a set of services that must run on one node, with their volumes there.
+ */
+import { formatList, formatShellArgument } from '../../../../../base/index.ts';
+import {
+  archivedMounts,
+  dataMounts,
+  dataNameOf,
+  describeVolumes,
+  desiredReplicas,
+  equalCanonical,
+  hasBackupSchedule,
+  hasRequiredData,
+  imageReferenceOf,
+  isAutoscaled,
+  isJob,
+  isOverlappingData,
+  isWithinPath,
+  type Mount,
+  matchesConstraints,
+  parseConstraints,
+  projectDirectories,
+  type RevisionService,
+  repositoryOfImage,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  type StackVolumeLocation,
+  type StoredStack,
+  serviceModeKind,
+  type Task,
+  VOLUME_NAME,
+  type VolumeRecord,
+  withAutoscaledReplicas,
+} from '../../../../../model/index.ts';
+import type { View } from '../../../../../store/index.ts';
+import { staysCompleted } from '../../../../replicas/state/index.ts';
+import { isLive, mayRunGlobal, slotKeyOf } from '../../../../replicas/tasks/index.ts';
+import { StagedView } from '../../../../runtime/staged-view.ts';
+import {
+  implicitMounts,
+  isLeftBehind,
+  locateReplica,
+  mayHaveData,
+  mountsOf,
+  servicesOfRecord,
+  targetOf,
+} from '../../../../volumes/records/index.ts';
+import { matches, type ServiceChange } from '../../revisions/compare.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
+import { checkedSlots, stackVolumeLocations } from '../../revisions/stack-volumes.ts';
+import { gainedVolumes, predecessorsOf, writtenVolumes } from '../../revisions/volume-handover.ts';
+
+/** The numbers of replicas that are added, that get a new task, and that are removed. A job only starts tasks. */
+export interface TaskEffects {
+  readonly started: number;
+  readonly replaced: number;
+  readonly stopped: number;
+}
+
+export function taskEffects(view: View, { action, startsTasks, live, desired, move }: ServiceChange): TaskEffects {
+  if (action === 'none') return { started: 0, replaced: 0, stopped: 0 };
+  const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)].filter(isLive);
+  const replicas = [...new Map(tasks.map((task) => [slotKeyOf(task), task])).values()];
+  if (desired === undefined) return { started: 0, replaced: 0, stopped: replicas.length };
+  const target = replicasAfter(view, live, desired);
+  if (isJob(desired.Spec)) {
+    const stopped = live === undefined || isJob(live.Spec) ? 0 : replicas.length;
+    return { started: startsTasks ? target : 0, replaced: 0, stopped };
+  }
+  if (action === 'replace') return { started: target, replaced: 0, stopped: replicas.length };
+  const kept = Math.min(replicas.length, target);
+  // Count the tasks that must move to another node. A global task cannot move: a node that is no longer eligible only
+  // loses its task.
+  const misplaced = desired.Spec.Mode?.Global ? 0 : countMisplaced(view, replicas, desired.Spec);
+  const replaced = startsTasks ? kept : Math.min(kept, misplaced + (move?.tasks ?? 0));
+  const hasCompleted = !startsTasks && live !== undefined && staysCompleted(view, live, desired);
+  const present = hasCompleted ? Math.min(target, Math.max(kept, desiredReplicas(live.Spec))) : kept;
+  return { started: target - present, replaced, stopped: replicas.length - kept };
+}
+
+/**
+ * Reports whether a service's tasks are replaced only to move them to the node of their group. The old task then stops
+ * first, whatever the update policy says.
+ */
+export function onlyMoves({ move, startsTasks }: ServiceChange): boolean {
+  return move !== undefined && !startsTasks;
+}
+
+/** Returns the number of replicas that a service has after its deployment. */
+export function replicasAfter(view: View, live: Service | undefined, desired: RevisionService): number {
+  const Spec = withAutoscaledReplicas(desired.Spec, desiredReplicas((live ?? desired).Spec));
+  if (!serviceModeKind(Spec).startsWith('global')) return desiredReplicas(Spec);
+  return [...view.list('node')].filter((node) => mayRunGlobal({ Spec }, node)).length;
+}
+
+function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): number {
+  const constraints = parseConstraints(spec.TaskTemplate?.Placement?.Constraints ?? []);
+  const nodes = tasks.flatMap(({ NodeID = '' }) => view.get('node', NodeID) ?? []);
+  return nodes.filter((node) => !matchesConstraints(constraints, node)).length;
+}
+
+/**
+ * Describes the data that the services use now and will no longer see. A deployment deletes none of it.
+ *
+ * @param view The store with the records that the deployment creates for existing volumes.
+ */
+export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+  const locations = stackVolumeLocations(view, stack);
+  const stillMounted = new Set(changes.flatMap(({ desired }) => writableMounts(desired?.Spec).map(sourceOf)));
+  const unmounted = changes.flatMap(({ name, live, desired }) => {
+    if (live === undefined) return [];
+    const next = desired?.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+    return writableMounts(live.Spec).flatMap((mount) => {
+      const copies = locations.filter(({ Name }) => Name === dataNameOf(mount));
+      const data = sourceOf(mount) + onNodes(copies);
+      const successor = next.find((other) => targetOf(other) === targetOf(mount));
+      if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
+        return `${name}: ${mount.Target} changes from ${data} to ${describeSuccessor(view, stack, mount, successor, copies)}`;
+      if (successor !== undefined && !hasSameData(successor, mount))
+        return `${name}: ${mount.Target} changes to another directory of ${data}, and the data is not copied`;
+      const isNewTarget = (other: Mount) => !mountsOf(live.Spec).some((old) => targetOf(old) === targetOf(other));
+      const moved = next.find((other) => hasSameData(other, mount) && isNewTarget(other));
+      if (successor === undefined && moved !== undefined && copies.length > 0)
+        return `${name}: ${data} moves from ${mount.Target} to ${moved.Target}, so the service must be set up for that path; ${mount.Target} no longer has the data`;
+      const isAbandoned =
+        (mount.Type === 'volume' || copies.length > 0) &&
+        (!stillMounted.has(sourceOf(mount)) || (desired === undefined && isNamedAfterService(mount)));
+      return isAbandoned ? `${name}: ${data} keeps its data, but the stack no longer uses it` : [];
+    });
+  });
+  return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, locations))];
+}
+
+function hasSameData(a: Mount, b: Mount): boolean {
+  return sourceOf(a) === sourceOf(b) && a.VolumeOptions?.Subpath === b.VolumeOptions?.Subpath;
+}
+
+/** Says what a path has after its mount has changed, and how the user can take the data along. */
+function describeSuccessor(
+  view: View,
+  stack: string,
+  old: Mount,
+  successor: Mount,
+  copies: readonly StackVolumeLocation[],
+): string {
+  const records = [...view.find('volumeRecord', 'volume', dataNameOf(successor))].filter(
+    (record) => mayHaveData(view, record) && !isLeftBehind(record),
+  );
+  const existing = `${sourceOf(successor)}${onNodes(records)}`;
+  // An import or a restore clears `Released`. Otherwise, the data may be what an empty database has left in an earlier attempt.
+  const isPreparedOrInUse = records.some(({ Claims, Released }) => Claims.length > 0 || Released === undefined);
+  if (isPreparedOrInUse) return `the data that is already in ${existing}`;
+  const outcome =
+    records.length > 0 ? `the older data in ${existing}` : `${sourceOf(successor)}, and the data is not copied`;
+  const commands = copyCommands(stack, old, successor, copies, records.length === 0);
+  const purpose = records.length > 0 ? 'only to replace that with the current data' : 'to take it along';
+  return commands === undefined ? outcome : `${outcome}; ${purpose}, first run: ${commands}`;
+}
+
+/**
+ * Returns the commands that copy one volume into another, if both are whole volumes on one node. They stop the writers first,
+ * and the deployment starts them again.
+ */
+function copyCommands(
+  stack: string,
+  old: Mount,
+  successor: Mount,
+  copies: readonly StackVolumeLocation[],
+  isNew: boolean,
+): string | undefined {
+  const isWholeVolume = ({ Type, Source = '', VolumeOptions: { Subpath, DriverConfig } = {} }: Mount) =>
+    Type === 'volume' &&
+    VOLUME_NAME.test(Source) &&
+    !Subpath &&
+    !DriverConfig?.Options &&
+    (DriverConfig?.Name ?? 'local') === 'local';
+  const [copy] = copies;
+  if (copy === undefined || copies.some(({ NodeID }) => NodeID !== copy.NodeID)) return undefined;
+  if (!isWholeVolume(old) || !isWholeVolume(successor)) return undefined;
+  const writers = [...new Set(copies.flatMap(({ Service, Slot }) => (Slot > 0 && Service ? `${Service}=0` : [])))];
+  const archive = `~/${old.Source}.tar`;
+  const owner = isNew && successor.VolumeOptions?.Labels?.[STACK_LABEL] === stack ? ` --stack ${stack}` : '';
+  return [
+    ...(writers.length > 0 ? [`ruche scale ${writers.sort().join(' ')}`] : []),
+    `ruche volume export ${formatShellArgument(old.Source ?? '')} ${archive}`,
+    `ruche volume import ${formatShellArgument(successor.Source ?? '')} ${archive}${owner} --node ${formatShellArgument(copy.Hostname)}`,
+  ].join(' && ');
+}
+
+/**
+ * Warns if a service will have fewer replicas than there are copies of its data, including copies that it takes over
+ * from other services.
+ */
+function scaledDownData(
+  change: ServiceChange,
+  changes: readonly ServiceChange[],
+  locations: readonly StackVolumeLocation[],
+): string[] {
+  const spec = change.desired?.Spec;
+  if (spec === undefined || serviceModeKind(spec) !== 'replicated' || isAutoscaled(spec)) return [];
+  const after = desiredReplicas(spec);
+  if (after === 0 || writtenVolumes(spec).size === 0) return [];
+  return [change, ...predecessorsOf(change, changes)].flatMap(({ name, action, live }) => {
+    if (live === undefined) return [];
+    const before = desiredReplicas(live.Spec);
+    if (name === change.name && action !== 'replace' && before > 0 && after >= before) return [];
+    const own = locations.filter(({ Service }) => Service === name);
+    const copies = new Set(own.map(({ Name, NodeID }) => `${Name} ${NodeID}`));
+    // The scheduler chooses which replicas stop, so only the number of copies is known.
+    if (copies.size <= after * writtenVolumes(live.Spec).size) return [];
+    const names = formatList([...new Set(own.map(({ Name }) => Name))].sort());
+    return `${spec.Name}: with fewer replicas, some of its volumes${onNodes(own)} are no longer used (${names})`;
+  });
+}
+
+/**
+ * Describes the data that stays mounted, but is hidden or gets a second writer.
+ *
+ * @param view The store with the records that the deployment creates for existing volumes.
+ */
+export function dataAtRisk(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+  return changes.flatMap((change) => [...hiddenData(view, change), ...secondWriters(view, stack, change)]);
+}
+
+/**
+ * Warns of files that a new mount will hide. A new image can declare a `VOLUME` at a path that has been part of another
+ * volume.
+ */
+function hiddenData(view: View, change: ServiceChange): string[] {
+  const { name, live, desired } = change;
+  return implicitMounts(desired?.Spec).flatMap((mount) => {
+    const path = targetOf(mount);
+    const [record] = view.find('volumeRecord', 'volume', dataNameOf(mount));
+    const before = writableMounts(live?.Spec);
+    if (record !== undefined || before.some((other) => targetOf(other) === path)) return [];
+    const parent = before.find((other) => isWithinPath(path, targetOf(other)));
+    if (parent === undefined) return [];
+    return `${name}: ${path} becomes a volume of its own, which hides the files that ${sourceOf(parent)} has there; to keep using them, mount that directory at exactly this path`;
+  });
+}
+
+/**
+ * Warns of data that a service of another stack already writes to. For example, a project that is deployed under a
+ * second name would start its database in the directory of the running one.
+ */
+function secondWriters(view: View, stack: string, change: ServiceChange): string[] {
+  const gained = gainedVolumes(change);
+  if (gained.size === 0) return [];
+  const repositoryOf = (spec: ServiceSpec | undefined) => repositoryOfImage(imageReferenceOf(spec));
+  const isDuplicate = ({ Spec }: Service) =>
+    stackOfSpec(Spec) !== stack && repositoryOf(Spec) === repositoryOf(change.desired?.Spec);
+  const shared = plannedRecords(view, change).filter(
+    (record) => gained.has(record.Name) && servicesOfRecord(view, record).some(isDuplicate),
+  );
+  if (shared.length === 0) return [];
+  const data = describeVolumes([...new Set(shared.map(({ Name }) => Name))]) + onNodes(shared);
+  // The warning does not name the other service, because the user may not be allowed to see it.
+  return [
+    `${change.name}: a service with the same image outside this stack uses the ${data}, and two writers can corrupt a database; if you have renamed the project, remove the old stack first`,
+  ];
+}
+
+/** Returns the existing data that the replicas of a service will get. */
+export function plannedRecords(view: View, { action, live, desired }: ServiceChange): VolumeRecord[] {
+  if (desired === undefined) return [];
+  const service = { ID: action === 'replace' ? undefined : live?.ID, Spec: desired.Spec };
+  const located = checkedSlots(desired.Spec).map((slot) => locateReplica(view, service, slot));
+  return located.flatMap((data) => (data.kind === 'anywhere' ? [] : data.records));
+}
+
+function writableMounts(spec: ServiceSpec | undefined): Mount[] {
+  const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  return mounts.filter(({ Type, Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly);
+}
+
+function sourceOf(mount: Mount): string {
+  const { Type, Source } = mount;
+  if (Type === 'bind') return `the host path ${dataNameOf(mount)}`;
+  if (Type !== 'volume') return `a ${Type} mount`;
+  return Source ? `the volume ${Source}` : 'an anonymous volume';
+}
+
+/**
+ * Reports whether a volume's name is a template such as `{{.Service.Name}}`, which gives each service its own volume.
+ */
+function isNamedAfterService({ Source = '' }: Mount): boolean {
+  return /\{\{[^{}]*\.Service\./.test(Source);
+}
+
+function onNodes(locations: ReadonlyArray<Pick<StackVolumeLocation, 'Hostname'>>): string {
+  const hostnames = [...new Set(locations.map(({ Hostname }) => Hostname))].sort();
+  return hostnames.length === 0 ? '' : ` on ${formatList(hostnames)}`;
+}
+
+/** Says where the data of each service is, and whether it is backed up, unless the deployment leaves both as they are. */
+export function describePlannedData(view: View, changes: readonly ServiceChange[]): string[] {
+  const afterRemovals = new StagedView(view);
+  for (const { action, live } of changes)
+    if (live !== undefined && (action === 'remove' || action === 'replace'))
+      afterRemovals.add({ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: live.ID }] });
+  return changes.flatMap((change) => {
+    const { action, live, desired } = change;
+    if (desired === undefined || action === 'none' || !hasRequiredData(desired.Spec)) return [];
+    const records = plannedRecords(afterRemovals, change);
+    const others = changes.flatMap((other) => (other === change ? [] : (other.desired?.Spec ?? [])));
+    const lines = describeData(view, desired.Spec, records, others);
+    const hasSameCopies =
+      live !== undefined && hasRequiredData(live.Spec) && equalCanonical(live.Spec.Mode, desired.Spec.Mode);
+    const known = hasSameCopies ? describeData(view, live.Spec, records, others) : [];
+    return lines.filter((line) => !known.includes(line));
+  });
+}
+
+/** Returns one line for each kind of backup that the mounts of a service have. */
+function describeData(
+  view: View,
+  spec: ServiceSpec,
+  records: ReturnType<typeof plannedRecords>,
+  others: readonly ServiceSpec[],
+): string[] {
+  const hasSchedule = hasBackupSchedule(spec);
+  const isScheduled = hasSchedule && view.count('backupRepository') > 0;
+  const cause = hasSchedule && !isScheduled ? ' until the cluster has a backup repository' : '';
+  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
+  const describeMount = (mount: Mount) => {
+    const copies = records.filter(
+      ({ Name }) => isOverlappingData(Name, dataNameOf(mount)) || mount.Source?.includes('{{'),
+    );
+    const place = checkedSlots(spec).length === 0 ? ' on each node' : onNodes(copies) || ' (new)';
+    return `${mount.Target} is ${sourceOf(mount)}${place}`;
+  };
+  const isDeclaredVolume = (mount: Mount) =>
+    mount.Type === 'volume' &&
+    !projectDirectories(spec.TaskTemplate).some(({ Volume }) => Volume === mount.Source) &&
+    !implicitMounts(spec).includes(mount);
+  const archived = archivedMounts(spec, others);
+  const describeBackups = (mount: Mount) => {
+    if (isScheduled && archived.includes(mount)) return 'with scheduled backups';
+    return isScheduled && hasDump ? 'with scheduled backups of only its dump' : `without scheduled backups${cause}`;
+  };
+  return Array.from(Map.groupBy(dataMounts(spec), describeBackups), ([backups, mounts]) => {
+    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${backups}`;
+    if (mounts.every(isDeclaredVolume)) return line;
+    return `${line}; a mount ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
+  });
+}
+
+/** A service that something other than a deployment has created, changed or removed. */
+export interface ManualChange {
+  readonly name: string;
+  readonly recorded: RevisionService | undefined;
+  readonly live: Service | undefined;
+}
+
+/**
+ * Compares the live services with what the deployments have left. A failed or unfinished one may have left
+ * parts of two revisions.
+ */
+export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
+  const { Number: latest, State } = latestRecord(stack);
+  const isComplete = State === 'succeeded' || State === 'rolled-back';
+  const numbers = [stack.Current, isComplete ? undefined : latest].filter((number) => number !== undefined);
+  const revisions = numbers.map(
+    (number) => new Map(contentOf(view, stack, number).Services.map((each) => [nameOfSpec(each.Spec), each])),
+  );
+  if (revisions.length === 0) return [];
+  const liveServices = servicesOfStack(view, stack.Spec.Name);
+  const names = new Set([...revisions.flatMap((services) => [...services.keys()]), ...liveServices.keys()]);
+  return [...names].flatMap((name) => {
+    const live = liveServices.get(name);
+    const versions = revisions.map((services) => services.get(name));
+    // A first deployment that failed may not have reached this service.
+    const mayBeAbsent = stack.Current === undefined || versions.includes(undefined);
+    const isExpected = live === undefined ? mayBeAbsent : versions.some((each) => each && matches(live, each));
+    return isExpected ? [] : { name, live, recorded: versions.find((each) => each !== undefined) };
+  });
+}

@@ -1,0 +1,58 @@
+/** Chooses the revision that `ruche rollback` deploys again. */
+
+import { equalCanonical, type RevisionRecord, type StoredStack, serviceModeKind } from '../../../../../model/index.ts';
+import type { View } from '../../../../../store/index.ts';
+import { controlError } from '../../../../errors.ts';
+import { matchesRevision } from '../../revisions/compare.ts';
+import { contentOf, deployedReplicas, latestRecord, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
+import { hasFailed } from './fallback.ts';
+
+/**
+ * Returns the revision that a manual rollback copies. By default, that is the last one that succeeded and differs from
+ * the live services. Revisions that an earlier rollback has undone are skipped. A rollback that has just failed is
+ * tried again.
+ *
+ * @throws {RucheError} `stack-conflict` if there is no such revision, or if the requested one is a removal.
+ */
+export function rollbackTarget(view: View, stack: StoredStack, requested: RevisionRecord | undefined): number {
+  const { Spec } = stack;
+  const target = requested ?? defaultRollbackTarget(view, stack);
+  if (target !== undefined && target.Origin !== 'removal') return target.Number;
+  const reason = `stack ${Spec.Name} has no earlier revision to roll back to; see "ruche stack history ${Spec.Name}"`;
+  throw controlError('stack-conflict', { reason });
+}
+
+/** Returns the revision that a rollback restores if the user names none. */
+export function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
+  const { CopyOf: attempted } = latestRecord(stack);
+  if (attempted !== undefined && hasFailed(stack)) return stack.History.find((record) => record.Number === attempted);
+  let rollback: RevisionRecord | undefined;
+  for (const record of stack.History.toReversed()) {
+    // The user has rejected the revisions between a rollback and its target.
+    if (record.Number > (rollback?.CopyOf ?? record.Number)) continue;
+    const runsAsCopy = rollback?.State === 'succeeded' && rollback.CopyOf === record.Number;
+    const isEligible = record.State === 'succeeded' && !runsAsCopy;
+    if (isEligible && !isRunning(view, stack, record.Number)) return record;
+    if (record.Origin === 'rollback' && record.State !== 'rolled-back') rollback = record;
+  }
+  return undefined;
+}
+
+/**
+ * Reports whether the services run a revision. Scaling them since its deployment does not make them another release.
+ */
+function isRunning(view: View, stack: StoredStack, number: number): boolean {
+  const content = contentOf(view, stack, number);
+  if (matchesRevision(view, stack.Spec.Name, content)) return true;
+  if (stack.Current === undefined || hasFailed(stack)) return false;
+  // A deployment that changes only the number of replicas is a release.
+  if (!equalCanonical(deployedReplicas(view, stack, number), deployedReplicas(view, stack, stack.Current)))
+    return false;
+  const live = servicesOfStack(view, stack.Spec.Name);
+  const Services = content.Services.map((service) => {
+    const Mode = live.get(nameOfSpec(service.Spec))?.Spec.Mode;
+    const isScalable = Mode !== undefined && serviceModeKind({ Mode }) === serviceModeKind(service.Spec);
+    return isScalable ? { ...service, Spec: { ...service.Spec, Mode } } : service;
+  });
+  return matchesRevision(view, stack.Spec.Name, { ...content, Services });
+}

@@ -1,0 +1,39 @@
+/** Finds the image tags that a deployment must resolve to digests. */
+import {
+  imageReferenceOf,
+  isMutableReference,
+  normalImageTag,
+  type PullPolicy,
+  tagOfReference,
+} from '../../../../../model/index.ts';
+import type { View } from '../../../../../store/index.ts';
+import type { ImageQuery } from '../../../../services/images/index.ts';
+import { lastPinOfTag } from '../../../../services/writes/index.ts';
+import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
+import { reusableCredentials } from '../proposed-revision.ts';
+import type { AcceptedRequest } from '../request/accept-request.ts';
+
+/** The image tag of one service of a request. */
+export interface TagLookup {
+  readonly service: string;
+  readonly policy: PullPolicy;
+  readonly query: ImageQuery;
+  /** Whether the live service already has this tag. Only a lookup can then tell whether the service changes. */
+  readonly isDeployed: boolean;
+}
+
+/** Lists the tags that must be resolved before a request can be compared with its stack. */
+export function tagLookups(view: View, { stack, services, pullPolicies }: AcceptedRequest): TagLookup[] {
+  const liveServices = servicesOfStack(view, stack);
+  return services.flatMap(({ Spec: spec, Credentials }) => {
+    const reference = imageReferenceOf(spec);
+    if (!isMutableReference(reference)) return [];
+    const service = nameOfSpec(spec);
+    const live = liveServices.get(service);
+    const liveTag = live && tagOfReference(imageReferenceOf(live.Spec));
+    const credentials = Credentials ?? (live && reusableCredentials(live, spec));
+    const query = { reference, stack, spec, credentials, lastPin: live && lastPinOfTag(live, reference) };
+    const isDeployed = liveTag !== undefined && normalImageTag(liveTag) === normalImageTag(reference);
+    return { service, policy: pullPolicies.get(service) ?? 'always', query, isDeployed };
+  });
+}

@@ -1,0 +1,110 @@
+/** Plans how each service of a release is compared with the release before it. See docs/design/release-checks.md. */
+import { hasFeatureLevel, LEVEL_0_6, type ReleaseBaseline, type StoredStack } from '../../../../../model/index.ts';
+import { type Warning, warning } from '../../../../runtime/write-context.ts';
+import {
+  entryPointBaselines,
+  hasReadinessRule,
+  isCompared,
+  mustKeepListening,
+  type Observation,
+  observationsOf,
+} from '../../comparison/baseline.ts';
+import { type ComparedChange, describeChecks } from '../../comparison/describe-checks.ts';
+import { entryPointsOf, routesOfSpecs } from '../../comparison/entry-points.ts';
+import type { Examinations } from '../../comparison/examine.ts';
+import type { ServiceChange } from '../../revisions/compare.ts';
+import { contentOf, latestRecord, nameOfSpec } from '../../revisions/lookup.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
+import { hasFailed } from '../rollback/fallback.ts';
+
+/** The keys of the maps are the names of services. */
+interface PlannedComparison {
+  readonly baselines: ReadonlyMap<string, ReleaseBaseline>;
+  /** How each changed service will be judged, in one line. */
+  readonly checks: ReadonlyMap<string, string>;
+  readonly warnings: readonly Warning[];
+}
+
+interface ComparisonOptions {
+  /** How the stack behaves now. Without it, nothing is compared. */
+  readonly running?: Examinations | undefined;
+  readonly acceptedStatus?: number | undefined;
+}
+
+/** What a failed deployment was compared with. */
+interface LastGoodRelease {
+  readonly observations: readonly Observation[];
+  /** The services that had to keep listening on some port. */
+  readonly listeners: ReadonlySet<string>;
+}
+
+export function planComparison(
+  proposed: ProposedRevision,
+  stored: StoredStack | undefined,
+  changes: readonly ServiceChange[],
+  { running, acceptedStatus }: ComparisonOptions,
+): PlannedComparison {
+  const { view, origin } = proposed;
+  if (origin === 'removal' || running === undefined) return { baselines: new Map(), checks: new Map(), warnings: [] };
+  const lastGood = lastGoodRelease(proposed, stored);
+  const hasWork = lastGood !== undefined || changes.some(({ action }) => action !== 'none');
+  const isEnabled = hasWork && hasFeatureLevel(view, LEVEL_0_6);
+  const releases = [observationsOf(running), lastGood?.observations ?? []];
+  const neighbors = routesOfSpecs(changes.flatMap(({ desired }) => desired?.Spec ?? []));
+
+  const compared = changes.map((change): ComparedChange => {
+    const { name, desired, startsTasks } = change;
+    const examination = running.get(name);
+    const entryPoints = desired === undefined ? [] : entryPointsOf(desired.Spec, neighbors);
+    const hasOwnRule = hasReadinessRule(change, examination);
+    const uncompared = { change, entryPoints, hasOwnRule, baseline: undefined };
+    if (!isEnabled || desired === undefined || !isCompared(desired.Spec)) return uncompared;
+
+    const EntryPoints = entryPointBaselines(name, entryPoints, releases);
+    const wasListening = (startsTasks && examination?.task?.isListening) || lastGood?.listeners.has(name);
+    const hasOpenPort = EntryPoints.some(({ WasListening }) => WasListening);
+    const holdsTasks = origin === 'deploy' && !hasOwnRule;
+    const needsListener = holdsTasks && wasListening && !hasOpenPort && mustKeepListening(change);
+    if (!needsListener && EntryPoints.length === 0) return uncompared;
+    const baseline: ReleaseBaseline = {
+      ...(needsListener && { Listener: 'if-exposed' }),
+      ...(acceptedStatus !== undefined && { AcceptedStatus: acceptedStatus }),
+      EntryPoints,
+    };
+    return { ...uncompared, baseline };
+  });
+  const warnings = [...running].flatMap(([name, { gaps }]) =>
+    gaps
+      .slice(0, 1)
+      .map((gap) =>
+        warning('no-check', name, `${name}: the release is not fully compared with the running one: ${gap}`),
+      ),
+  );
+  const baselines = new Map(compared.flatMap(({ change, baseline }) => (baseline ? [[change.name, baseline]] : [])));
+  return { baselines, checks: describeChecks(compared), warnings };
+}
+
+/**
+ * Returns the baselines of the stack's last deployment, if that has failed and is still in place. Its damage does not
+ * count as "already broken", so neither a repetition nor a fix that does not work can succeed.
+ */
+function lastGoodRelease(
+  { view, kept }: ProposedRevision,
+  stored: StoredStack | undefined,
+): LastGoodRelease | undefined {
+  if (stored === undefined || !hasFailed(stored)) return undefined;
+  const { Services } = stored.Deployment;
+  // A partial deployment is not blamed for a failed release of which it leaves a part alone.
+  const leavesRemains = Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
+  const inherited = Services.filter(({ Name }) => !(leavesRemains && kept?.has(Name)));
+  const baselines = new Map(inherited.map(({ Name, Baseline }) => [Name, Baseline]));
+  const observations = contentOf(view, stored, latestRecord(stored).Number).Services.flatMap(({ Spec }) => {
+    const service = nameOfSpec(Spec);
+    return entryPointsOf(Spec, []).flatMap((entryPoint) => {
+      const results = baselines.get(service)?.EntryPoints.find(({ Name }) => Name === entryPoint.name);
+      return results === undefined ? [] : { service, entryPoint, results };
+    });
+  });
+  const listeners = inherited.filter(({ Baseline }) => Baseline?.Listener !== undefined).map(({ Name }) => Name);
+  return { observations, listeners: new Set(listeners) };
+}

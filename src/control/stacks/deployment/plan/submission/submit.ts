@@ -1,0 +1,246 @@
+/** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
+import {
+  equalCanonical,
+  type ReleaseBaseline,
+  type RevisionContent,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+} from '../../../../../model/index.ts';
+import type { Change, Precondition, Transaction, View } from '../../../../../store/index.ts';
+import { controlError } from '../../../../errors.ts';
+import { checkAuthServices } from '../../../../network/ingress/index.ts';
+import {
+  type Finding,
+  findingsAbout,
+  initialMeta,
+  type WriteContext,
+  warningsAbout,
+  withNamedSubject,
+} from '../../../../runtime/write-context.ts';
+import { unchanged } from '../../../../runtime/writes.ts';
+import type { Examinations } from '../../comparison/examine.ts';
+import { compareStack, type ServiceChange } from '../../revisions/compare.ts';
+import { withLatestRecord } from '../../revisions/lookup.ts';
+import { servicesWithUntrackedData } from '../../revisions/untracked-data.ts';
+import { noRollbackWarnings } from '../../rollout/fail-deployment.ts';
+import { plannedWaits } from '../../rollout/gates.ts';
+import { baselineWarnings, crashWarnings, takeBaseline } from '../../rollout/health-baseline.ts';
+import { DEFAULT_TIMEOUT_MS, initialProgress } from '../../rollout/progress.ts';
+import { readRolloutState } from '../../rollout/rollout-state.ts';
+import { checkDistinctRoutes } from '../../rollout/route-order.ts';
+import { dryRunWrites } from '../effects/dry-run.ts';
+import { outageWarnings } from '../effects/outage-warnings.ts';
+import { planRegrouping } from '../placement/regrouping.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
+import { chooseFallback, hasFailed, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
+import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
+import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
+import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
+import { endEarlierDeployment } from './earlier-deployment.ts';
+import { previewFields } from './previews.ts';
+import { planComparison } from './release-baselines.ts';
+import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
+import { expiredRecords, newRevisions, revisionCreation } from './revision-history.ts';
+
+export interface SubmitOptions extends WriteContext {
+  readonly user: string | undefined;
+  /** How long the deployment may make no progress, in milliseconds. */
+  readonly timeoutMs?: number | undefined;
+  /** How the running versions of the changed services behave. */
+  readonly running?: Examinations | undefined;
+  /** An HTTP status that does not fail the release. */
+  readonly acceptedStatus?: number | undefined;
+  /** Whether a removal also deletes the records of the stack's volumes. */
+  readonly forgetsVolumes?: boolean | undefined;
+  /**
+   * Throws unless the user may cause everything that the deployment can do, because the loop has no caller to ask.
+   *
+   * @param fallback The revision that an automatic rollback would restore.
+   */
+  readonly authorize: (fallback: RevisionContent | undefined) => void;
+}
+
+export interface Submission {
+  readonly changes: readonly ServiceChange[];
+  /**
+   * The services whose tasks stop for a snapshot, a restore or a conversion of their volumes, even if their specs are
+   * unchanged. Each has the reason.
+   */
+  readonly dataStops?: ReadonlyMap<string, string>;
+  /** The number of replicas in the canary of each service that starts with one. */
+  readonly canaries?: ReadonlyMap<string, number>;
+  /** How each changed service will be judged, in one line. */
+  readonly checks?: ReadonlyMap<string, string>;
+  /** The services that each service will wait for. */
+  readonly waits?: ReadonlyMap<string, string[]>;
+  /** The number of the new revision, or that of the current one if there is nothing to do. */
+  readonly revision: number;
+  /** The number under which the live services are recorded first, if they match no revision. */
+  readonly adopted?: number | undefined;
+  /**
+   * Stores the revision and starts its deployment. It is valid only once the proposed revision has no preparations
+   * left, and it is absent if the stack already runs the proposed revision.
+   */
+  readonly transaction?: Transaction;
+}
+
+/**
+ * Decides the start of a deployment. A dry run is the same decision without the commit.
+ *
+ * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, `stack-conflict` for the first
+ *   refusal, or the error of a service whose write would fail.
+ */
+export function decideSubmission(
+  proposed: ProposedRevision,
+  options: SubmitOptions,
+): { readonly submission: Submission; readonly findings: readonly Finding[] } {
+  const { view, stack: name, content, origin } = proposed;
+  const { now } = options;
+  const previews = previewFields(proposed, now);
+  const { stored, ...earlier } = endEarlierDeployment(proposed, now, options.user);
+  checkNoRestore(view, name, origin !== 'removal' || options.forgetsVolumes === true);
+  if (proposed.origin !== 'removal') checkNoRecovery(view, name);
+  const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
+  options.authorize(fallback?.content);
+
+  if (origin === 'removal') checkNoRuns(view, name);
+
+  const compared = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
+  const { changes, findings: regroupings } = planRegrouping(proposed, compared);
+  const tracksData = origin === 'deploy' && !proposed.kept?.size;
+  // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
+  // such a stack gets one even if nothing changes.
+  const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
+  // A preview always gets a new revision, because every deployment of it postpones its expiry.
+  const needsRevision = adoptsData || proposed.restores !== undefined || previews.Preview !== undefined;
+  const mayBeUnchanged = stored !== undefined && !hasFailed(stored) && !needsRevision;
+  if (mayBeUnchanged && fallback?.number !== undefined && isAlreadyRunning(proposed, changes, fallback.content, now))
+    return {
+      submission: { changes, revision: fallback.number },
+      findings: [...regroupings, ...crashWarnings(view, changes, now)],
+    };
+
+  checkRevision(proposed, changes);
+  const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);
+  // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
+  const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
+  const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, options);
+  const findings: Finding[] = [
+    ...regroupings,
+    ...gaps,
+    ...outageWarnings(view, name, changes, baselines),
+    ...relevant.map(withNamedSubject),
+  ];
+  if (origin === 'rollback')
+    findings.push(...convertedDataWarnings(proposed, changes), ...changes.flatMap(repeatedRunQuestions));
+  const baseline = takeBaseline(proposed, changes, fallback?.content, now);
+  findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
+  findings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
+
+  const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, options);
+  const records = [...earlier.history, ...added.map(({ record }) => record)];
+  // A removal has no fallback, but it moves the running revision to the trash.
+  const dropped = expiredRecords(records, origin === 'removal' ? stored?.Current : runningRevision);
+  const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
+  const data = planData(proposed, fallback, changes);
+  findings.push(...findingsAbout('note', name, { data: [...data.notes, ...freeSpaceNotes(changes)] }));
+  if (origin === 'deploy' && fallback !== undefined)
+    findings.push(...noRollbackWarnings(changes, fallback.content, data.deployment.Checkpoints));
+  const stack: StoredStack = {
+    ID: stackId(name),
+    ...initialMeta(view, now),
+    Spec: { Name: name },
+    ...(runningRevision !== undefined && { Current: runningRevision }),
+    History: records.filter((kept) => !dropped.includes(kept)),
+    ...(stored?.HistoryShortened && { HistoryShortened: stored.HistoryShortened }),
+    Deployment: {
+      Phase: 'rollout',
+      Services: changes.map((change) => ({
+        ...initialProgress(change, baseline.get(change.name)?.failing),
+        ...touchedData(stored, fallback, change),
+        ...baselineField(baselines.get(change.name)),
+      })),
+      TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+      ProgressAt: now,
+      ...data.deployment,
+      ...(options.forgetsVolumes && { ForgetsVolumes: true }),
+    },
+    ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...previews,
+    Internal: { Revision: 0 },
+  };
+  const transaction: Transaction = {
+    preconditions: [
+      stored === undefined ? { kind: 'absent', table: 'stack', id: stack.ID } : unchanged('stack', stored),
+      ...content.Networks.map(({ ID }): Precondition => ({ kind: 'exists', table: 'network', id: ID })),
+      ...content.Payloads.map(({ Kind, ID }): Precondition => ({ kind: 'exists', table: Kind, id: ID })),
+    ],
+    changes: [
+      { kind: 'put', table: 'stack', object: withLatestRecord(stack, data.record), newVersion: true },
+      ...added.map((each) => revisionCreation(view, name, each, now)),
+      ...dropped.map(
+        (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
+      ),
+    ],
+  };
+  const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
+  const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
+  const dataStops = dataStopsOf(proposed, changes);
+  return { submission: { changes, dataStops, canaries, checks, waits, revision, adopted, transaction }, findings };
+}
+
+const baselineField = (Baseline: ReleaseBaseline | undefined) => Baseline && { Baseline };
+
+/** Reports whether a deployment has nothing to do. A stack that is not ready is deployed anyway, so that the user gets a result. */
+function isAlreadyRunning(
+  { view, stack, content }: ProposedRevision,
+  changes: readonly ServiceChange[],
+  running: RevisionContent,
+  now: number,
+): boolean {
+  // Store a new revision even if only the checkout metadata changed, because the next deployment compares against it.
+  const hasSameRecord = equalCanonical(recordOf(running), recordOf(content));
+  const hasSameServices = changes.every(({ action }) => action === 'none') && hasSameOrder(running, content);
+  return hasSameRecord && hasSameServices && isStackReady(view, stack, now);
+}
+
+/** Throws if the routes of a revision conflict, or if planning has found a reason to refuse it. */
+function checkRevision(proposed: ProposedRevision, changes: readonly ServiceChange[]): void {
+  const { view, stack, origin, content } = proposed;
+  const specs = content.Services.map(({ Spec }) => Spec);
+  checkDistinctRoutes(content.Services);
+  if (origin === 'deploy') checkAuthServices(stack, specs);
+  const findings = [...proposed.findings, ...findUnusableData(view, changes)];
+  if (origin === 'rollback') findings.push(...missingImageRefusals(proposed, changes));
+  const refusal = findings.find(({ severity }) => severity === 'refusal');
+  if (refusal !== undefined) throw controlError('stack-conflict', { reason: refusal.message });
+}
+
+function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
+  // Ignore notes and absolute paths, which can differ between two checkouts of the same release.
+  const { Notes: _notes, AbsolutePaths: _paths, ...record } = Checkout;
+  // Later plans must hide a command that now comes from a variable, even if its text has not changed.
+  const hiddenFields = Object.entries(Inputs?.VariableFields ?? {}).flatMap(([service, fields]) =>
+    Object.keys(fields).map((field) => `${service} ${field}`),
+  );
+  return { record, generation: Inputs?.VariablesGeneration ?? 0, hiddenFields: hiddenFields.sort() };
+}
+
+/**
+ * Reports whether two revisions have the same dependencies. A difference changes no service, but it needs a new
+ * revision, because a later rollback follows them.
+ */
+function hasSameOrder(a: RevisionContent, b: RevisionContent): boolean {
+  const orderOf = ({ Services }: RevisionContent) =>
+    Services.map(({ Spec, DependsOn }) => JSON.stringify([Spec.Name, DependsOn])).sort();
+  return JSON.stringify(orderOf(a)) === JSON.stringify(orderOf(b));
+}
+
+/** Throws if a stack has a task of `ruche run`, which would keep its networks and secrets from being removed. */
+function checkNoRuns(view: View, name: string): void {
+  const run = [...view.find('service', 'stack', name)].find(({ Internal }) => Internal.Run !== undefined);
+  if (run === undefined) return;
+  const reason = `stack ${name} has a one-off task; wait for it, or stop it with "docker service rm ${run.Spec.Name}"`;
+  throw controlError('stack-conflict', { reason });
+}

@@ -1,0 +1,272 @@
+/**
+ * Compose passes anonymous volumes and the volumes of images on to the next container. A deployment gets the same
+ * effect by giving them names, after which they are volumes like any other.
+ */
+
+import { formatList } from '../../../../../base/index.ts';
+import {
+  checkDataLabels,
+  describeVolumes,
+  desiredReplicas,
+  IMPLICIT_VOLUME_LABEL,
+  isAutoscaled,
+  isJob,
+  isWithinPath,
+  type Mount,
+  type NodeId,
+  type Service,
+  type ServiceSpec,
+  STACK_LABEL,
+  serviceModeKind,
+  type VolumeOrigin,
+  type VolumeReference,
+  volumeAffinityOf,
+} from '../../../../../model/index.ts';
+import type { View } from '../../../../../store/index.ts';
+import { controlError } from '../../../../errors.ts';
+import { newestOf } from '../../../../replicas/tasks/index.ts';
+import { type Finding, finding } from '../../../../runtime/write-context.ts';
+import {
+  anonymousPaths,
+  effectiveSpec,
+  hasRun,
+  implicitMounts,
+  isAnonymous,
+  mountsOf,
+  targetOf,
+  volumeOriginOf,
+  withImplicitMounts,
+} from '../../../../volumes/records/index.ts';
+import { about } from '../../revisions/errors.ts';
+import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
+import { type AcceptedRequest, keepsService } from '../request/accept-request.ts';
+
+const SCRATCH_PATHS = ['/tmp', '/run', '/var/run', '/var/cache', '/var/log'];
+const MAX_PATH_CHARACTERS_IN_NAME = 100;
+
+/** What a manager has read from the image of a service. The paths are normalized. */
+export interface ImagePaths {
+  readonly volumes: readonly string[];
+  /** The paths of volumes, named or not, at which an image that the project builds has other files than the running one. */
+  readonly withChangedFiles: readonly string[];
+}
+
+/** A task that may have data in an anonymous volume, which now gets a name. */
+export interface AnonymousData {
+  readonly nodeId: NodeId;
+  readonly containerId: string;
+  readonly path: string;
+  readonly volume: VolumeReference;
+}
+
+export interface ImplicitVolumes {
+  readonly request: AcceptedRequest;
+  readonly anonymous: readonly AnonymousData[];
+  readonly findings: readonly Finding[];
+}
+
+/**
+ * Adds a named mount for each anonymous volume that counts as data.
+ *
+ * @param images By service name. A service whose image could not be read has no entry, and keeps the volumes that it
+ *   has.
+ */
+export function nameImplicitVolumes(
+  view: View,
+  request: AcceptedRequest,
+  images: ReadonlyMap<string, ImagePaths>,
+): ImplicitVolumes {
+  const namer = new Namer(view, request, images);
+  const services = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
+  for (const { Spec } of services) about(`service ${Spec.Name}`, () => checkDataLabels(Spec));
+  const { anonymous, findings } = namer;
+  return { request: { ...request, services }, anonymous, findings };
+}
+
+interface KnownVolume extends VolumeOrigin {
+  readonly Name: string;
+}
+
+class Namer {
+  readonly anonymous: AnonymousData[] = [];
+  readonly findings: Finding[] = [];
+  readonly #view: View;
+  readonly #stack: string;
+  readonly #images: ReadonlyMap<string, ImagePaths>;
+  readonly #specs: ReadonlyMap<string, ServiceSpec>;
+  readonly #live: ReadonlyMap<string, Service>;
+  /** The volumes that this or earlier deployments have named for the stack. Those of live services come first. */
+  readonly #known: readonly KnownVolume[];
+  readonly #takenNames: Set<string | undefined>;
+
+  constructor(view: View, request: AcceptedRequest, images: ReadonlyMap<string, ImagePaths>) {
+    const { stack, services } = request;
+    this.#view = view;
+    this.#stack = stack;
+    this.#images = images;
+    this.#live = servicesOfStack(view, stack);
+    // A service that the deployment keeps still needs its volumes.
+    const kept = [...this.#live.values()].filter(({ Spec }) => keepsService(request, nameOfSpec(Spec)));
+    const remaining = [...kept, ...services];
+    this.#specs = new Map(remaining.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
+    const mounted = [...this.#live.values()].flatMap(({ Spec }) =>
+      implicitMounts(Spec).map(({ Source: Name = '', Target = '' }) => ({ Name, ...volumeOriginOf(Spec, Target) })),
+    );
+    const recorded = [...view.find('volumeRecord', 'stack', stack)].flatMap(({ Name, Origin }) =>
+      Origin === undefined || mounted.some((volume) => volume.Name === Name) ? [] : { Name, ...Origin },
+    );
+    const declared = new Set(services.flatMap(({ Spec }) => mountsOf(Spec).map(({ Source }) => Source)));
+    // A volume is no longer implicit once the Compose file declares it by name.
+    this.#known = [...mounted, ...recorded].filter(({ Name }) => !declared.has(Name));
+    this.#takenNames = new Set([...declared, ...this.#known.map(({ Name }) => Name)]);
+  }
+
+  complete(spec: ServiceSpec): ServiceSpec {
+    const name = nameOfSpec(spec);
+    const ownPaths = this.#known.filter(({ Service }) => Service === name).map(({ Path }) => Path);
+    const mounts = anonymousPaths(spec, this.#images.get(name)?.volumes ?? ownPaths).flatMap((path) => {
+      const Source = this.#findVolume(spec, path) ?? this.#createVolume(spec, path);
+      return Source === undefined ? [] : this.#mount(spec, Source, path);
+    });
+    if (mounts.length > 0 && hasSeveralReplicas(spec))
+      this.#report('warning', `${name}: each node has its own copy of the data in ${formatList(mounts.map(targetOf))}`);
+    this.#checkCoveredPaths(spec);
+    return withImplicitMounts(spec, mounts);
+  }
+
+  /**
+   * Checks the paths at which the Compose file now mounts something in place of an anonymous volume. That volume would
+   * be deleted with its container.
+   */
+  #checkCoveredPaths(spec: ServiceSpec): void {
+    const name = nameOfSpec(spec);
+    const live = this.#live.get(name)?.Spec;
+    if (live === undefined) return;
+    for (const path of anonymousPaths(live, this.#images.get(name)?.volumes ?? [])) {
+      const isCovered = mountsOf(spec).some((mount) => targetOf(mount) === path && !isAnonymous(mount));
+      if (isCovered && scratchReason(live, path) === undefined)
+        this.#report(
+          'question',
+          `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied; to take it along, first deploy once without that mount`,
+        );
+    }
+  }
+
+  /**
+   * Returns the volume that a service has had at a path, even if the service had another name then. It throws if it is
+   * unclear which volume that is.
+   */
+  #findVolume(spec: ServiceSpec, path: string): string | undefined {
+    const name = nameOfSpec(spec);
+    const own = this.#volumeOf(name, path);
+    if (own !== undefined || this.#live.has(name) || isJob(spec)) return own;
+
+    const unused = this.#known.filter(({ Service, Path }) => Path === path && !this.#specs.has(Service));
+    const inherited = unused.find((volume) => this.#heirOf(volume, unused) === name);
+    const doubtful = unused.filter((volume) => this.#heirOf(volume, unused) === undefined).map(({ Name }) => Name);
+    if (inherited !== undefined || doubtful.length === 0) return inherited?.Name;
+    // This is an error instead of a question, because a script with `--yes` confirms every question.
+    const reason = `${name}: ${path} would start empty, although a removed service has left data for that path in ${describeVolumes([...new Set(doubtful)])}; to use it, mount a volume with "name: ${doubtful[0]}" there, or to start empty, mount a new named volume`;
+    throw controlError('stack-conflict', { reason });
+  }
+
+  #volumeOf(service: string, path: string): string | undefined {
+    return this.#known.find(({ Service, Path }) => Service === service && Path === path)?.Name;
+  }
+
+  /**
+   * Detects a renamed service. Returns the new service that inherits an unused volume, if they are the only service and
+   * the only volume with that path and image repository.
+   */
+  #heirOf({ Name, Path, Repository }: KnownVolume, unused: readonly KnownVolume[]): string | undefined {
+    if (unused.some((other) => other.Repository === Repository && other.Name !== Name)) return undefined;
+    const successors = [...this.#specs].filter(
+      ([name, spec]) =>
+        !this.#live.has(name) &&
+        this.#volumeOf(name, Path) === undefined &&
+        !isJob(spec) &&
+        anonymousPaths(spec, this.#images.get(name)?.volumes ?? [Path]).includes(Path) &&
+        volumeOriginOf(spec, Path).Repository === Repository,
+    );
+    return successors.length === 1 ? successors[0]?.[0] : undefined;
+  }
+
+  /** Returns the name of a new volume, or `undefined` if the path is scratch space. */
+  #createVolume(spec: ServiceSpec, path: string): string | undefined {
+    const name = nameOfSpec(spec);
+    const live = this.#live.get(name);
+    const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
+    const reason = scratchReason(spec, path);
+    if (reason !== undefined) {
+      // Check whether the running service has data in an anonymous volume here. Without a name, that data would be
+      // deleted with its container.
+      const hasData = live !== undefined && this.#hasAnonymousData(live.Spec, path);
+      this.#report(
+        hasData ? 'question' : 'warning',
+        `${name}: ${path} is scratch space that each new task gets afresh, because ${reason}; ${advice}`,
+      );
+      return undefined;
+    }
+
+    const base = `${name}.${path.slice(1, MAX_PATH_CHARACTERS_IN_NAME).replaceAll(/[^\w.-]/g, '-')}`;
+    let Name = base;
+    for (let number = 2; this.#takenNames.has(Name); number++) Name = `${base}.${number}`;
+    this.#takenNames.add(Name);
+    if (live === undefined) this.#checkRename(spec, path);
+    else this.#noteAnonymousData(live, path, { Name, Labels: this.#labels() });
+    return Name;
+  }
+
+  #noteAnonymousData(live: Service, path: string, volume: VolumeReference): void {
+    const task = newestOf([...this.#view.tasksOfService(live.ID)].filter(hasRun));
+    const containerId = task?.Status.ContainerStatus?.ContainerID;
+    if (task?.NodeID === undefined || !containerId || hasSeveralReplicas(live.Spec)) return;
+    const hadAnonymousVolume = anonymousPaths(effectiveSpec(this.#view, task), [path]).includes(path);
+    if (hadAnonymousVolume && this.#view.get('node', task.NodeID) !== undefined)
+      this.anonymous.push({ nodeId: task.NodeID, containerId, path, volume });
+  }
+
+  /**
+   * Refuses to rename a service that still has data in an anonymous volume. That volume is deleted with the old
+   * service's container, so it must first get a name in a deployment without the rename.
+   */
+  #checkRename(spec: ServiceSpec, path: string): void {
+    const { Repository } = volumeOriginOf(spec, path);
+    for (const [other, { Spec }] of this.#live) {
+      const isPredecessor = !this.#specs.has(other) && volumeOriginOf(Spec, path).Repository === Repository;
+      if (!isPredecessor || !this.#hasAnonymousData(Spec, path)) continue;
+      const reason = `${other} has its data in an anonymous volume at ${path}, which ${spec.Name} would not get; deploy once without the rename, or discard the data with "docker service rm ${other}"`;
+      throw controlError('stack-conflict', { reason });
+    }
+  }
+
+  #hasAnonymousData(spec: ServiceSpec, path: string): boolean {
+    return scratchReason(spec, path) === undefined && anonymousPaths(spec, [path]).includes(path);
+  }
+
+  #mount(spec: ServiceSpec, Source: string, Target: string): Mount {
+    const { VolumeOptions } = mountsOf(spec).find((mount) => targetOf(mount) === Target) ?? {};
+    const Labels = { ...VolumeOptions?.Labels, ...this.#labels() };
+    return { Type: 'volume', Source, Target, VolumeOptions: { ...VolumeOptions, Labels } };
+  }
+
+  #report(severity: 'warning' | 'question', message: string): void {
+    this.findings.push(finding(severity, severity === 'question' ? 'data-at-risk' : 'volume', this.#stack, message));
+  }
+
+  #labels(): Record<string, string> {
+    return { [STACK_LABEL]: this.#stack, [IMPLICIT_VOLUME_LABEL]: 'true' };
+  }
+}
+
+function scratchReason(spec: ServiceSpec, path: string): string | undefined {
+  if (SCRATCH_PATHS.some((scratch) => isWithinPath(path, scratch))) return 'that path is for temporary files';
+  if (serviceModeKind(spec) !== 'replicated') return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
+  if (hasSeveralReplicas(spec)) return 'the service can have several replicas';
+  if (volumeAffinityOf(spec) === 'none') return 'the service has ruche.volume.affinity=none';
+  return undefined;
+}
+
+function hasSeveralReplicas(spec: ServiceSpec): boolean {
+  return desiredReplicas(spec) > 1 || isAutoscaled(spec);
+}

@@ -1,0 +1,262 @@
+import { beforeEach, expect, test } from 'vitest';
+import { stackOf } from '../../../../../../test/support/compose-model.ts';
+import { OperationWorld } from '../../../../../../test/support/control/operation-world.ts';
+import { stackRequestOf } from '../../../../../compose/index.ts';
+import { protectionLabels, type StackRequest } from '../../../../../model/index.ts';
+import { runToCompletion } from '../../../../runtime/steps.ts';
+import { unrestrictedCaller } from '../inputs.ts';
+import { planDeployment } from '../plan-deployment.ts';
+import { acceptStackRequest } from '../request/accept-request.ts';
+
+const ALL = { standby: '10s', snapshots: '48h', backup: '@daily' };
+const service = (volumes: string[], deploy = {}) => ({ image: 'app:1', restart: 'always', volumes, deploy });
+const labeled = (volumes: string[], labels: object) => service(volumes, { labels });
+const app = service(['files:/files']);
+const db = service(['data:/data']);
+
+let world: OperationWorld;
+beforeEach(() => {
+  world = new OperationWorld();
+});
+
+function requestOf(services: object, protection?: object) {
+  const file = JSON.stringify({ 'x-ruche': protection, services, volumes: { data: {}, files: {}, cache: {} } });
+  return stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
+}
+
+function plan(services: object, protection?: object, fields: StackRequest = {}) {
+  const sent = { ...requestOf(services, protection), ...fields };
+  const accepted = runToCompletion(acceptStackRequest('shop', sent));
+  const { proposed, findings } = planDeployment(
+    world.view,
+    { kind: 'deploy', accepted, sent },
+    { ...world.context, caller: unrestrictedCaller('alice'), volumes: world.volumeInputs },
+  );
+  const specs = proposed.content.Services.map(({ Spec }) => Spec);
+  const byKey = (describe: (labels: Readonly<Record<string, string>>) => string | undefined) =>
+    Object.fromEntries(specs.map(({ Name = '', Labels = {} }) => [Name.replace('shop_', ''), describe(Labels)]));
+  const messagesOf = (severity: string) =>
+    proposed.findings.filter((each) => each.severity === severity).map(({ message }) => message);
+  return {
+    labels: byKey((labels) =>
+      Object.values(protectionLabels)
+        .map((label) => labels[label] ?? '-')
+        .join(' '),
+    ),
+    groups: byKey((labels) => labels['ruche.placement.with']),
+    warnings: messagesOf('warning'),
+    notes: messagesOf('note').join('\n'),
+    questions: findings.filter(({ severity }) => severity === 'question').map(({ message }) => message),
+    moves: proposed.dataMoves,
+  };
+}
+
+test('protects all services with data as one group, and leaves the others free', () => {
+  const { labels, groups, warnings, moves } = plan({ app, db, proxy: service([]) }, ALL);
+  expect(labels).toEqual({ app: '10s 48h @daily', db: '10s 48h @daily', proxy: '- - -' });
+  expect(groups).toEqual({ app: 'app,db', db: 'app,db', proxy: undefined });
+  expect([warnings, moves]).toEqual([[], []]);
+});
+
+test('a job gets backups only for data that no other service saves', () => {
+  const job = (volumes: string[]) => ({ ...service(volumes, { mode: 'replicated-job' }), restart: 'no' });
+  const { labels, warnings } = plan({ app, nightly: job(['files:/files']), report: job(['cache:/out']) }, ALL);
+  expect(labels).toEqual({ app: '10s 48h @daily', nightly: '10s 48h -', report: '10s 48h @daily' });
+  expect(warnings).toEqual([]);
+});
+
+test('backups alone form no group', () => {
+  expect(plan({ app, db }, { backup: '@daily', standby: 'off' })).toMatchObject({
+    labels: { app: '- - @daily', db: '- - @daily' },
+    groups: { app: undefined, db: undefined },
+  });
+});
+
+test("a service's own label wins, and off takes it out without a warning", () => {
+  const cache = labeled(['cache:/cache'], { 'ruche.volume.standby': 'off', 'ruche.backup.schedule': 'off' });
+  const { labels, groups, warnings } = plan(
+    { app, cache, db: labeled(['data:/data'], { 'ruche.volume.standby': '2s' }) },
+    ALL,
+  );
+  expect(labels).toEqual({ app: '10s 48h @daily', cache: 'off - off', db: '2s 48h @daily' });
+  expect(groups).toEqual({ app: 'app,db', cache: undefined, db: 'app,db' });
+  expect(warnings).toEqual([]);
+});
+
+test('a service cannot opt out if it must fail over with another', () => {
+  const worker = labeled(['files:/files'], { 'ruche.volume.standby': 'off' });
+  expect(() => plan({ app, worker }, ALL)).toThrow('must run beside shop_worker, which has it set to off');
+});
+
+test.each([
+  ['is global', service(['cache:/cache'], { mode: 'global' })],
+  ['has several replicas with their own data', service(['cache:/cache'], { replicas: 2 })],
+  ['has data in a host path at /srv', service(['cache:/cache', '/srv/files:/srv'])],
+])('a service that %s stays outside, and the plan says what protects it', (reason, other) => {
+  const { labels, groups, warnings } = plan({ app, db, other }, ALL);
+  expect(labels.other).toBe('- - @daily');
+  expect(groups.app).toBe('app,db');
+  const expected = `shop_other has no standby, unlike shop_app, shop_db; it has only scheduled backups; it ${reason}`;
+  expect(warnings).toContainEqual(expect.stringContaining(expected));
+});
+
+test('a service that shares a volume with such a service stays outside too', () => {
+  const { labels, warnings } = plan({ app, db, reader: service(['files:/files:ro'], { mode: 'global' }) }, ALL);
+  expect(labels).toMatchObject({ app: '- - @daily', db: '10s 48h @daily' });
+  expect(warnings).toContainEqual(expect.stringContaining('it shares a volume with shop_reader, which is global'));
+});
+
+test('a service that replicates itself gets only the backup', () => {
+  const members = service(['data:/data'], { replicas: 3, labels: { 'ruche.volume.rebuild': 'true' } });
+  const { labels, warnings, notes } = plan({ app, db: members }, ALL);
+  expect(labels).toEqual({ app: '10s 48h @daily', db: '- - @daily' });
+  expect(warnings).toEqual([]);
+  expect(notes).toContain('shop_db: replicates itself, so after a failover its data can be newer');
+});
+
+test('a placement that excludes the others keeps a service apart, with its own standby', () => {
+  const placed = service(['data:/data'], { placement: { constraints: ['node.labels.ssd==true'] } });
+  const { labels, warnings } = plan({ app, db: placed }, ALL);
+  expect(labels.db).toBe('10s 48h @daily');
+  expect(warnings).toEqual([
+    expect.stringMatching(/one instant, but shop_app is not kept with shop_db .*its own placement/),
+  ]);
+});
+
+test('warns if no service can be protected', () => {
+  const { warnings } = plan({ db: service(['/srv/db:/data']) }, { standby: '10s' });
+  expect(warnings).toContainEqual(expect.stringMatching(/^x-ruche gives shop_db no standby.* a host path at \/data/));
+});
+
+test('asks before a protection ends, unless the label is off', () => {
+  const { Services = [], ...rest } = requestOf({ db }, { backup: '@daily' });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+  expect(plan({ db }, { backup: '@daily' }).questions).toEqual([]);
+  expect(plan({ db }).questions).toEqual(['shop_db: its data will no longer have this protection: scheduled backups']);
+  expect(plan({ db: labeled(['data:/data'], { 'ruche.backup.schedule': 'off' }) }).questions).toEqual([]);
+});
+
+test('asks before a renamed service loses the protection of its data', () => {
+  const { Services = [], ...rest } = requestOf({ db }, { backup: '@daily' });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+  expect(plan({ database: db }, { backup: '@daily' }).questions).toEqual([]);
+  expect(plan({ database: db }).questions).toEqual([
+    'shop_database: its data will no longer have this protection: scheduled backups',
+  ]);
+});
+
+test('asks before a group is split, unless the label accepts that', () => {
+  const protection = { snapshots: '24h' };
+  const { Services = [], ...rest } = requestOf({ app, db }, protection);
+  world.deploy(Services, rest);
+  const placement = { constraints: ['node.platform.os==linux'] };
+  expect(plan({ app, db }, protection).questions).toEqual([]);
+  expect(plan({ app, db: service(['data:/data'], { placement }) }, protection).questions).toEqual([
+    expect.stringContaining('the data of shop_app, shop_db will no longer be protected as of one instant'),
+  ]);
+  const labels = { 'ruche.placement.node': 'any' };
+  expect(plan({ app, db: service(['data:/data'], { placement, labels }) }, protection).questions).toEqual([]);
+});
+
+test('warns that backups alone show different instants, unless snapshots are off', () => {
+  const warningsOf = (services: object, protection = {}) =>
+    plan(services, { backup: '@daily', ...protection }).warnings;
+  expect(warningsOf({ app, db })).toEqual([
+    expect.stringMatching(/^the backups of shop_app, shop_db show different instants.*"snapshots: 24h"/),
+  ]);
+  expect(warningsOf({ app, db }, { snapshots: '24h' })).toEqual([]);
+  expect(warningsOf({ app, db }, { snapshots: 'off' })).toEqual([]);
+  expect(warningsOf({ app, worker: app })).toEqual([]);
+});
+
+test('without x-ruche, the plan names services whose labels protect them separately', () => {
+  const labels = { 'ruche.volume.snapshots': '24h' };
+  const [files, data] = [labeled(['files:/files'], labels), labeled(['data:/data'], labels)];
+  expect(plan({ app: files, db: data }).warnings).toEqual([
+    expect.stringContaining('the data of shop_app is protected separately from that of shop_db'),
+  ]);
+  expect(plan({ app: files, worker: files }).warnings).toEqual([]);
+});
+
+test('a partial deployment considers the services that it leaves out', () => {
+  const { Services = [], ...rest } = requestOf({ app, worker: service(['files:/files', '/srv/a:/a']) });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+  expect(plan({ app }, ALL, { Partial: true, Unselected: ['shop_worker'] }).labels.app).toBe('- - @daily');
+});
+
+test('services with the same constraints form a group', () => {
+  const constrained = (volume: string, constraint: string) =>
+    service([volume], { placement: { constraints: [constraint] } });
+  const services = {
+    app: constrained('files:/files', 'node.role == worker'),
+    db: constrained('data:/data', 'node.role==worker'),
+  };
+  expect(plan(services, ALL)).toMatchObject({ groups: { app: 'app,db', db: 'app,db' }, warnings: [] });
+});
+
+test.each(
+  Object.entries(protectionLabels),
+)('without x-ruche, the plan names a service that lacks the %s of another', (key, label) => {
+  const protectedApp = labeled(['files:/files'], { [label]: ALL[key as keyof typeof ALL] });
+  const { warnings } = plan({ app: protectedApp, db, worker: app });
+  expect(warnings).toEqual([
+    expect.stringMatching(`^shop_db has no .*nothing protects its data; .* "${key}" under x-ruche; .*${label}=off$`),
+  ]);
+  expect(plan({ app: protectedApp, db: labeled(['data:/data'], { [label]: 'off' }) }).warnings).toEqual([]);
+});
+
+test('data on two nodes needs a move, and is protected separately until then', () => {
+  const on = (spec: object, host: string) => ({
+    ...spec,
+    deploy: { placement: { constraints: [`node.hostname==${host}`] } },
+  });
+  const cache = service(['cache:/cache']);
+  const { Services = [], ...rest } = requestOf({
+    app: on(app, 'host2'),
+    cache: on(cache, 'host2'),
+    db: on(db, 'host1'),
+  });
+  expect(world.deploy(Services, rest).State).toBe('succeeded');
+
+  expect(plan({ app, cache, db }, ALL).moves).toEqual([]);
+  const { Services: unconstrained = [] } = requestOf({ app, cache, db });
+  expect(world.deploy(unconstrained, rest).State).toBe('succeeded');
+
+  const { labels, moves, warnings } = plan({ app, cache, db }, ALL);
+  expect(moves).toEqual([{ Service: 'shop_db', From: 'host1', To: 'host2' }]);
+  expect(labels.db).toBe('10s 48h @daily');
+  expect(warnings).toEqual([expect.stringContaining('the data is on host1 and host2')]);
+});
+
+test('recorded data does not follow the volumes that a worker has reported, in this release or in a later one', () => {
+  const deploy = (services: object) => {
+    const { Services = [], ...rest } = requestOf(services);
+    expect(world.deploy(Services, rest).State).toBe('succeeded');
+  };
+  deploy({ db });
+  const [{ Hostname: To } = expect.unreachable()] = world.view.list('volumeRecord');
+  const { ID: NodeID } = world.addNode();
+  const volumes = ['shop_files', 'shop_cache'].map((Name) => ({ NodeID, Name, Stack: 'shop' }));
+  world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
+
+  const services = { app, cache: service(['cache:/cache']), db };
+  expect(plan(services, { snapshots: '24h' })).toMatchObject({ moves: [], questions: { length: 2 } });
+  deploy(services);
+  const { moves = [] } = plan(services, { snapshots: '24h' });
+  expect(new Set(moves.map((move) => move.To))).toEqual(new Set([To]));
+});
+
+test.each([
+  [{ stanby: '10s' }, /x-ruche.stanby: unknown key.*standby/],
+  [{ 'x-more': '1' }, /x-ruche.x-more: unknown key/],
+  [{ standby: true }, /x-ruche.standby: .*a duration from 1s to 1h/],
+  [{ backup: 'daily' }, /x-ruche.backup: /],
+])('rejects x-ruche: %j', (protection, message) => {
+  expect(() => requestOf({ app }, protection)).toThrow(message);
+});
+
+test('rejects x-ruche in a service, and invalid values from other clients', () => {
+  expect(() => requestOf({ app: { ...app, 'x-ruche': ALL } })).toThrow('belongs at the top of the file');
+  const sent = { ...requestOf({ app }), Protection: { Standby: '1ms' } };
+  expect(() => runToCompletion(acceptStackRequest('shop', sent))).toThrow('a duration from 1s to 1h');
+});

@@ -1,0 +1,227 @@
+/** Applies `x-ruche` to the services of a stack. See "The whole application" in docs/design/standby.md. */
+import { compareText, formatList } from '../../../../../base/index.ts';
+import {
+  archivedMounts,
+  canBackUp,
+  dataNameOf,
+  declinesGroup,
+  describeLostProtection,
+  describeProtectionGaps,
+  findGroupObstacles,
+  hasBackupSchedule,
+  hasSnapshots,
+  hasStandby,
+  isJob,
+  OFF,
+  pinnedHostname,
+  potentialDataMounts,
+  protectionLabels,
+  rebuildsVolumes,
+  type ServiceSpec,
+  type StackProtection,
+  type VolumeRecord,
+} from '../../../../../model/index.ts';
+import type { View } from '../../../../../store/index.ts';
+import { describeSeparateGroups, findProtectedGroups, findProtectedSpecs } from '../../../../placement/groups/index.ts';
+import { type Finding, finding, warning } from '../../../../runtime/write-context.ts';
+import { hostnameOfData, isOnClaimingNode } from '../../../../volumes/records/index.ts';
+import type { ServiceChange } from '../../revisions/compare.ts';
+import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
+import { predecessorsOf } from '../../revisions/volume-handover.ts';
+import { constraintsOf, GroupBuilder } from '../placement/group-builder.ts';
+import type { Need } from '../placement/single-host-needs.ts';
+import { type DataMove, type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import { type AcceptedRequest, keepsService } from '../request/accept-request.ts';
+
+const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
+const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
+const hasDump = (spec: ServiceSpec) => spec.Labels?.['ruche.backup.command'] !== undefined;
+const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
+
+/** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */
+export function withProtectionLabels(
+  proposed: ProposedRevision,
+  protection: StackProtection | undefined,
+  request: AcceptedRequest,
+): ProposedRevision {
+  if (protection === undefined) return proposed;
+  // A partial deployment must give its services the same labels as a complete one.
+  const selected = new Set(specsOf(proposed).map(nameOfSpec));
+  const live = [...servicesOfStack(proposed.view, proposed.stack)];
+  const others = live.flatMap(([name, { Spec }]) => (!selected.has(name) && keepsService(request, name) ? Spec : []));
+  const obstacles = findGroupObstacles([...specsOf(proposed), ...others]);
+  const savedNames = volumesSavedByServices([...specsOf(proposed), ...others]);
+  const Services = proposed.content.Services.map((service) => {
+    const { Spec } = service;
+    // The backup of a job would repeat that of another service.
+    const isCovered =
+      isJob(Spec) && !hasDump(Spec) && potentialDataMounts(Spec).every((mount) => savedNames.has(dataNameOf(mount)));
+    const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);
+    const values = [
+      [protectionLabels.standby, isMember ? protection.Standby : undefined],
+      [protectionLabels.snapshots, isMember ? protection.Snapshots : undefined],
+      [protectionLabels.backup, canBackUp(Spec) && !isCovered ? protection.Backup : undefined],
+    ];
+    const added = Object.fromEntries(values.filter(([, value]) => isSet(value)));
+    return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
+  });
+  const labeled = { ...proposed, content: { ...proposed.content, Services } };
+  // Otherwise, `withProtectionWarnings` names the services that lack what the others have.
+  const hasNoMember = requiresGroup(protection) && ![...specsOf(labeled), ...others].some(hasSnapshots);
+  return hasNoMember ? withFindings(labeled, warnAboutObstacles(obstacles)) : labeled;
+}
+
+/** Returns the names of the volumes whose files the backups of `x-ruche` save through a service that is not a job. */
+function volumesSavedByServices(specs: readonly ServiceSpec[]): Set<string> {
+  const saving = specs.filter(
+    (spec) => !isJob(spec) && !hasDump(spec) && spec.Labels?.[protectionLabels.backup] !== OFF,
+  );
+  return new Set(saving.flatMap(potentialDataMounts).map(dataNameOf));
+}
+
+function warnAboutObstacles(obstacles: ReadonlyMap<ServiceSpec, string>): Finding[] {
+  return [...obstacles]
+    .filter(([spec]) => potentialDataMounts(spec).length > 0 && !declinesGroup(spec) && !rebuildsVolumes(spec))
+    .map(([spec, obstacle]) =>
+      warning(
+        'half-protected',
+        nameOfSpec(spec),
+        `x-ruche gives ${spec.Name} no standby and no snapshots, because it ${obstacle}`,
+      ),
+    );
+}
+
+/** Lists the services whose protection ends, as when a file has lost its `x-ruche`, or a rollback returns to the time before it. */
+export function describeLostProtections(changes: readonly ServiceChange[]): string[] {
+  const lost = changes.flatMap((change) => {
+    const { desired } = change;
+    if (desired === undefined) return [];
+    // A renamed service is a new one that takes over the volumes of another.
+    const owners = [change, ...predecessorsOf(change, changes)].flatMap(({ live }) => live?.Spec ?? []);
+    return owners.flatMap((owner) => describeLostProtection(owner, desired.Spec) ?? []);
+  });
+  return [...new Set(lost), ...describeSplitGroups(changes)];
+}
+
+/** Lists the groups whose members keep their protection, but no longer share it, as when one of them gets a constraint. */
+function describeSplitGroups(changes: readonly ServiceChange[]): string[] {
+  const before = findProtectedGroups(changes.flatMap(({ live }) => live?.Spec ?? []));
+  const after = findProtectedGroups(changes.flatMap(({ desired }) => desired?.Spec ?? []));
+  return before.flatMap((members) => {
+    const parts = after.filter((group) => group.some((name) => members.includes(name)));
+    if (parts.length < 2) return [];
+    return `the data of ${formatList(members)} will no longer be protected as of one instant, so they may disagree after a failover or a restore`;
+  });
+}
+
+/** Returns the need of the protected services for one node, without which their snapshots would not show one instant. */
+export function protectionNeeds(proposed: ProposedRevision, protection: StackProtection | undefined): Need[] {
+  if (!requiresGroup(protection)) return [];
+  const specs = findProtectedSpecs(specsOf(proposed));
+  return specs.length < 2 ? [] : [{ kind: 'data', specs, reason: 'x-ruche protects their data as of one instant' }];
+}
+
+/**
+ * Lists the moves that would bring the protected data together. A deployment moves no data itself. If the client does
+ * not perform them first, each node's services are protected on their own, and the plan warns about that.
+ */
+export function withDataMoves(proposed: ProposedRevision, protection: StackProtection | undefined): ProposedRevision {
+  if (protection === undefined) return proposed;
+  const [need] = protectionNeeds(proposed, protection);
+  return { ...proposed, dataMoves: need === undefined ? [] : planMoves(proposed, need.specs) };
+}
+
+function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]): DataMove[] {
+  const groups = new GroupBuilder(proposed.view, proposed.stack, specsOf(proposed), members);
+  const unblocked = members.filter((spec) => groups.obstacleOf(spec) === undefined);
+  // Services with different constraints would not form one group after the move either.
+  const [movable = []] = [...Map.groupBy(unblocked, constraintsOf).values()].sort((a, b) => b.length - a.length);
+  const placed = [...new Set(movable.map((spec) => groups.of(spec)))].flatMap((group) => {
+    const [host] = groups.dataHostsOf(group);
+    return host === undefined ? [] : { group, host };
+  });
+  // The data stays where a label has asked for it, or where it already has a standby. Otherwise, few services should stop.
+  const countOn = (host: string, isCounted: (spec: ServiceSpec) => boolean) =>
+    placed.flatMap((each) => (each.host === host ? each.group : [])).filter(isCounted).length;
+  const claimingHosts = findClaimingHosts(
+    proposed.view,
+    movable.flatMap((spec) => groups.recordsOf(spec)),
+  );
+  const criteria = [
+    (host: string) => countOn(host, (spec) => pinnedHostname(spec) !== undefined),
+    (host: string) => Number(!claimingHosts.has(host)),
+    (host: string) => countOn(host, (spec) => hasStandby(groups.liveSpec(spec) ?? {})),
+    (host: string) => countOn(host, () => true),
+  ];
+  const compareHosts = (a: string, b: string) =>
+    criteria.map((rank) => rank(b) - rank(a)).find((order) => order !== 0) ?? compareText(a, b);
+  const [To] = placed.map(({ host }) => host).sort(compareHosts);
+
+  return placed.flatMap(({ group, host: From }) => {
+    // A move takes along all services that share the volumes, so one writer stands for its group.
+    const writer = group.find((spec) => potentialDataMounts(groups.liveSpec(spec) ?? {}).length > 0);
+    // The move precedes the deployment, so it obeys the old constraints. The next deployment can then move the data.
+    const hasNewConstraints = group.some(
+      (spec) => constraintsOf(groups.liveSpec(spec) ?? spec) !== constraintsOf(spec),
+    );
+    return To === undefined || From === To || writer === undefined || hasNewConstraints
+      ? []
+      : { Service: nameOfSpec(writer), From, To };
+  });
+}
+
+/**
+ * Returns the hostnames of the workers from which a volume was adopted while there was other data already. A worker could
+ * otherwise attract that data, by creating volumes under the names that the next release will use.
+ */
+function findClaimingHosts(view: View, records: readonly VolumeRecord[]): Set<string> {
+  const createdAt = ({ CreatedAt }: VolumeRecord) => Date.parse(CreatedAt);
+  const isLatecomer = (record: VolumeRecord) =>
+    records.some((other) => other.NodeID !== record.NodeID && createdAt(other) <= createdAt(record));
+  const claimed = records.filter((record) => isOnClaimingNode(record) && isLatecomer(record));
+  return new Set(claimed.map((record) => hostnameOfData(view, record)));
+}
+
+/** Names the services that lack the protection of the others. It must run after all steps that add such labels. */
+export function withProtectionWarnings(
+  proposed: ProposedRevision,
+  protection: StackProtection | undefined,
+): ProposedRevision {
+  const specs = specsOf(proposed);
+  const gaps = describeProtectionGaps(specs).map(({ service, message }) => warning('half-protected', service, message));
+  const live = [...servicesOfStack(proposed.view, proposed.stack).values()].map(({ Spec }) => Spec);
+  const hasBoth = (all: readonly ServiceSpec[]) => all.some(hasStandby) && all.some(rebuildsVolumes);
+  const selfReplicating = hasBoth(specs) && !hasBoth(live) ? specs.filter(rebuildsVolumes) : [];
+  const notes = selfReplicating.map(({ Name = '' }) =>
+    finding(
+      'note',
+      'data',
+      Name,
+      `${Name}: replicates itself, so after a failover its data can be newer than that of the other services`,
+    ),
+  );
+  // If `x-ruche` requires one group, the placement step has already reported why there are several.
+  const separation = requiresGroup(protection)
+    ? []
+    : [describeSeparateGroups(findProtectedGroups(specs)), describeSeparateBackups(specs, protection)];
+  const separate = separation.flatMap((message) =>
+    message === undefined ? [] : warning('half-protected', proposed.stack, message),
+  );
+  return withFindings(proposed, [...gaps, ...separate, ...notes]);
+}
+
+/** Returns a warning if `x-ruche` enables only backups. Without snapshots, those of several services show different instants. */
+function describeSeparateBackups(
+  specs: readonly ServiceSpec[],
+  protection: StackProtection | undefined,
+): string | undefined {
+  // The explicit value `off` accepts this.
+  if (!isSet(protection?.Backup) || protection.Snapshots === OFF) return undefined;
+  const saved = specs.filter((spec) => hasBackupSchedule(spec) && !declinesGroup(spec));
+  const obstacles = findGroupObstacles(specs);
+  const members = saved.filter((spec) => !obstacles.has(spec) && archivedMounts(spec).length > 0);
+  const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
+  if (dataSets.size < 2 || members.every(hasSnapshots)) return undefined;
+  const names = formatList(members.map(nameOfSpec).sort());
+  return `the backups of ${names} show different instants, so they may disagree after a restore; for one instant, add "snapshots: 24h" under x-ruche; to accept this, add "snapshots: off"`;
+}
