@@ -6,6 +6,7 @@ import { version } from '../src/cli/version.ts';
 import { succeed } from '../test/support/command.ts';
 import { Daemon } from '../test/support/daemon.ts';
 import { NetworkNamespace } from '../test/support/network-namespace.ts';
+import { recordDisk } from '../test/support/release-disk/record.ts';
 import { RELEASES, readSpecs, shellOn } from '../test/support/releases.ts';
 
 /** The image has one file and the tasks use the host's busybox, so that the fixture is small. */
@@ -41,7 +42,7 @@ EOF
 echo first > key && ruche deploy --yes
 echo second > key && ruche deploy --yes
 echo "$PASSWORD" | ruche registry login --no-verify --username deploy --password-stdin registry.example.com
-ruche notify add ops https://hooks.example.com/ops
+ruche notify create ops https://hooks.example.com/ops
 ruche endpoint enable
 echo "$PASSWORD" | ruche user create alice --role viewer --password-file -
 ruche env set -p app MODE=production
@@ -55,7 +56,7 @@ trap "kill $!" EXIT
 until busybox wget -q -O /dev/null $issuer/keys; do sleep 0.1; done
 ruche sso trust add ci --issuer $issuer --role operator --stack app \\
   --claim repository_id=1234 --claim ref=refs/heads/main
-echo "$PASSWORD" | ruche backup create fixture/swarm.backup --passphrase-file -
+echo "$PASSWORD" | ruche backup now --output fixture/swarm.backup --passphrase-file -
 `;
 
 const target = join(RELEASES, version);
@@ -77,6 +78,7 @@ try {
     daemon.directory,
     'state',
   ]).finally(() => daemon?.launch());
+  await recordDisk(fixture);
   await cp(fixture, target, { recursive: true });
   process.stdout.write(`${target}\n`);
 } finally {

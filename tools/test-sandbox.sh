@@ -8,7 +8,7 @@ run=$1
 shift
 
 # These directories have fixed paths, so each run gets its own.
-for directory in /run/netns /run/docker/plugins; do
+for directory in /run/netns /run/docker/plugins /run/ruche-fixture; do
   mkdir -p "$directory"
   while mountpoint -q "$directory"; do umount --lazy "$directory"; done
   mount -t tmpfs -o mode=755 tmpfs "$directory"

@@ -17,6 +17,8 @@ export interface DaemonOptions {
   readonly dockerSocket?: string;
   /** Settings to merge into the configuration file. */
   readonly configuration?: Readonly<Record<string, unknown>>;
+  /** The path of the bundle, which may be of another version. */
+  readonly program?: string;
   /** Additional command-line flags. */
   readonly flags?: readonly string[];
   /** Reuses the state and run directories of a previous daemon. */
@@ -92,7 +94,7 @@ export class Daemon {
   }
 
   /** Like `launch`, but does not wait for the daemon to respond. */
-  async spawn(program = 'dist/ruche.mjs'): Promise<ChildProcess> {
+  async spawn(program = this.#options.program ?? 'dist/ruche.mjs'): Promise<ChildProcess> {
     const { engine, dockerSocket, mounts, network, user } = this.#options;
     const flags = [
       '--socket',

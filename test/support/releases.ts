@@ -10,10 +10,11 @@ export const RELEASES = resolve('test/releases');
 /** Runs a script in the daemon's directory and network. `$PASSWORD` is the password and the passphrase of all fixtures. */
 export function shellOn(
   { directory, socket }: Pick<Daemon, 'directory' | 'socket'>,
-  network: NetworkNamespace,
+  network: Pick<NetworkNamespace, 'nsenterPrefix'>,
   script: string,
+  program = 'dist/ruche.mjs',
 ): Promise<string> {
-  const ruche = `ruche() { "${process.execPath}" "${resolve('dist/ruche.mjs')}" "$@"; }`;
+  const ruche = `ruche() { "${process.execPath}" "${resolve(program)}" "$@"; }`;
   const env = { DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: `${directory}/cli`, PASSWORD: 'correct horse battery' };
   return succeed('env', [`--chdir=${directory}`, ...network.nsenterPrefix, 'sh', '-ec', `${ruche}\n${script}`], {
     env,
