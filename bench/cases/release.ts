@@ -9,7 +9,7 @@ import { writeProject } from '../release/project.ts';
 import type { Bench } from '../runner/bench.ts';
 import { summarize } from '../runner/statistics.ts';
 
-const RELEASE = '0.5.0';
+const RELEASE = '0.6.0';
 const FULL = { rounds: 3, megabytes: 300 };
 const QUICK = { rounds: 1, megabytes: 30 };
 const CASES = ['first', 'change'] as const;

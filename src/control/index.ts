@@ -437,7 +437,6 @@ export {
   replicatingService,
   requireNoOperation,
   servicesOfRecord,
-  supportsTrash,
   type TrashedStack,
   targetOf,
   trashedRecordsOf,

@@ -3,7 +3,7 @@ import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { MemoryWal, settle, startLocalRaft } from '../../test/support/replication/fixtures.ts';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
-import { kinds, LEVEL_0_5, LEVEL_0_6, type NodeId } from '../model/index.ts';
+import { kinds, LEVEL_0_6, LEVEL_0_7, type NodeId } from '../model/index.ts';
 import { raftError } from '../raft/index.ts';
 import { nextTurn, openRaftClient, StoreStateMachine } from '../replication/index.ts';
 import { type Change, decodeEntry, Store, type Transaction } from '../store/index.ts';
@@ -270,22 +270,18 @@ test.each([
   const { proposer, entries } = await setUp();
   const cluster = clusterObject();
   const { node } = kinds;
-  Object.assign(kinds, { node: { ...node, level: LEVEL_0_6 } });
+  Object.assign(kinds, { node: { ...node, level: LEVEL_0_7 } });
   onTestFinished(() => void Object.assign(kinds, { node }));
-  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_5 } };
+  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_6 } };
   await proposer.submit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }, 'request');
   await expect(proposer.submit(create(1), kind)).rejects.toMatchObject({ code: 'feature-unavailable' });
   expect(entries()).toEqual([1]);
 });
 
-test.each([
-  { level: LEVEL_0_5, logged: 'put' },
-  { level: LEVEL_0_6, logged: 'patch' },
-])('logs the change of a task as a $logged at feature level $level', async ({ level, logged }) => {
+test('logs the change of a task as a patch', async () => {
   const { proposer, store, commands } = await setUp();
-  const cluster = clusterObject();
   const submit = (...changes: Change[]) => proposer.submit({ preconditions: [], changes }, 'request');
-  await submit(put('cluster', { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: level } }));
+  await submit(put('cluster', clusterObject()));
   await submit(put('service', serviceObject()));
   await submit(put('task', taskObject(store, { id: 'a' })));
   const task = store.get('task', 'a') ?? expect.unreachable('no task');
@@ -295,7 +291,7 @@ test.each([
   };
   await proposer.submit(stop, 'control');
   const { bytes } = commands().at(-1) ?? expect.unreachable('no entry');
-  expect(decodeEntry(bytes).transactions[0]?.changes).toMatchObject([{ kind: logged }]);
+  expect(decodeEntry(bytes).transactions[0]?.changes).toMatchObject([{ kind: 'patch' }]);
   expect(store.get('task', 'a')?.DesiredState).toBe('shutdown');
 });
 

@@ -110,7 +110,6 @@ export {
   HOLD_LABEL,
   hasFeatureLevel,
   isFeatureLevelHeld,
-  LEVEL_0_5,
   LEVEL_0_6,
   LEVEL_0_7,
   type RucheVersion,

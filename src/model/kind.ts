@@ -7,8 +7,8 @@ import type { TaskTemplate } from './task-template/task-template.ts';
 
 /** Describes a kind of stored object `T` to the store, the API and the metrics. See docs/checklists/new-kind.md. */
 export interface Kind<T, IndexName extends string = never> {
-  /** The feature level that introduced the kind. Below it, no transaction may write or refer to such an object. */
-  readonly level: FeatureLevel;
+  /** Set if the previous release lacks the kind. Below this level, no transaction may write or refer to such an object. */
+  readonly level?: FeatureLevel;
   /** Returns the fields and labels of an object that need a feature level of their own. */
   readonly features?: (object: T) => Iterable<Feature>;
   /** Returns the name by which clients can refer to an object. The store indexes it, ignoring case. */

@@ -1,14 +1,7 @@
 import { expect, test } from 'vitest';
 import { node, setUp } from '../../test/support/manager/dispatcher.ts';
 import { cluster, put, write } from '../../test/support/store/fixtures.ts';
-import {
-  chooseUserNamespace,
-  LEVEL_0_5,
-  Permissions,
-  type ServiceSpec,
-  STACK_LABEL,
-  type User,
-} from '../model/index.ts';
+import { chooseUserNamespace, Permissions, type ServiceSpec, STACK_LABEL, type User } from '../model/index.ts';
 import { explainUserNamespace, runtimeWarnings } from './runtime-warnings.ts';
 
 test("only administrators learn that a node cannot filter Docker's default bridge", () => {
@@ -60,8 +53,6 @@ test('an operator learns about a node without user namespaces only if their task
 
 test('a cluster with operators lists the services that have not switched to user namespaces', () => {
   const store = cluster({ services: [{ name: 'older' }, { name: 'newer', spec: chooseUserNamespace({}) }] });
-  const stored = store.cluster() ?? expect.unreachable('no cluster');
-  write(store, [put('cluster', { ...stored, Internal: { ...stored.Internal, FeatureLevel: LEVEL_0_5 } })]);
   expect(runtimeWarnings(store, undefined)).toEqual([]);
   write(store, [put('user', OPERATOR)]);
   expect(runtimeWarnings(store, undefined)).toEqual([{ Message: expect.stringContaining('user namespaces (older)') }]);

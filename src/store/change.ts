@@ -85,7 +85,7 @@ export interface TaskPlacement {
 export const patchableFields = ['NodeID', 'Status', 'DesiredState', 'NetworksAttachments', 'Internal'] as const;
 
 /**
- * A put of a task that holds only the changed fields. It exists only in the Raft log, from `LEVEL_0_6` on: writers build puts,
+ * A put of a task that holds only the changed fields. It exists only in the Raft log: writers build puts,
  * and the proposer shortens them with `withTaskPatches`. It has the implicit precondition that the task has this revision.
  */
 export interface TaskPatch {
@@ -129,7 +129,7 @@ export type Precondition =
       readonly mode: 'ingress' | 'host';
       readonly exceptId?: string;
     }
-  /** No service but `exceptId` has an HTTP route that conflicts with this claim. `ignoresPreviews` needs `LEVEL_0_6`. */
+  /** No service but `exceptId` has an HTTP route that conflicts with this claim. */
   | ({
       readonly kind: 'hostFree';
       readonly table: 'service';

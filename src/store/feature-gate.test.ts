@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { registerLabel } from '../../test/support/labels.ts';
 import { cluster, clusterObject, nodeObject, put, serviceObject, write } from '../../test/support/store/fixtures.ts';
-import { HOLD_LABEL, kinds, LEVEL_0_5, LEVEL_0_6, type ServiceSpec } from '../model/index.ts';
+import { HOLD_LABEL, kinds, LEVEL_0_6, LEVEL_0_7, type ServiceSpec } from '../model/index.ts';
 import { checkFeatureLevel, requireFeature, type Store, type Transaction } from './index.ts';
 
 /** Creates a cluster with one node for each of `nodeLevels`, which are the newest levels that the nodes support. */
@@ -9,7 +9,7 @@ function clusterAt(FeatureLevel: number, nodeLevels: readonly number[], Labels =
   const store = cluster();
   const initial = clusterObject({ Labels });
   const nodes = nodeLevels.map((NewestLevel, at) => {
-    const Ruche = { Version: `0.${NewestLevel + 1}.0`, OldestLevel: LEVEL_0_5, NewestLevel };
+    const Ruche = { Version: `0.${NewestLevel + 1}.0`, OldestLevel: LEVEL_0_6, NewestLevel };
     return put('node', { ...nodeObject({}, at + 1), Description: { Hostname: `host${at + 1}`, Internal: { Ruche } } });
   });
   const object = { ...initial, Internal: { ...initial.Internal, FeatureLevel } };
@@ -31,33 +31,33 @@ test.each<[string, Transaction]>([
   ['a removal', { preconditions: [], changes: [{ kind: 'remove', table: 'node', id: 'node1' }] }],
   ['a precondition', { preconditions: [{ kind: 'absent', table: 'node', id: 'node1' }], changes: [] }],
 ])('rejects %s of a kind that is newer than the level', (_what, transaction) => {
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_5, [4]), transaction)).not.toThrow();
-  redefineNodes({ level: LEVEL_0_6 });
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_5, [4]), transaction)).toThrow(
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5]), transaction)).not.toThrow();
+  redefineNodes({ level: LEVEL_0_7 });
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5]), transaction)).toThrow(
     'the object type node is not available',
   );
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5]), transaction)).not.toThrow();
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_7, [6]), transaction)).not.toThrow();
 });
 
 test('rejects an object that uses a newer feature, and names the nodes to upgrade', () => {
-  redefineNodes({ features: () => [{ name: 'the field Color', level: LEVEL_0_6 }] });
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_5, [4, 5, 4]), putNode)).toThrow(
-    'the field Color is not available until the whole cluster uses Ruche 0.6 or later: upgrade host1 (0.5.0), host3 (0.5.0)',
+  redefineNodes({ features: () => [{ name: 'the field Color', level: LEVEL_0_7 }] });
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5, 6, 5]), putNode)).toThrow(
+    'the field Color is not available until the whole cluster uses Ruche 0.7 or later: upgrade host1 (0.6.0), host3 (0.6.0)',
   );
 });
 
 test.each([
-  [[4, 5], 'true', ': upgrade host1 (0.5.0), and then end the hold on the feature level with "ruche cluster release"'],
-  [[5, 5], 'true', ': end the hold'],
-  [[5, 5], 'false', ': the feature level is about to rise, so try again'],
+  [[5, 6], 'true', ': upgrade host1 (0.6.0), and then end the hold on the feature level with "ruche cluster release"'],
+  [[6, 6], 'true', ': end the hold'],
+  [[6, 6], 'false', ': the feature level is about to rise, so try again'],
 ])('says what to do for the node levels %j and the hold %s', (levels, hold, remedy) => {
-  const store = clusterAt(LEVEL_0_5, levels, { [HOLD_LABEL]: hold });
-  expect(() => requireFeature(store, { name: 'the feature', level: LEVEL_0_6 })).toThrow(remedy);
+  const store = clusterAt(LEVEL_0_6, levels, { [HOLD_LABEL]: hold });
+  expect(() => requireFeature(store, { name: 'the feature', level: LEVEL_0_7 })).toThrow(remedy);
 });
 
 test('rejects newer labels, except for a container label that is not enabled', () => {
   for (const scope of ['service', 'container', 'cluster'] as const) registerLabel(`ruche.${scope}`, { scope });
-  const store = clusterAt(LEVEL_0_5, [4]);
+  const store = clusterAt(LEVEL_0_6, [5]);
   const check = (change: Transaction['changes'][number]) => () =>
     checkFeatureLevel(store, { preconditions: [], changes: [change] });
   const checkService = (spec: ServiceSpec) => check(put('service', serviceObject({ spec })));
@@ -68,16 +68,4 @@ test('rejects newer labels, except for a container label that is not enabled', (
   expect(checkService({ Labels: { 'ruche.service': 'true' } })).toThrow('the label ruche.service is not');
   const object = clusterObject({ Labels: { 'ruche.cluster': 'true' } });
   expect(check({ kind: 'put', table: 'cluster', object })).toThrow('the label ruche.cluster is not');
-});
-
-test('the gate sees the privileges in the grants of a user and of a group', () => {
-  const { Version, CreatedAt, UpdatedAt } = nodeObject();
-  const common = { ID: 'a', Version, CreatedAt, UpdatedAt };
-  const Grants = [{ Role: 'operator' as const, Allow: ['host-device:/dev/fuse'] }];
-  const user = { ...common, Spec: { Name: 'alice', Grants, Disabled: false }, Internal: { Revision: 0 } };
-  const Spec = { Enabled: true, Port: 2378, Names: [], GroupGrants: [{ Group: 'shop', Grants }] };
-  const endpoint = { ...common, Spec, Internal: { Revision: 0, CACert: '', CAKey: '' } };
-  const expected = [{ name: 'the privilege host-device', level: LEVEL_0_5 }];
-  expect(kinds.user.features?.(user)).toEqual(expected);
-  expect(kinds.endpoint.features?.(endpoint)).toEqual(expected);
 });

@@ -7,7 +7,6 @@ import {
   hasFeatureLevel,
   isFeatureLevelHeld,
   kinds,
-  LEVEL_0_5,
   nameOf,
   releaseOfLevel,
   rucheVersionOf,
@@ -17,19 +16,8 @@ import { storeError } from './errors.ts';
 import type { TableName, Tables } from './tables.ts';
 import type { View } from './view.ts';
 
-/** An older manager rejects an entry with a precondition that it does not know. */
-const preconditionLevels: Readonly<Record<Precondition['kind'], FeatureLevel>> = {
-  revision: LEVEL_0_5,
-  version: LEVEL_0_5,
-  exists: LEVEL_0_5,
-  absent: LEVEL_0_5,
-  nameFree: LEVEL_0_5,
-  unused: LEVEL_0_5,
-  portFree: LEVEL_0_5,
-  hostFree: LEVEL_0_5,
-  networkFree: LEVEL_0_5,
-  locksFree: LEVEL_0_5,
-};
+/** The preconditions that the previous release lacks. Its managers reject an entry that has one. */
+const preconditionLevels: Partial<Record<Precondition['kind'], FeatureLevel>> = {};
 
 /**
  * Checks that every node can understand a transaction. The proposer calls this for all writes, so a feature only has to
@@ -59,10 +47,16 @@ export function requireFeature(view: View, { name, level }: Feature): void {
 function* featuresOf({ preconditions, changes }: Transaction): Generator<Feature> {
   // An older manager stops on any mention of a table that it does not have.
   const tables = new Set([...preconditions, ...changes].map(({ table }) => table));
-  for (const table of tables) yield { name: `the object type ${table}`, level: kinds[table].level };
+  for (const table of tables) {
+    const { level } = kinds[table];
+    if (level !== undefined) yield { name: `the object type ${table}`, level };
+  }
   for (const change of changes) if (change.kind === 'put') yield* objectFeatures(change.table, change.object);
   // These come last, so that an error names what the user wrote if it can.
-  for (const { kind } of preconditions) yield { name: `the precondition ${kind}`, level: preconditionLevels[kind] };
+  for (const { kind } of preconditions) {
+    const level = preconditionLevels[kind];
+    if (level !== undefined) yield { name: `the precondition ${kind}`, level };
+  }
 }
 
 function objectFeatures<T extends TableName>(table: T, object: Tables[T]): Iterable<Feature> {

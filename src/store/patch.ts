@@ -1,4 +1,4 @@
-import { hasFeatureLevel, LEVEL_0_6, type Task } from '../model/index.ts';
+import type { Task } from '../model/index.ts';
 import {
   type LoggedChange,
   type LoggedTransaction,
@@ -20,11 +20,9 @@ const patchable: ReadonlySet<string> = new Set(patchableFields);
  * yields the task of the put wherever the precondition holds, even if `view` lags behind the leader. A put stays a put if
  * `view` does not have the task at that revision.
  *
- * @param view The committed state. The feature level in it never decreases, and a manager that is too old for a level stops at
- *   the entry that raises it, so no such manager reads a patch.
+ * @param view The committed state.
  */
 export function withTaskPatches(view: View, transaction: Transaction): LoggedTransaction {
-  if (!hasFeatureLevel(view, LEVEL_0_6)) return transaction;
   const revisions = new Map<string, Extract<Precondition, { kind: 'revision' }>>();
   for (const precondition of transaction.preconditions)
     if (precondition.kind === 'revision' && precondition.table === 'task') revisions.set(precondition.id, precondition);

@@ -8,7 +8,7 @@ import { skipUnless } from './skip.ts';
 
 /** The releases from which the upgrade tests start. They are named by commit, because a clone may have no tags. */
 const commits = {
-  '0.5.0': 'b2b8379e527ebeedc35305162a0d481b090489a6',
+  '0.6.0': '6668e227f070d63e69b2eaa3196619f3ecf7d62a',
 };
 type Version = keyof typeof commits;
 

@@ -18,8 +18,7 @@ function row([name, rule]: readonly [string, LabelRule]): string {
     rule.canBeOff ? `${rule.type.name}, or off` : rule.type.name,
     rule.default ?? rule.defaultText ?? 'none',
     describePrivilege(name, rule),
-    releaseOfLevel[rule.level],
-    rule.description,
+    rule.level === undefined ? rule.description : `${rule.description} New in ${releaseOfLevel[rule.level]}.`,
   ];
   return `| ${cells.join(' | ')} |`;
 }
@@ -34,9 +33,7 @@ function table(scope: string): string {
     .sort(([a], [b]) => topicOf(a).localeCompare(topicOf(b)))
     .map(row);
   if (rows.length === 0) return `This version defines no ${scope} labels.`;
-  return ['| Label | Value | Default | Privilege | Since | Description |', '|---|---|---|---|---|---|', ...rows].join(
-    '\n',
-  );
+  return ['| Label | Value | Default | Privilege | Description |', '|---|---|---|---|---|', ...rows].join('\n');
 }
 
 test('the label reference matches the registry (regenerate it with --update)', async () => {

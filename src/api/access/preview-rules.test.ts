@@ -4,7 +4,7 @@ import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../test/support/access.ts';
-import { isInProgress, kinds, LEVEL_0_6, stackId } from '../../model/index.ts';
+import { isInProgress } from '../../model/index.ts';
 
 const STACKS = '/ruche/v1/stacks';
 const PREVIEW = 'shop--preview-a';
@@ -359,24 +359,6 @@ test('a disabled preview can only be scaled down and removed', async () => {
   expect(await update((spec) => ({ ...spec, ...replicas(0) }))).toBe('accepted');
   expect(await update((spec) => ({ ...spec, ...replicas(1) }))).toContain(refusal);
   expect(outcomeOf(await api.send(admin, 'DELETE', `/services/${PREVIEW}_web`))).toBe('accepted');
-});
-
-test('the default rights are stored as version 0.5 has stored them, and others wait for the feature level', async () => {
-  const levelsOf = async (settings: object) => {
-    await configure(settings);
-    const stack = api.swarm.manager()?.view().get('stack', stackId('shop')) ?? expect.unreachable('no stack');
-    return Array.from(kinds.stack.features?.(stack) ?? [], ({ level }) => level);
-  };
-  expect(await levelsOf({ Limit: 3 })).toEqual([]);
-  const rights = {
-    Allow: ['privileged'],
-    Domain: 'previews.test',
-    MaxReplicas: 2,
-    MemoryBytes: 1e9,
-    MaxNetworks: 9,
-    DiskBytes: 1e9,
-  };
-  expect(await levelsOf(rights)).toEqual(Object.keys(rights).map(() => LEVEL_0_6));
 });
 
 test('the removal of a stack withdraws the privileges of its previews', async () => {

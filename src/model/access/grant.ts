@@ -1,5 +1,5 @@
 import * as Type from 'typebox';
-import { type Feature, type FeatureLevel, LEVEL_0_5 } from '../cluster/feature-level.ts';
+import type { Feature, FeatureLevel } from '../cluster/feature-level.ts';
 
 export const roles = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof roles)[number];
@@ -33,30 +33,8 @@ const plainPrivileges = [
 
 export type ValuedPrivilegeName = (typeof valuedPrivileges)[number];
 
-/** An older manager cannot change any grant of a user or group that has a privilege that it does not know. */
-const privilegeLevels: Readonly<Record<ValuedPrivilegeName | (typeof plainPrivileges)[number], FeatureLevel>> = {
-  bind: LEVEL_0_5,
-  capability: LEVEL_0_5,
-  config: LEVEL_0_5,
-  containers: LEVEL_0_5,
-  devices: LEVEL_0_5,
-  host: LEVEL_0_5,
-  'host-address': LEVEL_0_5,
-  'host-device': LEVEL_0_5,
-  'host-namespace': LEVEL_0_5,
-  images: LEVEL_0_5,
-  label: LEVEL_0_5,
-  'log-driver': LEVEL_0_5,
-  network: LEVEL_0_5,
-  'network-options': LEVEL_0_5,
-  nodes: LEVEL_0_5,
-  port: LEVEL_0_5,
-  privileged: LEVEL_0_5,
-  secret: LEVEL_0_5,
-  'security-options': LEVEL_0_5,
-  volume: LEVEL_0_5,
-  'volume-options': LEVEL_0_5,
-};
+/** The privileges that the previous release lacks. Its managers could not change any grant of a user or group that has one. */
+const privilegeLevels: Partial<Record<ValuedPrivilegeName | (typeof plainPrivileges)[number], FeatureLevel>> = {};
 
 /** Something that an operator may do only with an explicit grant. docs/reference/access.md describes each one. */
 export type Privilege = `${ValuedPrivilegeName}:${string}` | (typeof plainPrivileges)[number];
@@ -90,7 +68,7 @@ export const grantSchema = Type.Object(grantFields, {
 });
 export type Grant = Type.Static<typeof grantSchema>;
 
-/** Returns the privileges that grants use, with their feature levels. */
+/** Returns the privileges in grants that need a feature level. */
 export function grantFeatures(grants: readonly Grant[]): Feature[] {
   const used = new Set(grants.flatMap(({ Allow = [] }) => Allow.map((privilege) => privilege.split(':')[0])));
   return Object.entries(privilegeLevels)

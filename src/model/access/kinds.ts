@@ -1,5 +1,4 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { type Grant, grantFeatures } from './grant.ts';
@@ -25,7 +24,6 @@ export interface User extends Meta {
 }
 
 export const userKind: Kind<User, 'subject'> = {
-  level: LEVEL_0_5,
   features: ({ Spec }) => grantFeatures(Spec.Grants),
   nameOf: (user) => user.Spec.Name,
   lookupIgnoresCase: true,
@@ -55,7 +53,6 @@ export interface Credential extends Meta {
 }
 
 export const credentialKind: Kind<Credential, 'user' | 'digest'> = {
-  level: LEVEL_0_5,
   indexes: { user: ({ Spec }) => Spec.UserID, digest: ({ Internal }) => Internal.Digest },
 };
 
@@ -107,7 +104,6 @@ export interface SsoProvider {
 }
 
 export const httpsEndpointKind: Kind<HttpsEndpoint> = {
-  level: LEVEL_0_5,
   features: ({ Spec }) => grantFeatures(Spec.GroupGrants.flatMap(({ Grants }) => Grants)),
   indexes: {},
 };

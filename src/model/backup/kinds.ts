@@ -1,6 +1,5 @@
 /** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -89,9 +88,6 @@ export interface BackupRepository extends Meta {
 }
 
 export const backupRepositoryKind: Kind<BackupRepository> = {
-  level: LEVEL_0_5,
-  features: ({ Spec }) =>
-    Spec.Location.startsWith('rest:') ? [{ name: 'a backup repository on a REST server', level: LEVEL_0_6 }] : [],
   indexes: {},
 };
 
@@ -158,7 +154,7 @@ export interface BackupRecord extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const backupRecordKind: Kind<BackupRecord> = { level: LEVEL_0_5, indexes: {} };
+export const backupRecordKind: Kind<BackupRecord> = { indexes: {} };
 
 /** Returns the first 12 digits of an image ID. */
 export const shortImageId = (id: string): string => id.replace('sha256:', '').slice(0, 12);

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from '../labels/rule.ts';
 import type { LabelType } from '../labels/value-types.ts';
 import { cronType } from '../schedule/cron.ts';
@@ -16,7 +15,6 @@ export const backupLabels = {
   'ruche.backup.command': {
     scope: 'service',
     type: commandType,
-    level: LEVEL_0_5,
     privilege: 'none',
     defaultText: 'only the files of the volumes',
     description:
@@ -25,7 +23,6 @@ export const backupLabels = {
   'ruche.backup.restore-command': {
     scope: 'service',
     type: commandType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Loads the output of ruche.backup.command from its standard input. A restore runs it with /bin/sh in a task that has started with an empty volume, while the stack's other services are stopped.",
@@ -34,7 +31,6 @@ export const backupLabels = {
     scope: 'service',
     type: cronType,
     canBeOff: true,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.volume.snapshots, the task is paused while its files are copied.",

@@ -1,6 +1,5 @@
 /** The stored objects of a recovery from backups. See docs/decisions/88-disaster-recovery.md. */
 import * as Type from 'typebox';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -36,7 +35,7 @@ export interface ClusterRestore extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const clusterRestoreKind: Kind<ClusterRestore> = { level: LEVEL_0_5, indexes: {} };
+export const clusterRestoreKind: Kind<ClusterRestore> = { indexes: {} };
 
 export function isRehearsal(view: { get(table: 'clusterRestore', id: string): ClusterRestore | undefined }): boolean {
   return view.get('clusterRestore', CLUSTER_RESTORE_ID)?.Spec.IsRehearsal === true;
@@ -62,7 +61,6 @@ export interface Recovery extends Meta {
 }
 
 export const recoveryKind: Kind<Recovery, 'record' | 'stack'> = {
-  level: LEVEL_0_5,
   indexes: {
     record: ({ Volumes }) => distinctKeys(Volumes.map(({ RecordID }) => RecordID)),
     stack: ({ Stack }) => Stack,

@@ -1,17 +1,14 @@
 import type { Cluster } from './cluster.ts';
 
-/** The feature level of everything that Ruche 0.5, the first published version, understands. */
-export const LEVEL_0_5 = 4;
-/** The feature level of the kinds, labels and fields that Ruche 0.6 adds. */
+/** The feature level of everything that Ruche 0.6 understands. */
 export const LEVEL_0_6 = 5;
 /** The feature level of the kinds, labels and fields that Ruche 0.7 adds. */
 export const LEVEL_0_7 = 6;
 
-export type FeatureLevel = typeof LEVEL_0_5 | typeof LEVEL_0_6 | typeof LEVEL_0_7;
+export type FeatureLevel = typeof LEVEL_0_6 | typeof LEVEL_0_7;
 
 /** The first release that supports each feature level. */
 export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = {
-  [LEVEL_0_5]: '0.5',
   [LEVEL_0_6]: '0.6',
   [LEVEL_0_7]: '0.7',
 };
@@ -36,7 +33,7 @@ export interface RucheVersion {
  * reached it. See docs/checklists/new-feature-level.md.
  */
 export const featureLevels = {
-  OldestLevel: LEVEL_0_5,
+  OldestLevel: LEVEL_0_6,
   NewestLevel: LEVEL_0_7,
 } as const satisfies Partial<RucheVersion>;
 

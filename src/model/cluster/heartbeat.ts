@@ -1,5 +1,4 @@
 import type { Cluster } from './cluster.ts';
-import { hasFeatureLevel, LEVEL_0_6 } from './feature-level.ts';
 import { DEFAULT_HEARTBEAT_MS, heartbeatPeriodMs } from './settings.ts';
 
 /** With this much of the period for each node, all managers together receive about 1,000 heartbeats per second. */
@@ -15,8 +14,7 @@ export const MAX_AUTOMATIC_HEARTBEAT_MS = 5_000;
  * Returns the heartbeat period of ordinary workers, in milliseconds. Managers and nodes with a lease or a primary probe always use
  * `heartbeatPeriodMs`, because failovers wait for the detection of their failure.
  *
- * The default setting grows with the number of nodes that are not down, and any other setting is used as it is. A leader
- * that runs 0.5 would derive its grace periods from the setting alone, so the period grows only from `LEVEL_0_6` on.
+ * The default setting grows with the number of nodes that are not down, and any other setting is used as it is.
  *
  * @param msPerNode Tests raise it to give a small cluster the period of a large one.
  */
@@ -25,7 +23,7 @@ export function workerHeartbeatPeriodMs(
   msPerNode = HEARTBEAT_MS_PER_NODE,
 ): number {
   const configuredMs = heartbeatPeriodMs(view.cluster()?.Spec ?? {});
-  if (configuredMs !== DEFAULT_HEARTBEAT_MS || !hasFeatureLevel(view, LEVEL_0_6)) return configuredMs;
+  if (configuredMs !== DEFAULT_HEARTBEAT_MS) return configuredMs;
   const steps = Math.floor((view.liveNodeCount() * msPerNode) / HEARTBEAT_STEP_MS);
   return Math.min(MAX_AUTOMATIC_HEARTBEAT_MS, Math.max(configuredMs, steps * HEARTBEAT_STEP_MS));
 }

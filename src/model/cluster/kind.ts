@@ -4,10 +4,8 @@ import type { Kind } from '../kind.ts';
 import { labelFeatures } from '../labels/check.ts';
 import { metaFields } from '../meta.ts';
 import { type Cluster, DEFAULT_DATA_PATH_PORT, DEFAULT_SUBNET_SIZE, swarmSpecSchema } from './cluster.ts';
-import { LEVEL_0_5 } from './feature-level.ts';
 
 export const clusterKind: Kind<Cluster> = {
-  level: LEVEL_0_5,
   features: (cluster) => labelFeatures(cluster.Spec.Labels, 'cluster'),
   nameOf: (cluster) => cluster.Spec.Name,
   indexes: {},

@@ -1,5 +1,4 @@
 import type { Static } from 'typebox';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -37,7 +36,6 @@ export interface Config extends Meta {
 const configApiSchema = struct('Config', { ...metaFields, Spec: always(configSpecSchema) });
 
 export const configKind: Kind<Config, PayloadIndex> = {
-  level: LEVEL_0_5,
   nameOf: (config) => config.Spec.Name,
   lookupIgnoresCase: true,
   indexes: payloadIndexes,

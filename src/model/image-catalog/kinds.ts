@@ -1,6 +1,5 @@
 import type { Instant } from '../../base/index.ts';
 import type { Author } from '../access/grant.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -33,7 +32,7 @@ export interface ReplicatedImage extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const replicatedImageKind: Kind<ReplicatedImage> = { level: LEVEL_0_5, indexes: {}, countInMetrics: true };
+export const replicatedImageKind: Kind<ReplicatedImage> = { indexes: {}, countInMetrics: true };
 
 /** A name that a client has uploaded. No engine has this name, so it cannot replace an image of another stack. */
 export interface ImageUpload extends Meta {
@@ -60,7 +59,6 @@ export function imageUploadId(stack: string | undefined, name: string): string {
 }
 
 export const imageUploadKind: Kind<ImageUpload> = {
-  level: LEVEL_0_5,
   nameOf: ({ Spec }) => Spec.Name,
   indexes: {},
   events: {},
@@ -93,7 +91,6 @@ export function registryLoginId(stack: string | undefined, registry: string): st
 }
 
 export const registryLoginKind: Kind<RegistryLogin> = {
-  level: LEVEL_0_5,
   nameOf: ({ Spec }) => Spec.Registry,
   indexes: {},
   events: {},

@@ -1,5 +1,4 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { CertificateSource } from './label-types.ts';
@@ -25,7 +24,7 @@ export interface HostCertificate extends Meta {
 
 export const certificateId = (host: string): string => `tls:${host}`;
 
-export const certificateKind: Kind<HostCertificate> = { level: LEVEL_0_5, indexes: {} };
+export const certificateKind: Kind<HostCertificate> = { indexes: {} };
 
 /** Why the last attempts to get a certificate failed. It is stored so that a new leader continues the backoff. */
 export interface CertificateFailure extends Meta {
@@ -48,7 +47,7 @@ export interface CertificateFailure extends Meta {
 export const certificateFailureId = (host: string, source: CertificateSource): string =>
   source === 'acme' ? `acme-failure:${host}` : `tls-failure:${host}`;
 
-export const certificateFailureKind: Kind<CertificateFailure> = { level: LEVEL_0_5, indexes: {} };
+export const certificateFailureKind: Kind<CertificateFailure> = { indexes: {} };
 
 /** How lego passes DNS-01 challenges. */
 export interface DnsProvider {
@@ -83,7 +82,6 @@ export interface AcmeAccount extends Meta {
 export const ACME_ACCOUNT_ID = 'acme-account';
 
 export const acmeAccountKind: Kind<AcmeAccount> = {
-  level: LEVEL_0_5,
   indexes: {},
 };
 
@@ -96,7 +94,7 @@ export interface IngressCa extends Meta {
 
 export const INGRESS_CA_ID = 'ingress-ca';
 
-export const ingressCaKind: Kind<IngressCa> = { level: LEVEL_0_5, indexes: {} };
+export const ingressCaKind: Kind<IngressCa> = { indexes: {} };
 
 /** A certificate as an ingress node receives it. */
 export interface ServedCertificate {

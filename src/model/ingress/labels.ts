@@ -1,4 +1,3 @@
-import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import { sizeType } from '../labels/option-types.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
@@ -28,8 +27,8 @@ export const routeProtocols = ['http', 'h2c'] as const;
 
 export const LETS_ENCRYPT_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory';
 
-const routeOption = { scope: 'service', level: LEVEL_0_5, privilege: 'none', hasGroups: true } as const;
-const setting = { scope: 'cluster', level: LEVEL_0_5, privilege: 'none' } as const;
+const routeOption = { scope: 'service', privilege: 'none', hasGroups: true } as const;
+const setting = { scope: 'cluster', privilege: 'none' } as const;
 
 /** The entries of the label registry for HTTP routes and for the proxy that serves them. */
 export const ingressLabels = {
@@ -86,7 +85,6 @@ export const ingressLabels = {
   },
   'ruche.http.redirect-from': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: exactHostListType,
     privilege: { name: 'host', valuesOf: (text: string) => exactHostListType.parse(text) ?? [] },
     description:
@@ -94,28 +92,24 @@ export const ingressLabels = {
   },
   'ruche.http.strip-path': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: booleanType,
     default: 'false',
     description: 'Removes `ruche.http.path` from the path of each request, and sends it in `X-Forwarded-Prefix`.',
   },
   'ruche.http.basic-auth': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: secretType,
     description:
       'Admits only the users in this secret, which has a line `USER:PASSWORD` or `USER:HASH` for each. Others get status 401.',
   },
   'ruche.http.maintenance': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: booleanType,
     default: 'false',
     description: 'Responds with a maintenance page and status 503. The tasks keep running.',
   },
   'ruche.http.compress': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: booleanType,
     defaultText: 'only CSS, JavaScript and SVG',
     description:
@@ -123,13 +117,11 @@ export const ingressLabels = {
   },
   'ruche.http.headers': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: responseHeadersType,
     description: "Sets these headers in every response, in place of the task's. An empty value removes a header.",
   },
   'ruche.http.max-body': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: sizeType,
     defaultText: 'no limit',
     description:
@@ -137,14 +129,12 @@ export const ingressLabels = {
   },
   'ruche.http.rate-limit': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: rateLimitType,
     defaultText: 'no limit',
     description: 'Limits the requests of each client address on each proxy. Further ones get status 429.',
   },
   'ruche.http.forward-auth': {
     ...routeOption,
-    level: LEVEL_0_5,
     type: forwardAuthType,
     description:
       'Admits a request only if this service of the same stack responds to its headers with a status of 2xx. That service needs a route to the port.',
@@ -175,19 +165,16 @@ export const ingressLabels = {
   },
   'ruche.ingress.floating-address': {
     ...setting,
-    level: LEVEL_0_5,
     type: floatingAddressType,
     description: 'Keeps this address on one working ingress node, with keepalived.',
   },
   'ruche.ingress.dns-zone': {
     ...setting,
-    level: LEVEL_0_6,
     type: dnsZoneType,
     description: 'Answers DNS queries for this zone and all names in it with the addresses of the healthy proxies.',
   },
   'ruche.ingress.dns-servers': {
     ...setting,
-    level: LEVEL_0_6,
     type: nameServerListType,
     defaultText: 'the three oldest ingress nodes when the zone is enabled',
     description: 'Lists the ingress nodes that are the name servers of the zone.',
@@ -229,14 +216,12 @@ export const ingressLabels = {
   },
   'ruche.ingress.default-certificate': {
     ...setting,
-    level: LEVEL_0_5,
     type: hostType,
     defaultText: 'a certificate that no client trusts',
     description: 'Serves the certificate of this host name to clients that send no server name, or an unknown one.',
   },
   'ruche.ingress.error-page': {
     ...setting,
-    level: LEVEL_0_5,
     type: errorPageType,
     defaultText: 'a built-in page',
     description: "Replaces the page for the proxy's own errors and for maintenance.",

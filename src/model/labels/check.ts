@@ -1,5 +1,5 @@
 import type { Privilege } from '../access/grant.ts';
-import { type Feature, LEVEL_0_6 } from '../cluster/feature-level.ts';
+import type { Feature } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import { nearestName } from '../names.ts';
 import { findLabel, isReservedLabel, type Labels } from './lookup.ts';
@@ -43,13 +43,11 @@ function nearestLabel(label: string, scopes: readonly LabelScope[]): string | un
   return nearestName(label.slice(0, MAX_COMPARED_LENGTH), candidates);
 }
 
-/** Yields the registered labels of a scope with their feature levels. */
+/** Yields the labels of a scope that need a feature level. */
 export function* labelFeatures(labels: Labels | undefined, scope: LabelScope): Generator<Feature> {
-  for (const [label, value] of Object.entries(labels ?? {})) {
+  for (const label of Object.keys(labels ?? {})) {
     const rule = findLabel(label)?.rule;
-    if (rule?.scope !== scope) continue;
-    yield { name: `the label ${label}`, level: rule.level };
-    if (isOff(rule, value)) yield { name: `the label ${label}=${OFF}`, level: LEVEL_0_6 };
+    if (rule?.scope === scope && rule.level !== undefined) yield { name: `the label ${label}`, level: rule.level };
   }
 }
 

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { isLoopbackAddress } from '../network/address.ts';
 import {
   cpusetType,
@@ -14,7 +13,7 @@ import {
 import type { LabelRule, ValuePrivilege } from './rule.ts';
 import { booleanType, choiceType } from './value-types.ts';
 
-const option = { scope: 'container', level: LEVEL_0_5 } as const;
+const option = { scope: 'container' } as const;
 
 /*
  * An invalid value needs no privilege in the functions below. That is safe, because validation uses the same parser and
@@ -131,7 +130,6 @@ export const containerOptionLabels = {
   },
   'ruche.container.userns': {
     ...option,
-    level: LEVEL_0_5,
     type: choiceType(['auto', 'host']),
     privilege: hostNamespace('user'),
     defaultText: 'auto for new services',

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, type LabelType } from './value-types.ts';
 
@@ -11,7 +10,7 @@ const mtuType: LabelType<number> = {
   parse: (text) => (/^\d+$/.test(text) && Number(text) >= 576 && Number(text) <= 65_000 ? Number(text) : undefined),
 };
 
-const setting = { scope: 'cluster', level: LEVEL_0_5, privilege: 'none' } as const;
+const setting = { scope: 'cluster', privilege: 'none' } as const;
 
 export const encryptionLabels = {
   [ENCRYPTION_LABEL]: {

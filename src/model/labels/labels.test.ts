@@ -63,7 +63,7 @@ test('a label with groups is validated, gated, authorized and read in each group
   const Labels = { 'ruche.test.web.on': 'true', 'ruche.test.admin.on': 'false' };
   expect(() => checkLabels(Labels, 'service')).not.toThrow();
   expect(() => checkLabels({ 'ruche.test.web.on': '1' }, 'service')).toThrow('label ruche.test.web.on must be true');
-  expect([...labelFeatures(Labels, 'service')]).toContainEqual({ name: 'the label ruche.test.web.on', level: 5 });
+  expect([...labelFeatures(Labels, 'service')]).toContainEqual({ name: 'the label ruche.test.web.on', level: 6 });
   expect(labelPrivileges('ruche.test.web.on', 'true')).toEqual(['label:ruche.test.on']);
   expect(labelGroups(Labels, 'ruche.test')).toEqual(['admin', 'web']);
   expect(labelGroups({ ...Labels, 'ruche.test.on': 'true' }, 'ruche.test')).toEqual([undefined, 'admin', 'web']);

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, positiveDurationType } from './value-types.ts';
 
@@ -41,7 +40,7 @@ function isCommand(value: unknown): value is ContainerCommand {
 const isText = (value: unknown): value is string => typeof value === 'string' && !value.includes('\0');
 const isTextList = (value: unknown): value is string[] => Array.isArray(value) && value.every(isText);
 
-const common = { level: LEVEL_0_5, privilege: 'none' } as const;
+const common = { privilege: 'none' } as const;
 
 /** The part of the label registry that defines how tasks start and end. See docs/reference/compose.md. */
 export const lifecycleLabels = {

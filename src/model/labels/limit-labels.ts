@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { sizeType } from './option-types.ts';
 import type { LabelRule } from './rule.ts';
 import { positiveDurationType, wholeNumberType } from './value-types.ts';
@@ -7,7 +6,7 @@ const MAX_STACK_TASKS = 10_000_000;
 /** The largest value that the kernel accepts for a cgroup. */
 export const MAX_PIDS = 4_194_304;
 
-const limit = { scope: 'cluster', level: LEVEL_0_5, privilege: 'none' } as const;
+const limit = { scope: 'cluster', privilege: 'none' } as const;
 
 /** The limits on what operators can take from the resources that stacks share. Administrators are exempt. */
 export const limitLabels = {
@@ -32,7 +31,6 @@ export const limitLabels = {
   },
   'ruche.limits.stop-time': {
     ...limit,
-    level: LEVEL_0_5,
     type: positiveDurationType,
     default: '10m',
     description:

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { choiceType, type LabelType, wholeNumberType } from './value-types.ts';
 
@@ -32,7 +31,6 @@ export const portLabels = {
     scope: 'service',
     isInternal: true,
     type: choiceType(['true']),
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Keeps a node from publishing a port that one of its programs has used in the last hour. Ruche sets it when an operator adds a port without the privilege port.',
@@ -40,7 +38,6 @@ export const portLabels = {
   'ruche.limits.ports': {
     scope: 'cluster',
     type: portRangesType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '1024-32767',
     description:
@@ -49,7 +46,6 @@ export const portLabels = {
   'ruche.limits.stack-ports': {
     scope: 'cluster',
     type: wholeNumberType('count', 1_000_000),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '500',
     description:

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { durationType, type LabelType, positiveDurationType } from './value-types.ts';
 
@@ -41,7 +40,7 @@ const thresholdType: LabelType<number> = {
   parse: (text) => (/^[1-9]\d{0,2}$/.test(text) ? Number(text) : undefined),
 };
 
-const probe = { scope: 'container', level: LEVEL_0_5, privilege: 'none' } as const;
+const probe = { scope: 'container', privilege: 'none' } as const;
 
 /** The part of the label registry that defines probes. See docs/reference/updates.md. */
 export const probeLabels = {

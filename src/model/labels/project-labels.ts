@@ -1,6 +1,5 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { findViolation } from '../json/validate.ts';
 import { VOLUME_NAME } from '../volume/volume-reference.ts';
 import type { LabelRule } from './rule.ts';
@@ -47,7 +46,6 @@ export const projectLabels = {
     scope: 'container',
     isInternal: true,
     type: directoriesType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Names the uploaded files of the relative bind mounts of a Compose project. The command ruche deploy sets it.',
@@ -56,7 +54,6 @@ export const projectLabels = {
     scope: 'service',
     isInternal: true,
     type: textType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Lists the volumes that got files which Git does not track, so that a checkout without those files does not delete them. The command ruche deploy sets it.',

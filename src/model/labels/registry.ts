@@ -1,5 +1,5 @@
 import { backupLabels } from '../backup/labels.ts';
-import { HOLD_LABEL, LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
+import { HOLD_LABEL } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType, placementNodeType } from '../service/affinity-label.ts';
@@ -34,7 +34,6 @@ export const labelRegistry = {
   'ruche.api.role': {
     scope: 'service',
     type: choiceType(['viewer']),
-    level: LEVEL_0_5,
     privilege: 'label',
     description:
       'Gives the tasks a read-only API socket for service discovery at /var/run/docker.sock, on managers and workers. Adding or removing this label replaces the tasks.',
@@ -43,7 +42,6 @@ export const labelRegistry = {
   'ruche.dns.publish-unhealthy': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'false',
     description:
@@ -52,7 +50,6 @@ export const labelRegistry = {
   'ruche.autoscale.cpu': {
     scope: 'service',
     type: wholeNumberType('percentage', 1_000),
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Sets the average CPU usage that autoscaling aims for, as a share of the reservation, or else of the limit.',
@@ -60,7 +57,6 @@ export const labelRegistry = {
   'ruche.autoscale.max': {
     scope: 'service',
     type: wholeNumberType('count', 10_000),
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Turns on autoscaling, and sets the most replicas that it may run. It needs ruche.autoscale.cpu or ruche.autoscale.memory.',
@@ -68,7 +64,6 @@ export const labelRegistry = {
   'ruche.autoscale.memory': {
     scope: 'service',
     type: wholeNumberType('percentage', 1_000),
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Sets the average memory usage that autoscaling aims for, as a share of the reservation, or else of the limit.',
@@ -76,7 +71,6 @@ export const labelRegistry = {
   'ruche.autoscale.min': {
     scope: 'service',
     type: wholeNumberType('count', 10_000),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '1',
     description: 'Sets the fewest replicas that autoscaling may run.',
@@ -84,7 +78,6 @@ export const labelRegistry = {
   'ruche.autoscale.window': {
     scope: 'service',
     type: positiveDurationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '5m',
     description: 'Sets how long fewer replicas must have been enough before autoscaling removes any.',
@@ -92,7 +85,6 @@ export const labelRegistry = {
   'ruche.cron.concurrency': {
     scope: 'service',
     type: choiceType(['skip', 'replace', 'allow']),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'skip',
     description:
@@ -101,14 +93,12 @@ export const labelRegistry = {
   'ruche.cron.schedule': {
     scope: 'service',
     type: cronType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description: 'Runs a job at these times, instead of when it is created or updated.',
   },
   'ruche.cron.suspend': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'false',
     description: 'Pauses the schedule. Active runs continue, and the times that pass are not made up for.',
@@ -116,14 +106,12 @@ export const labelRegistry = {
   'ruche.cron.timeout': {
     scope: 'service',
     type: positiveDurationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description: 'Stops and fails a run that takes longer than this, including its retries.',
   },
   'ruche.cron.timezone': {
     scope: 'service',
     type: timeZoneType,
-    level: LEVEL_0_5,
     privilege: 'none',
     defaultText: 'UTC',
     description: 'Sets the time zone of ruche.cron.schedule.',
@@ -131,7 +119,6 @@ export const labelRegistry = {
   'ruche.drain.order': {
     scope: 'service',
     type: choiceType(['stop-first', 'start-first']),
-    level: LEVEL_0_5,
     privilege: 'none',
     defaultText: "the service's update order",
     description:
@@ -140,7 +127,6 @@ export const labelRegistry = {
   'ruche.drain.timeout': {
     scope: 'service',
     type: durationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '10m',
     description:
@@ -150,7 +136,6 @@ export const labelRegistry = {
   'ruche.image.watch': {
     scope: 'service',
     type: positiveDurationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Checks the tag of the service's image at this interval, and starts a rolling update when the tag refers to another image. An image that was rolled back is not deployed again.",
@@ -158,7 +143,6 @@ export const labelRegistry = {
   'ruche.lb': {
     scope: 'service',
     type: choiceType(balancingAlgorithms),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'round-robin',
     description:
@@ -167,7 +151,6 @@ export const labelRegistry = {
   'ruche.max-unavailable': {
     scope: 'service',
     type: budgetType,
-    level: LEVEL_0_5,
     privilege: 'none',
     defaultText: '1 with ruche.probe.primary, and otherwise unlimited',
     description:
@@ -176,7 +159,6 @@ export const labelRegistry = {
   'ruche.mesh': {
     scope: 'service',
     type: meshType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'keep',
     description:
@@ -185,7 +167,6 @@ export const labelRegistry = {
   'ruche.network.forwarding': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_5,
     privilege: 'label',
     default: 'false',
     description:
@@ -194,7 +175,6 @@ export const labelRegistry = {
   'ruche.placement.apart': {
     scope: 'service',
     type: affinityTargetsType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Keeps the tasks off the nodes that run these services of the same stack. With `@zone`, it keeps them out of the same zone, as defined by that node label. With `:prefer`, the rule never blocks or moves a task. A service can name itself.',
@@ -202,7 +182,6 @@ export const labelRegistry = {
   'ruche.placement.node': {
     scope: 'service',
     type: placementNodeType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Keeps the service and its group on this node, or with auto on one that the scheduler chooses. Unlike a constraint, it lets the group follow its data after a move or a restore. An entry of ruche.placement.with is then only a preference until the other service names this one too. The command ruche deploy sets it for services that assume one machine. With any, that command groups the service only for shared volumes.',
@@ -210,7 +189,6 @@ export const labelRegistry = {
   'ruche.placement.with': {
     scope: 'service',
     type: affinityTargetsType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Runs the tasks only on the nodes that run these services of the same stack. It takes `@zone` and `:prefer` as ruche.placement.apart does. Services that require each other are placed and moved as one group.',
@@ -218,7 +196,6 @@ export const labelRegistry = {
   'ruche.rebalance': {
     scope: 'service',
     type: choiceType(['manual', 'auto', 'never']),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'manual',
     description:
@@ -227,7 +204,6 @@ export const labelRegistry = {
   'ruche.unreachable.action': {
     scope: 'service',
     type: choiceType(['keep', 'stop']),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'keep',
     description:
@@ -236,7 +212,6 @@ export const labelRegistry = {
   'ruche.unreachable.timeout': {
     scope: 'service',
     type: durationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '0s',
     description:
@@ -245,7 +220,6 @@ export const labelRegistry = {
   'ruche.update.canary': {
     scope: 'service',
     type: canarySizeType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Limits each update to this many replicas, or to this share of them, until it is promoted. The other replicas keep the previous version.',
@@ -253,7 +227,6 @@ export const labelRegistry = {
   'ruche.update.promote': {
     scope: 'service',
     type: promotionType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'manual',
     description:
@@ -262,7 +235,6 @@ export const labelRegistry = {
   'ruche.update.compare': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_6,
     privilege: 'none',
     default: 'true',
     description:
@@ -271,7 +243,6 @@ export const labelRegistry = {
   'ruche.update.deadline': {
     scope: 'service',
     type: positiveDurationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     defaultText: 'the start period of the readiness probe, if there is one',
     description:
@@ -280,7 +251,6 @@ export const labelRegistry = {
   'ruche.volume.affinity': {
     scope: 'service',
     type: choiceType(volumeAffinities),
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'prefer',
     description:
@@ -289,7 +259,6 @@ export const labelRegistry = {
   'ruche.volume.ignore': {
     scope: 'service',
     type: pathListType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Lists the paths in the container that are scratch space or shared storage, such as /cache,/mnt/media. What is mounted there does not tie a task to a node. The path of a bind mount on the host can be listed instead.',
@@ -297,7 +266,6 @@ export const labelRegistry = {
   'ruche.volume.nodes': {
     scope: 'service',
     type: textType,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       'Lists the hostnames of the nodes that already have the local volumes of the replicas, in the order of their slots, such as db1,db2. A replica that has not run yet waits for its node. An empty entry allows any node.',
@@ -305,7 +273,6 @@ export const labelRegistry = {
   'ruche.volume.rebuild': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'false',
     description:
@@ -315,7 +282,6 @@ export const labelRegistry = {
     scope: 'service',
     type: retentionType,
     canBeOff: true,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Takes a snapshot of the service's volumes every five minutes, and keeps that history on their node for this long, such as 24h or 7d. Backups and exports then read a snapshot while the service runs. Adding or removing the label copies the data, with a short stop. It implies ruche.volume.affinity=require.",
@@ -324,7 +290,6 @@ export const labelRegistry = {
     scope: 'service',
     type: passIntervalType,
     canBeOff: true,
-    level: LEVEL_0_5,
     privilege: 'none',
     description:
       "Updates a copy of the service's volumes on another node at this interval, such as 10s. The service continues there if its node is drained or fails. A failure normally loses about one interval of writes, and a drain loses none. An automatic failover needs three managers. It implies ruche.volume.snapshots=24h. Adding or removing it replaces the tasks.",
@@ -339,7 +304,6 @@ export const labelRegistry = {
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: '30s',
     description:
@@ -348,7 +312,6 @@ export const labelRegistry = {
   [HOLD_LABEL]: {
     scope: 'cluster',
     type: booleanType,
-    level: LEVEL_0_5,
     privilege: 'none',
     default: 'false',
     description:

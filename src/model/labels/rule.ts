@@ -21,7 +21,8 @@ export const OFF = 'off';
 export interface LabelRule {
   readonly scope: LabelScope;
   readonly type: LabelType<unknown>;
-  readonly level: FeatureLevel;
+  /** Set if the previous release lacks the label. */
+  readonly level?: FeatureLevel;
   /**
    * What an operator needs in order to set the label. `label` stands for `label:NAME`, which is documented as harmless,
    * so a label that can lead to root needs another privilege. Only administrators can set cluster labels.

@@ -1,12 +1,10 @@
 import { STACK_LABEL } from '../access/grant.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { ApiObject } from '../json/api-form.ts';
 import type { Kind } from '../kind.ts';
 import { INGRESS } from '../task-template/kind.ts';
 import type { Network } from './network.ts';
 
 export const networkKind: Kind<Network, 'role' | 'stack'> = {
-  level: LEVEL_0_5,
   nameOf: (network) => network.Spec.Name,
   indexes: {
     role: ({ Spec }) => (Spec.Ingress === true ? INGRESS : undefined),

@@ -1,4 +1,3 @@
-import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
@@ -9,11 +8,6 @@ import { tunnelKeyPrefix } from './data-path.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node, 'has' | 'tunnelKeyPrefix'> = {
-  level: LEVEL_0_5,
-  *features({ Internal: { PoolDeadSince, RevokedLeases, MarkedDown } }) {
-    if ((PoolDeadSince ?? RevokedLeases) !== undefined) yield { name: 'the failover of a dead pool', level: LEVEL_0_6 };
-    if (MarkedDown?.ObservedAt !== undefined) yield { name: 'the shorter fencing delay', level: LEVEL_0_6 };
-  },
   nameOf: (node) => node.Description?.Hostname,
   indexes: {
     tunnelKeyPrefix: ({ Description }) => {

@@ -1,5 +1,4 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 
@@ -78,7 +77,6 @@ export const destinationId = (name: string): string => `destination:${name}`;
 const deliveryState = ({ Internal }: Destination) => (Internal.Failure === undefined ? 'ok' : 'failing');
 
 export const destinationKind: Kind<Destination> = {
-  level: LEVEL_0_5,
   nameOf: ({ Spec }) => Spec.Name,
   indexes: {},
   events: { attributes: (before, after) => changedAttribute('delivery', deliveryState(before), deliveryState(after)) },

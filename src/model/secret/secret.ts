@@ -1,5 +1,4 @@
 import type { Static } from 'typebox';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
@@ -49,7 +48,6 @@ const secretApiSchema = struct('Secret', {
 });
 
 export const secretKind: Kind<Secret, PayloadIndex> = {
-  level: LEVEL_0_5,
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
   indexes: payloadIndexes,

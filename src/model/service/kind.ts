@@ -1,5 +1,4 @@
 import { STACK_LABEL } from '../access/grant.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
 import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
@@ -47,7 +46,6 @@ type ServiceIndex =
   | 'has';
 
 export const serviceKind: Kind<Service, ServiceIndex> = {
-  level: LEVEL_0_5,
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),

@@ -1,7 +1,6 @@
 /** The rules for previews that clients and managers share. See docs/design/previews.md. */
 import type { Instant } from '../../base/index.ts';
 import { STACK_LABEL } from '../access/grant.ts';
-import { type Feature, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { Labels } from '../labels/lookup.ts';
 import type { ServiceSpec, TaskSpec } from '../service/service-spec.ts';
 import { parentStackOf } from './preview-name.ts';
@@ -36,13 +35,6 @@ export interface PreviewSettings {
   readonly MaxNetworks?: number;
   /** The most space that the volumes, writable layers and logs of all previews can take on each node. */
   readonly DiskBytes?: number;
-}
-
-/** Returns the settings that a manager of an older version would ignore, with their feature levels. */
-export function previewFeatures(settings: PreviewSettings | undefined): Feature[] {
-  const newFields = ['Allow', 'Domain', 'MaxReplicas', 'MemoryBytes', 'MaxNetworks', 'DiskBytes'] as const;
-  const used = newFields.filter((field) => settings?.[field] !== undefined);
-  return used.map((field) => ({ name: `the setting ${field} of previews`, level: LEVEL_0_6 }));
 }
 
 export interface PreviewState {

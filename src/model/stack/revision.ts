@@ -1,5 +1,4 @@
 import type { Author } from '../access/grant.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkSpec } from '../network/network.ts';
@@ -84,4 +83,4 @@ export interface StackRevision extends Meta {
 
 export const stackRevisionId = (stack: string, number: number): string => `${stackId(stack)}:${number}`;
 
-export const stackRevisionKind: Kind<StackRevision> = { level: LEVEL_0_5, indexes: {} };
+export const stackRevisionKind: Kind<StackRevision> = { indexes: {} };

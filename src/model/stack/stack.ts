@@ -1,9 +1,8 @@
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
-import { type PreviewSettings, type PreviewState, previewFeatures } from './preview.ts';
+import type { PreviewSettings, PreviewState } from './preview.ts';
 import { parentStackOf } from './preview-name.ts';
 import type { ReleaseBaseline, ReleaseVerdict } from './release-checks.ts';
 import type { DataRollback, PreReleaseSnapshot, ReleaseSnapshot } from './release-data.ts';
@@ -180,13 +179,6 @@ export function isInProgress(state: DeploymentState): boolean {
 }
 
 export const stackKind: Kind<StoredStack, 'parent'> = {
-  level: LEVEL_0_5,
-  features: ({ Deployment, Previews }) => [
-    ...(Deployment.Services.some(({ Baseline }) => Baseline !== undefined)
-      ? [{ name: 'the comparison of releases', level: LEVEL_0_6 } as const]
-      : []),
-    ...previewFeatures(Previews),
-  ],
   nameOf: (stack) => stack.Spec.Name,
   indexes: { parent: ({ Spec, Preview }) => Preview && parentStackOf(Spec.Name) },
   events: {

@@ -1,6 +1,5 @@
 /** What the cluster keeps of a removed stack or volume, beside the data on its nodes. See docs/design/copies.md. */
 import type { Instant } from '../../base/index.ts';
-import { LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
@@ -43,7 +42,6 @@ export interface TrashedObject extends Meta {
 }
 
 export const trashedObjectKind: Kind<TrashedObject, 'stack' | 'record'> = {
-  level: LEVEL_0_6,
   indexes: {
     stack: ({ Spec }) => Spec.Stack,
     record({ Internal: { Item } }) {

@@ -1,5 +1,4 @@
 import type { Author } from '../access/grant.ts';
-import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 
@@ -49,10 +48,5 @@ export interface StackVariables extends Meta {
 export const stackVariablesId = (stack: string): string => `variables:${stack}`;
 
 export const stackVariablesKind: Kind<StackVariables> = {
-  level: LEVEL_0_5,
-  features: ({ Internal }) =>
-    Internal.Variables.some(({ Template }) => Template !== undefined)
-      ? [{ name: 'a reference in a stored variable', level: LEVEL_0_6 }]
-      : [],
   indexes: {},
 };

@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import { joinsIngress } from '../network/rules.ts';
 import { imageRequestOf } from '../service/image.ts';
@@ -8,7 +7,6 @@ import type { TaskTemplate } from './task-template.ts';
 export const INGRESS = 'ingress';
 
 export const taskTemplateKind: Kind<TaskTemplate, 'network' | 'imageRequest'> = {
-  level: LEVEL_0_5,
   indexes: {
     // The networks that the template's tasks join.
     network: (template) =>

@@ -1,6 +1,5 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { sharedStruct, toApiObject } from '../json/api-form.ts';
 import { always, bool, int, list, map, since, string, struct, time } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
@@ -16,7 +15,6 @@ import { isStopping, NO_SERVICE, type Task, type TaskAttachment } from './task.t
 
 /** The store's `TaskIndex` also indexes tasks by service, slot and node, because those are hot paths. */
 export const taskKind: Kind<Task, 'startAfter' | 'is'> = {
-  level: LEVEL_0_5,
   features: taskFeatures,
   indexes: {
     startAfter: (task) => task.Internal.StartAfter,

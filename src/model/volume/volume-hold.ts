@@ -1,4 +1,3 @@
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 
@@ -25,6 +24,5 @@ export interface VolumeHold extends Meta {
 }
 
 export const volumeHoldKind: Kind<VolumeHold, 'slot' | 'stack'> = {
-  level: LEVEL_0_5,
   indexes: { slot: ({ Spec }) => distinctKeys(Spec.Slots), stack: ({ Spec }) => Spec.Stack },
 };

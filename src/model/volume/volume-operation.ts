@@ -2,7 +2,6 @@
 import * as Type from 'typebox';
 import { assert, fnv1a64, formatShellArgument, type Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -165,7 +164,6 @@ export interface VolumeOperation extends Meta {
 type Specified = Pick<VolumeOperation, 'Spec'>;
 
 export const volumeOperationKind: Kind<VolumeOperation, 'lock'> = {
-  level: LEVEL_0_5,
   // The precondition `locksFree` keeps this index unique.
   indexes: {
     lock: (operation) =>

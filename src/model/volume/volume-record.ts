@@ -2,7 +2,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
 import { formatShellArgument, type Instant, unreachable } from '../../base/index.ts';
-import { LEVEL_0_5, LEVEL_0_6 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -201,13 +200,6 @@ export const volumeRecordKind: Kind<
   VolumeRecord,
   'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'holder' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
-  level: LEVEL_0_5,
-  features: ({ Hostnames, Branches, FormerHolders, ClaimedBy, SkippedGeneration }) => [
-    ...(SkippedGeneration ? [{ name: 'the newer copies of a volume', level: LEVEL_0_6 } as const] : []),
-    ...((FormerHolders ?? ClaimedBy) ? [{ name: 'the holders of a volume', level: LEVEL_0_6 } as const] : []),
-    ...(Hostnames === undefined ? [] : [{ name: 'the hostname of a replica', level: LEVEL_0_6 } as const]),
-    ...(Branches === undefined ? [] : [{ name: "the branches of a volume's history", level: LEVEL_0_6 } as const]),
-  ],
   nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
   indexes: {
     volume: ({ Name }) => Name,

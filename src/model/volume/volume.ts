@@ -1,5 +1,4 @@
 import type { Static } from 'typebox';
-import { LEVEL_0_5 } from '../cluster/feature-level.ts';
 import type { NodeId, VolumeId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
@@ -53,7 +52,6 @@ const clusterVolumeApiSchema = struct('volume.ClusterVolume', {
 });
 
 export const volumeKind: Kind<Volume> = {
-  level: LEVEL_0_5,
   nameOf: (volume) => volume.Name,
   indexes: {},
   present: (volume, apiMinor) => ({

@@ -1,7 +1,7 @@
 import { type Instant, messageOf } from '../../base/index.ts';
 import { isUnlistedRejection } from '../../ca/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import { LEVEL_0_6, type NodeId } from '../../model/index.ts';
+import type { NodeId } from '../../model/index.ts';
 import { agentTransport, nodeRole, type Peers } from '../../rpc/index.ts';
 import { managerAddress } from '../address.ts';
 import { nodeError } from '../errors.ts';
@@ -130,10 +130,10 @@ export class MemberConnections {
 
   async #rejectFormerManager(nodeId: NodeId, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options.context;
-    const { role, featureLevel = 0 } = this.#options.member();
+    const { role } = this.#options.member();
     this.#searchingSince ??= clock.now();
     const hasRecentList = clock.now() - this.#searchingSince < MAX_UNVERIFIED_GAP_MS;
-    if (hasRecentList || role !== 'worker' || featureLevel < LEVEL_0_6) return;
+    if (hasRecentList || role !== 'worker') return;
     if (!(await isFormerManager(this.peers, nodeId, this.knownManagers.others, signal))) return;
     log.warn({ nodeId }, 'skipped a manager that the other managers have demoted or removed');
     throw nodeError('former-manager', { nodeId });

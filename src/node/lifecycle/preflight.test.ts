@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
 import { initAt, TestNodes } from '../../../test/support/node/nodes.ts';
-import type { NodeId, NodeRole } from '../../model/index.ts';
+import { featureLevels, type NodeId, type NodeRole } from '../../model/index.ts';
 import { type MemberFile, writeMember } from './member-file.ts';
 import { requireSameEngine, requireSupportedLevel } from './preflight.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
@@ -57,11 +57,11 @@ async function writeMemberAtLevel(featureLevel?: number, role: NodeRole = 'manag
   const directory = new SwarmDirectory(stateDirectory);
   await directory.create();
   const addresses = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
-  const level = featureLevel === undefined ? {} : { featureLevel, featureVersion: '0.7.0' };
+  const level = featureLevel === undefined ? {} : { featureLevel, featureVersion: '9.0.0' };
   await writeMember(directory.memberFile, { nodeId: 'n' as NodeId, role, ...addresses, managers: [], ...level });
 }
 
-test('accepts a supported feature level, and a node without one', async () => {
+test('accepts the feature level of version 0.5, and a node without one', async () => {
   await requireSupportedLevel(stateDirectory, '0.1.0');
   await writeMemberAtLevel();
   await requireSupportedLevel(stateDirectory, '0.1.0');
@@ -73,9 +73,9 @@ test.each([
   'manager',
   'worker',
 ] as const)('rejects a %s whose level is too high, and names the version to install', async (role) => {
-  await writeMemberAtLevel(7, role);
+  await writeMemberAtLevel(90, role);
   await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
-    'feature level 7, but Ruche 0.5.0 only supports levels up to 5: install Ruche 0.7.0 or later',
+    `feature level 90, but Ruche 0.5.0 only supports levels up to ${featureLevels.NewestLevel}: install Ruche 9.0.0 or later`,
   );
 });
 
@@ -92,7 +92,9 @@ test.each([
 
 test('tells a manager of version 0.4 to upgrade through another version', async () => {
   await writeMemberAtLevel(3, 'manager');
-  await expect(requireSupportedLevel(stateDirectory, '0.6.0')).rejects.toThrow('only supports levels 4 and above');
+  await expect(requireSupportedLevel(stateDirectory, '0.6.0')).rejects.toThrow(
+    `only supports levels ${featureLevels.OldestLevel} and above`,
+  );
 });
 
 test("a manager records the swarm's feature level in its member file", async () => {
@@ -101,7 +103,10 @@ test("a manager records the swarm's feature level in its member file", async () 
     const node = await nodes.open('node1');
     await node.init(initAt(uniqueListenAddress()), new AbortController().signal);
     const { memberFile } = new SwarmDirectory(join(nodes.directory, 'node1'));
-    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 5, featureVersion: '0.0.0' });
+    expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({
+      featureLevel: featureLevels.NewestLevel,
+      featureVersion: '0.0.0',
+    });
   } finally {
     await nodes.dispose();
   }

@@ -11,6 +11,7 @@ import type { ResolvedJoin } from '../../api/index.ts';
 import { nodeRemoval } from '../../control/index.ts';
 import { wallClock } from '../../daemon/system.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
+import { featureLevels } from '../../model/index.ts';
 import { readMember } from './member-file.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 import type { SwarmNode } from './swarm-node.ts';
@@ -196,7 +197,9 @@ test('a removed worker reports its removal, also after a restart, and can leave 
 test("a worker records the swarm's feature level in its member file", async () => {
   await cluster();
   const { memberFile } = new SwarmDirectory(join(directory, 'node2'));
-  await expect.poll(() => readMember(memberFile)).toMatchObject({ role: 'worker', featureLevel: 5 });
+  await expect
+    .poll(() => readMember(memberFile))
+    .toMatchObject({ role: 'worker', featureLevel: featureLevels.NewestLevel });
 });
 
 test('a worker that has left can be removed immediately', async () => {

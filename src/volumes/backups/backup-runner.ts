@@ -26,9 +26,7 @@ import {
   CLUSTER_BACKUP,
   CLUSTER_RESTORE_ID,
   clockOffsetMs,
-  hasFeatureLevel,
   isReadingSnapshots,
-  LEVEL_0_6,
   MIN_COMPARED_VOLUME_BYTES,
   type NodeId,
   nameOf,
@@ -397,8 +395,8 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
   /** Returns the size of the smallest volume of a replica that could be a database, or `undefined` if that is unknown. */
   async #measureVolume({ node, volumes, run }: Part): Promise<number | undefined> {
-    const { clock, manager, transport } = this.#options;
-    if (volumes.length === 0 || !hasFeatureLevel(manager().view(), LEVEL_0_6)) return undefined;
+    const { clock, transport } = this.#options;
+    if (volumes.length === 0) return undefined;
     const smallestOf = (sizes: readonly number[]) =>
       sizes.filter((bytes) => bytes >= MIN_COMPARED_VOLUME_BYTES).sort((a, b) => a - b)[0];
     const isMounted = (name: string | undefined) => volumes.some(({ Name }) => Name === name);
@@ -433,8 +431,6 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     const plain = parts.flatMap((part) =>
       part.volumes.filter((volume) => !isPooled(volume)).map((volume) => ({ part, volume })),
     );
-    // A manager of version 0.5 would not report the omission.
-    const omitsLongPaths = hasFeatureLevel(view, LEVEL_0_6);
     using held = new DisposableStack();
     const takeAndHold = async (signal: AbortSignal) => {
       const taken = await takeSnapshots(this.#options, view, { nodeId, volumes: pooled, reason: 'automatic' }, signal);
@@ -459,7 +455,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
             const { part, volume } = entry;
             async function* source(inner: AbortSignal) {
               const snapshot = { hasUntracked: part.untracked?.includes(volume.Name) === true };
-              const omittedPath = yield* transport.read(nodeId, volume, inner, { snapshot, omitsLongPaths });
+              const omittedPath = yield* transport.read(nodeId, volume, inner, { snapshot, omitsLongPaths: true });
               // The task need not wait while restic uploads the rest.
               if (entry === plain.at(-1)) {
                 await resume();
@@ -479,7 +475,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     for (const part of parts)
       await collectingErrors([part], async () => {
         for (const { id, volume } of snapshotsOf(part, local)) {
-          const request = { id, listsProjectFiles: true, omitsLongPaths };
+          const request = { id, listsProjectFiles: true, omitsLongPaths: true };
           const source: ArchiveSource = (signal) => transport.readSnapshot(nodeId, request, signal);
           part.run.snapshots.push({ ...(await this.#saveFiles(part, volume, source)), LocalID: id });
         }

@@ -9,8 +9,6 @@ import type { ComparisonPlan, StandbyIo, SyncPlan } from '../../control/index.ts
 import {
   copyHolderOf,
   findCompleteCopy,
-  hasFeatureLevel,
-  LEVEL_0_6,
   type NodeId,
   nameOf,
   type StandbyCopy,
@@ -118,8 +116,6 @@ export class StandbyRunner implements StandbyIo {
   async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<boolean> {
     const { manager, transport } = this.#options;
     const view = manager().view();
-    if (!hasFeatureLevel(view, LEVEL_0_6)) return false;
-
     const byHolder = Map.groupBy(view.find('volumeRecord', 'node', nodeId), copyHolderOf);
     const proofs = Array.from(byHolder, async ([holder, records]) => {
       if (holder === undefined) return;
@@ -170,11 +166,8 @@ export class StandbyRunner implements StandbyIo {
     // sync takes.
     const confirmedAt = manager().storeNow();
     const { from: _from, to: _to, ...contents } = plan;
-    // Ask for a proof of ancestry only when all nodes run 0.6. A manager of version 0.5 would reject the report of a
-    // volume that has diverged.
-    const proof = hasFeatureLevel(manager().view(), LEVEL_0_6) && { copies: known.entries };
     const replacement = awaitsReplacement(known) && { needsNew: true as const };
-    const request = { ...contents, ...proof, ...replacement, offeredIds: known.snapshotIds };
+    const request = { ...contents, copies: known.entries, ...replacement, offeredIds: known.snapshotIds };
     const taken = await this.#call('taking the snapshots', FLUSH_TIMEOUT_MS, signal, (inner) =>
       transport.takeForStandby(plan.from, request, inner),
     );

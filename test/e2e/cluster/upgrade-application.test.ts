@@ -10,7 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
-import { LEVEL_0_6 } from '../../../src/model/index.ts';
+import { LEVEL_0_7 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -60,11 +60,11 @@ async function visit(host: string, ca: string): Promise<string> {
   return `${routed} ${await published.text()} ${fingerprint}`;
 }
 
-describe('an application that version 0.5.0 has deployed', withRelease('0.5.0'), () => {
+describe('an application that version 0.6.0 has deployed', withRelease('0.6.0'), () => {
   test('keeps its volumes, ports, routes, certificates and backups in an upgrade', requiresRestic, async () => {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
-    const oldRelease = { version: '0.5.0', program: await buildPreviousRelease('0.5.0') };
+    const oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 1);
     const socket = swarm.socketOf('node1');
@@ -81,7 +81,7 @@ describe('an application that version 0.5.0 has deployed', withRelease('0.5.0'),
     await oldRuche(`backup repository set ${directory}/repository --password-file ${passwordFile}`);
     await oldRuche(deploy);
     await inside('db', 'echo saved > /data/row');
-    await oldRuche('volume backup shop_db');
+    await oldRuche('backup now shop_db');
     for (const service of ['db', 'files']) await inside(service, 'echo current > /data/row');
 
     const ca = await oldRuche('ingress ca');
@@ -99,7 +99,7 @@ describe('an application that version 0.5.0 has deployed', withRelease('0.5.0'),
 
     const tasks = await runningTaskIds(swarm);
     for (const host of swarm.hosts) await install(newRelease, host);
-    await expect.poll(featureLevel).toBe(LEVEL_0_6);
+    await expect.poll(featureLevel).toBe(LEVEL_0_7);
     expect(await runningTaskIds(swarm)).toEqual(tasks);
 
     // The new version reads the same file in the same way.

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { LEVEL_0_5, LEVEL_0_6 } from '../../../src/model/index.ts';
+import { LEVEL_0_6, LEVEL_0_7 } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -16,7 +16,7 @@ const newLabel: SourceChange = {
   file: /\/labels\/registry\.ts$/,
   from: 'export const labelRegistry = {',
   to: `export const labelRegistry = {
-    '${NEW_LABEL}': { scope: 'service', type: booleanType, level: ${LEVEL_0_6}, privilege: 'none' },`,
+    '${NEW_LABEL}': { scope: 'service', type: booleanType, level: ${LEVEL_0_7}, privilege: 'none' },`,
 };
 
 /** Each start of the task appends a line to its volume, so the file shows both lost data and needless restarts. */
@@ -37,10 +37,10 @@ let directory: string;
 let oldRelease: Release;
 let newRelease: Release;
 
-describe('an upgrade from the real version 0.5.0', withRelease('0.5.0'), () => {
+describe('an upgrade from the real version 0.6.0', withRelease('0.6.0'), () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
-    oldRelease = { version: '0.5.0', program: await buildPreviousRelease('0.5.0') };
+    oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
     newRelease = { version: NEXT_VERSION, program: join(directory, 'ruche.mjs') };
     await bundleWithChanges(newRelease.program, [newLabel]);
   }, 700_000);
@@ -72,22 +72,22 @@ describe('an upgrade from the real version 0.5.0', withRelease('0.5.0'), () => {
       await dockerOk('node1', 'service rm crash');
     };
 
-    expect(await ruche('cluster', 'hold')).toContain('Nodes can return to Ruche 0.5');
+    expect(await ruche('cluster', 'hold')).toContain('Nodes can return to Ruche 0.6');
     // The worker comes first, so that a new agent reports to old managers.
     for (const host of swarm.hosts.toReversed()) {
       await install(newRelease, host);
       await expectExplainedCrashes();
     }
-    expect(await featureLevel()).toBe(LEVEL_0_5);
+    expect(await featureLevel()).toBe(LEVEL_0_6);
     for (const host of swarm.hosts) await install(oldRelease, host);
 
     await ruche('cluster', 'release');
     for (const host of swarm.managers) await install(newRelease, host);
     await expectExplainedCrashes();
     const useNewLabel = `service update -d --label-add ${NEW_LABEL}=true served`;
-    expect((await docker('node1', useNewLabel)).stderr).toContain('uses Ruche 0.6 or later: upgrade node4 (0.5.0)');
+    expect((await docker('node1', useNewLabel)).stderr).toContain('uses Ruche 0.7 or later: upgrade node4 (0.6.0)');
     await install(newRelease, 'node4');
-    await expect.poll(featureLevel).toBe(LEVEL_0_6);
+    await expect.poll(featureLevel).toBe(LEVEL_0_7);
     await dockerOk('node1', useNewLabel);
     await expectExplainedCrashes();
 
@@ -131,7 +131,7 @@ describe('an upgrade from the real version 0.5.0', withRelease('0.5.0'), () => {
     expect(await currentHost()).toBe(target);
 
     await install(newRelease, source);
-    await expect.poll(featureLevel).toBe(LEVEL_0_6);
+    await expect.poll(featureLevel).toBe(LEVEL_0_7);
     await deploy(newRelease, 'last');
     expect(await starts()).toEqual(['first', 'mixed', 'mixed', 'last']);
   });

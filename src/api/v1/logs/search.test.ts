@@ -7,7 +7,7 @@ import { cluster, put, write } from '../../../../test/support/store/fixtures.ts'
 import { assert } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
 import { accessLogId, type LogScan, type TaskLog } from '../../../engine/index.ts';
-import { LEVEL_0_5, type Node, Permissions, STACK_LABEL } from '../../../model/index.ts';
+import { type Node, Permissions, STACK_LABEL } from '../../../model/index.ts';
 import { logListMethod, type NodePorts } from './node-client.ts';
 import { parseLogQuery } from './query.ts';
 import { LogSearch } from './search.ts';
@@ -235,7 +235,6 @@ test("access logs come only from ingress nodes, and only for the service's curre
       put('cluster', {
         ...swarm,
         Spec: { ...swarm.Spec, Labels },
-        Internal: { ...swarm.Internal, FeatureLevel: LEVEL_0_5 },
       }),
     ]);
   };

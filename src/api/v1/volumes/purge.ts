@@ -1,7 +1,7 @@
 /** `ruche volume rm --purge`, which is the only command that deletes the cluster's data. See docs/design/copies.md. */
 import { formatList, formatShellArgument, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRemovalRequest } from '../../../contract/index.ts';
-import { findRepository, isDataUnreachable, supportsTrash, trashPurge } from '../../../control/index.ts';
+import { findRepository, isDataUnreachable, trashPurge } from '../../../control/index.ts';
 import { type BackupSnapshot, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { denied } from '../../http/errors.ts';
@@ -72,12 +72,12 @@ export async function purgeVolume(
     const ids = copies.map(({ ID }) => ID);
     const deadline = { timeoutMs: PURGE_TIMEOUT_MS, what: `purging volume ${Name}`, signal };
     const purge = (inner: AbortSignal) => requireVolumes(ports).purgeCopies(node.ID, ids, inner);
-    const kept = supportsTrash(node) ? await withTimeout(ports.clock, deadline, purge) : ids;
+    const kept = await withTimeout(ports.clock, deadline, purge);
     if (kept.length > 0) remaining.push(copies[0]?.Hostname ?? nodeId);
   }
   if (remaining.length > 0)
     throw refused(
-      `some copies of volume ${Name} remain on ${formatList(remaining)}, because a release, a restore or an export uses them, or that node runs Ruche 0.5; try again later`,
+      `some copies of volume ${Name} remain on ${formatList(remaining)}, because a release, a restore or an export uses them; try again later`,
     );
 
   // The passwords of a removed stack stay for as long as a copy of one of its volumes may.

@@ -108,3 +108,13 @@ test('keeps a held level across a change of leader, and raises it when the hold 
   setHold(world, 'false');
   expect(levelOf(world)).toEqual([OLD + 1, '0.6.0']);
 });
+
+test('raises the level of version 0.5 although it is held, and no node has reported a later version', () => {
+  const { world, managers } = createCluster(2, 0);
+  for (const node of managers) install(world, node, '0.5.0', [4, 4]);
+  setHold(world, 'true');
+  world.setFeatureLevel(4);
+  world.changeLeader();
+  world.run(0);
+  expect(levelOf(world)).toEqual([OLD, '0.6.0']);
+});

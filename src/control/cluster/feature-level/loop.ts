@@ -1,19 +1,24 @@
 import {
   type Cluster,
+  featureLevels,
   isFeatureLevelHeld,
   type Node,
   type NodeId,
   type RucheVersion,
+  releaseOfLevel,
   rucheVersionOf,
 } from '../../../model/index.ts';
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from '../../runtime/loop.ts';
-import { unchanged } from '../../runtime/writes.ts';
+import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { affectsMembership } from '../members/index.ts';
 
 /**
  * Creates the loop that raises the cluster's feature level to the newest one supported by all managers, reachable or
  * not, and all workers that are not down. The level stays as it is while an administrator holds it.
+ *
+ * A state from before the previous release is raised to `featureLevels.OldestLevel` at once, even if it is held, because this
+ * version cannot write the formats of a lower level.
  *
  * A worker that returns with an older version is rejected until it is upgraded. The loop scans all nodes at the start
  * of a leadership term, and afterward only those that change.
@@ -58,6 +63,9 @@ export function featureLevelLoop(): Loop {
       for (const changed of commit.changes) if (affectsLevel(changed)) marked.add(changed.id as NodeId);
     },
     reconcile(view, { work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
+      const cluster = view.cluster();
+      if (cluster !== undefined && cluster.Internal.FeatureLevel < featureLevels.OldestLevel)
+        return [raiseToOldest(cluster)];
       if (isStarting) for (const { ID } of view.list('node')) marked.add(ID);
       isStarting = false;
       for (const id of marked) {
@@ -65,7 +73,6 @@ export function featureLevelLoop(): Loop {
         marked.delete(id);
         updateNode(id, view.get('node', id));
       }
-      const cluster = view.cluster();
       const level = Math.min(...newest.keys());
       if (cluster === undefined || managers.size === 0) return [];
       if (isFeatureLevelHeld(cluster) || level <= cluster.Internal.FeatureLevel) return [];
@@ -84,6 +91,12 @@ function affectsLevel({ table, before, after }: Changed): boolean {
     before.Status.State !== after.Status.State ||
     affectsMembership(before) !== affectsMembership(after)
   );
+}
+
+function raiseToOldest(cluster: Cluster): Transaction {
+  const FeatureLevel = featureLevels.OldestLevel;
+  const Internal = { ...cluster.Internal, FeatureLevel, FeatureVersion: `${releaseOfLevel[FeatureLevel]}.0` };
+  return putIfUnchanged('cluster', { ...cluster, Internal });
 }
 
 /** The preconditions fail if a manager reports another version, or the level is held, before the change commits. */

@@ -5,7 +5,7 @@
  * backup can run until then. Removing it earlier is safe only if the process has exited, because a prune that is still
  * running could delete data that a new backup refers to.
  */
-import { equalCanonical, hasFeatureLevel, LEVEL_0_6, type NodeId } from '../../../model/index.ts';
+import { equalCanonical, type NodeId } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import { findRepository, requireRepository } from './state.ts';
@@ -20,7 +20,7 @@ export function maintainerUpdate(view: View, NodeID: NodeId, Hostname: string): 
   const repository = requireRepository(view);
   const SessionID = view.get('node', NodeID)?.Internal.SessionID;
   const Maintainer = { NodeID, Hostname, ...(SessionID !== undefined && { SessionID }) };
-  if (!hasFeatureLevel(view, LEVEL_0_6) || equalCanonical(Maintainer, repository.Internal.Maintainer)) return allOf([]);
+  if (equalCanonical(Maintainer, repository.Internal.Maintainer)) return allOf([]);
   return putIfUnchanged('backupRepository', { ...repository, Internal: { ...repository.Internal, Maintainer } });
 }
 

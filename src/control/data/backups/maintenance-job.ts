@@ -1,9 +1,7 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   BACKUP_REPOSITORY_ID,
-  hasFeatureLevel,
   isRehearsal,
-  LEVEL_0_6,
   type RepositoryDamage,
   type VerificationRequest,
 } from '../../../model/index.ts';
@@ -80,8 +78,7 @@ function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, n
   const hasFailed = outcome.kind === 'failed';
   const Damage = hasFailed ? known : outcome.result.damage;
   const UnprunedSnapshots = hasFailed ? 0 : (outcome.result.unprunedSnapshots ?? 0);
-  const canListMissing = !hasFailed && hasFeatureLevel(view, LEVEL_0_6);
-  const MissingBackups = canListMissing ? (outcome.result.missingBackups ?? []).slice(0, MAX_LISTED_BACKUPS) : [];
+  const MissingBackups = hasFailed ? [] : (outcome.result.missingBackups ?? []).slice(0, MAX_LISTED_BACKUPS);
   const Internal = {
     ...kept,
     // After a failure, the repository may still have the lock of this manager or of a former leader.

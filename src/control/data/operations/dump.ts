@@ -14,8 +14,6 @@
 
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
-  hasFeatureLevel,
-  LEVEL_0_6,
   rebuildsVolumes,
   sourceAs,
   type Task,
@@ -147,7 +145,6 @@ export function recordReversal(
   };
   // Without a reversal, the previous data stays in the trash, where commands find it by the branch that has replaced it.
   // That branch starts from the previous data, because no service has ever used the dump.
-  const startsBranch = !isReverted && hasFeatureLevel(view, LEVEL_0_6);
   const At = timeOfDay(view, context.now);
   const branchesOf = ({ Branches, Generation: previous }: VolumeRecord) =>
     withBranch(Branches, { Generation: previous + 1, At, From: { Time: At, Generation: previous } });
@@ -166,7 +163,7 @@ export function recordReversal(
       OldCopies,
       FormerPrimaries,
       ...(wasSwapped && { Generation, State: stateOf(former) }),
-      ...(wasSwapped && startsBranch && { Branches: branchesOf(former) }),
+      ...(wasSwapped && !isReverted && { Branches: branchesOf(former) }),
     } as const;
     if (isDisplaced(former)) writes.create(restored);
     else writes.update(former, { Released: undefined, Branches: undefined, ...restored });

@@ -96,8 +96,8 @@ function decide(view: View, id: string, context: LoopContext): Decision {
  * Returns the store time from which the groups of a node may begin to fail over or to move.
  *
  * A node that is down can come back without any interruption until its leases expire. The failover begins then, and
- * prepares the standby while the node kills its tasks. `whenFenced` delays the promotion until that is over. Version 0.5
- * lacks that check, and one of its managers could become the leader, so without `ObservedAt` the whole wait comes first.
+ * prepares the standby while the node kills its tasks. `whenFenced` delays the promotion until that is over. Until
+ * the lease loop has stored `ObservedAt`, the whole wait comes first.
  * A node with a dead pool is still connected, so the failover itself stops its tasks.
  */
 function failoverDueAt(node: Node): Instant {

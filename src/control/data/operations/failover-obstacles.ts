@@ -8,12 +8,10 @@
  */
 import { formatList, formatMs, formatShellArgument, type Instant } from '../../../base/index.ts';
 import {
-  hasFeatureLevel,
   isIgnoredMount,
   isJob,
   isShuttingDown,
   isTerminal,
-  LEVEL_0_6,
   type Mount,
   type Node,
   nameOf,
@@ -147,8 +145,6 @@ function findLeaseObstacle(view: View, group: FailoverGroup): FailoverObstacle |
     const advice = 'add managers, or, to fail over only by hand, set the service label ruche.unreachable.action=keep';
     return { kind: 'final', reason: `${problem}, which needs three managers; ${advice}` };
   }
-  if (!hasFeatureLevel(view, LEVEL_0_6))
-    return { kind: 'final', reason: `${problem}; upgrade all nodes, or add the label ruche.unreachable.action=stop` };
   const primary = view.get('node', group.nodeId);
   // A database exits when its disk fails, and the node cannot store the lease of the next task, so it would never confirm
   // that. The failover is safe without it, because it then waits until the node has reported that the task has stopped.

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { FailoverWorld, requestOf, STANDBY } from '../../../../test/support/control/failover-world.ts';
 import { noOperationIo } from '../../../../test/support/control/operation-job.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
-import { COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, isExclusive, LEVEL_0_5, TASK_LEASE_MS } from '../../../model/index.ts';
+import { COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, isExclusive, TASK_LEASE_MS } from '../../../model/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { runCreation, runStart } from '../../stacks/run/index.ts';
 import { dataRelocation, listOperations } from '../../volumes/records/index.ts';
@@ -32,28 +32,17 @@ describe('a primary that is down', () => {
     world.work(20);
     expect([world.newestOperation.Status.Phase, world.volume.NodeID]).toEqual(['failed', world.primary]);
   });
-
-  test('gets no operation before it is fenced while a manager with version 0.5 could continue that', () => {
-    const world = new FailoverWorld();
-    world.setFeatureLevel(LEVEL_0_5);
-    world.losePrimary();
-    world.work((COMMIT_ALLOWANCE_MS + FENCING_DELAY_MS) / 1000 - 1);
-    expect(listOperations(world.view)).toEqual([]);
-    world.work(5);
-    expect(world.volume.NodeID).toBe(world.standby);
-  });
 });
 
 describe('turning on the standby of a running stack', () => {
   const reader = { image: 'app:1', restart: 'always', volumes: ['data:/data:ro'] };
 
-  function runningStack({ managers = 3, isPooled = false, level = undefined as number | undefined }) {
+  function runningStack({ managers = 3, isPooled = false }) {
     const world = new OperationWorld();
     for (let count = 0; count < managers; count++) {
       const { ID } = world.addNode({ role: 'manager' });
       world.changeNode(ID, (node) => ({ ...node, ManagerStatus: { Reachability: 'reachable', Addr: `${ID}:2377` } }));
     }
-    if (level !== undefined) world.setFeatureLevel(level);
     const labels = { 'ruche.volume.standby': undefined, ...(isPooled && { 'ruche.volume.snapshots': '24h' }) };
     world.deploy(...requestOf(labels, { reader }));
     const [volume = expect.unreachable()] = world.view.list('volumeRecord');
@@ -82,12 +71,6 @@ describe('turning on the standby of a running stack', () => {
     expect(countTasks()).toEqual([1, 1]);
     expect(taskOf('db').Internal).toMatchObject({ HasStandby: true, LeaseGrant: expect.any(String) });
     expect(taskOf('reader').Internal.LeaseGrant).toBeDefined();
-  });
-
-  test('replaces the tasks while a node may have version 0.5', () => {
-    const { world, countTasks } = runningStack({ isPooled: true, level: LEVEL_0_5 });
-    addLabels(world, STANDBY);
-    expect(countTasks()).toEqual([2, 1]);
   });
 });
 

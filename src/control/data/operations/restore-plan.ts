@@ -12,10 +12,8 @@ import {
   areOfOneBackup,
   type BackupSnapshot,
   describeVolumes,
-  hasFeatureLevel,
   isJob,
   isSetAside,
-  LEVEL_0_6,
   MAX_ADOPTED_GENERATION,
   MAX_OPERATION_VOLUMES,
   type Mount,
@@ -173,7 +171,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
     isOwned: request.stack !== undefined || wasOwned(view, snapshot, names[at] ?? '', stack),
     ...(snapshot.Volume === names[at] && continuationOf(view, snapshot, request.copies)),
     isOutsidePool: snapshot.Local?.IsOutsidePool === true,
-    ...(snapshot.Hostnames !== undefined && hasFeatureLevel(view, LEVEL_0_6) && { Hostnames: snapshot.Hostnames }),
+    ...(snapshot.Hostnames !== undefined && { Hostnames: snapshot.Hostnames }),
   }));
   const source = sourceOf(view, first, snapshots);
   requireOwner(name, stack, request.stack);
@@ -229,7 +227,6 @@ function findDestination(
 function continuationOf(view: View, snapshot: BackupSnapshot, copies: readonly BackupSnapshot[] = []) {
   const { Time, Local, VolumeIDs: [RecordID] = [] } = snapshot;
   if (RecordID === undefined) return {};
-  if (!hasFeatureLevel(view, LEVEL_0_6)) return { RecordID };
 
   const SavedState = { Time, ...(Local?.Generation !== undefined && { Generation: Local.Generation }) };
   if (knowsLastGeneration(view, RecordID)) return { RecordID, SavedState };
@@ -246,7 +243,7 @@ function lastGenerationOf(
   view: View,
   { RecordID = '', LastGeneration = 0 }: { RecordID?: string; LastGeneration?: number },
 ) {
-  if (RecordID === '' || !hasFeatureLevel(view, LEVEL_0_6)) return {};
+  if (RecordID === '') return {};
   return { LastGeneration: Math.max(highestGeneration(view, RecordID), LastGeneration) };
 }
 
@@ -321,12 +318,9 @@ function planDump(
   };
 }
 
-/**
- * Reports whether a dump belongs to the history of a volume. It is false while the cluster has managers too old to
- * store that link.
- */
+/** Reports whether a dump belongs to the history of a volume. */
 function isDumpOf(view: View, { VolumeIDs = [] }: BackupSnapshot, name: string): boolean {
-  return hasFeatureLevel(view, LEVEL_0_6) && VolumeIDs.some((id) => view.get('volumeRecord', id)?.Name === name);
+  return VolumeIDs.some((id) => view.get('volumeRecord', id)?.Name === name);
 }
 
 /** Describes a dump as if the service with the same key in another stack had written it, so that this service loads it. */

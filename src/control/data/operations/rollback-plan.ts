@@ -1,12 +1,5 @@
 /** Plans the restore with which a rollback also brings back the data from before a release. */
-import {
-  describeVolumes,
-  hasFeatureLevel,
-  LEVEL_0_6,
-  STACK_LABEL,
-  type TakenSnapshot,
-  volumesOfSnapshot,
-} from '../../../model/index.ts';
+import { describeVolumes, STACK_LABEL, type TakenSnapshot, volumesOfSnapshot } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
 import { isLeftBehind, replicasWithVolumes } from '../../volumes/records/index.ts';
@@ -35,7 +28,7 @@ export function planDataRollback(view: View, stack: string, snapshot: TakenSnaps
   const volumes = snapshot.Volumes.map(({ Name, RecordID, Generation }) => ({
     name: Name,
     RecordID,
-    ...(hasFeatureLevel(view, LEVEL_0_6) && { SavedState: { Time, Generation } }),
+    SavedState: { Time, Generation },
   }));
   const plan = planReplacement(view, replicasWithVolumes(view), { source, node, origins: [], stack, volumes });
   if (plan.services.some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack))

@@ -8,14 +8,7 @@
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
-import {
-  hasFeatureLevel,
-  LEVEL_0_6,
-  type NodeId,
-  type StandbyAssignment,
-  type TaskTemplate,
-  type VolumeRecord,
-} from '../../../model/index.ts';
+import type { NodeId, StandbyAssignment, TaskTemplate, VolumeRecord } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import { nodesAffectedBy } from '../../placement/groups/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
@@ -112,7 +105,7 @@ export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan>
       return changeAssignment(view, id, context, ({ IsAtFault: _earlier, ...stored }) => ({
         ...stored,
         PassError: storedError(error),
-        ...(isAtFault && hasFeatureLevel(view, LEVEL_0_6) && { IsAtFault: true }),
+        ...(isAtFault && { IsAtFault: true }),
       }));
     },
   };
@@ -179,7 +172,7 @@ export function standbyComparisonJob(io: Pick<StandbyIo, 'compare'>): LeaderJob<
     keys,
     changedKeys,
     input(view, id) {
-      const group = hasFeatureLevel(view, LEVEL_0_6) ? groupOfKey(view, id) : undefined;
+      const group = groupOfKey(view, id);
       const plan = group?.records.every((record) => hasWorkingCopy(view, record)) && planSync(view, group);
       if (!plan) return undefined;
       const { from, to, volumes } = plan;

@@ -9,12 +9,10 @@ import type { Instant } from '../../../base/index.ts';
 import {
   declinesLease,
   equalCanonical,
-  hasFeatureLevel,
   hasStandby,
   isExclusive,
   isJob,
   isTerminal,
-  LEVEL_0_6,
   MIN_MANAGERS_FOR_LEASES,
   type Node,
   newId,
@@ -99,7 +97,6 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   const needsUpdates = (task: Task) => hasLease(view, task) || task.Internal.HasStandby || predatesStandby(view, task);
   if (groups.length === 0 && !isInvolved(node) && !tasks.some(needsUpdates)) return settled;
   const recheckAt = context.now + RECHECK_MS;
-  if (!hasFeatureLevel(view, LEVEL_0_6)) return { transactions: [], recheckAt };
   if (node.Status.State === 'down') return { transactions: observeDownNode(node, context.now), recheckAt };
   // The description of a node without a session is stale, and such a node could not confirm a grant.
   if (node.Status.State !== 'ready') return { transactions: [], recheckAt };

@@ -3,9 +3,7 @@ import {
   ADDRESS_COOLDOWN_MS,
   type Cluster,
   cooldownEnd,
-  hasFeatureLevel,
   INGRESS,
-  LEVEL_0_6,
   type Network,
   requestedVxlanIds,
   type VxlanIdCooldown,
@@ -25,8 +23,7 @@ export function networkRemoval(view: View, network: Network, now: Instant): Tran
   const { ID: id, Allocated, Spec } = network;
   const Ids = requestedVxlanIds(Allocated?.Options);
   const cluster = view.cluster();
-  // A manager from before version 0.6 does not index the services on the ingress network, and would decide differently.
-  const keys = Spec.Ingress === true && hasFeatureLevel(view, LEVEL_0_6) ? [id, INGRESS] : [id];
+  const keys = Spec.Ingress === true ? [id, INGRESS] : [id];
   const removal: Transaction = {
     preconditions: [
       { kind: 'exists', table: 'network', id },

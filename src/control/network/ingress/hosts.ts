@@ -4,9 +4,7 @@ import {
   claimsConflict,
   claimsOfHost,
   type HostClaim,
-  hasFeatureLevel,
   hostClaims,
-  LEVEL_0_6,
   parentStackOf,
   type Service,
   type ServiceId,
@@ -37,7 +35,7 @@ export function findHostConflict(
   for (const [host, claims] of Map.groupBy(hostClaims(spec), (claim) => claim.host)) {
     let routeCount = claims.length;
     for (const { other, taken } of claimsOfOtherServices(view, host, serviceId)) {
-      if (outranksPreviews(view, spec) && isInPreview(view, other)) continue;
+      if (outranksPreviews(spec) && isInPreview(view, other)) continue;
       const claim = claims.find((own) => claimsConflict(own, taken));
       if (claim === undefined) {
         routeCount++;
@@ -62,7 +60,7 @@ function* claimsOfOtherServices(view: View, host: string, serviceId: ServiceId |
 /** Returns the preconditions that keep the result of `findHostConflict` valid until the commit. */
 export function hostPreconditions(view: View, spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
   const except = serviceId !== undefined && { exceptId: serviceId };
-  const rank = outranksPreviews(view, spec) && ({ ignoresPreviews: true } as const);
+  const rank = outranksPreviews(spec) && ({ ignoresPreviews: true } as const);
   return hostClaims(spec).map((claim) => {
     // While two services share a claim, the other one keeps the host name in the stack.
     const other = [...view.find('service', 'host', claim.host)].find(
@@ -82,8 +80,8 @@ function hasClaim(service: Service | undefined, claim: HostClaim): boolean {
 }
 
 /** Reports whether a spec may claim the host names of previews. `previewHostLoop` then removes the services that had them. */
-function outranksPreviews(view: View, spec: ServiceSpec): boolean {
-  return !belongsToPreview(spec) && hasFeatureLevel(view, LEVEL_0_6);
+function outranksPreviews(spec: ServiceSpec): boolean {
+  return !belongsToPreview(spec);
 }
 
 /** The name alone does not tell, because a stack from before version 0.5 could have the name of a preview. */
@@ -99,7 +97,7 @@ const wildcardOf = (host: string) => host.replace(/^[^.]+/, '*');
  */
 export function displacedPreviewServices(view: View, spec: ServiceSpec): Service[] {
   const hosts = new Set(hostClaims(spec).map(({ host }) => host));
-  if (hosts.size === 0 || !outranksPreviews(view, spec)) return [];
+  if (hosts.size === 0 || !outranksPreviews(spec)) return [];
   const displaced = new Set([...hosts].flatMap((host) => [...view.find('service', 'host', host)]));
   if ([...hosts].some((host) => host.startsWith('*.')))
     for (const service of servicesOfOtherPreviews(view, spec.Labels?.[STACK_LABEL]))

@@ -1,8 +1,5 @@
 import {
   canKeepTask,
-  hasFeatureLevel,
-  haveSameTaskEffects,
-  LEVEL_0_6,
   type Service,
   specVersionOfSlot,
   type Task,
@@ -41,8 +38,6 @@ function differsFrom(view: View, service: Service, task: Task, specVersion: numb
   const old = view.template(service.ID, task.Internal.SpecVersion);
   const current = view.template(service.ID, specVersion);
   if (old === undefined || current === undefined) return true;
-  // A node with version 0.5 learns of a standby only from the template of a new task.
-  if (!hasFeatureLevel(view, LEVEL_0_6) && !haveSameTaskEffects(old.ServiceLabels, current.ServiceLabels)) return true;
   // A global task has a node from the start, but its old placement may be the reason why it is still pending.
   const node = task.NodeID === undefined || !isAssigned(task) ? undefined : view.get('node', task.NodeID);
   return !canKeepTask(compare(old, current), current, node);

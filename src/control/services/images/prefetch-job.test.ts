@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterPin, ImageWorld } from '../../../../test/support/control/image-world.ts';
-import { type ImagePin, LEVEL_0_5, LEVEL_0_6, type Node, pinOf, type TaskSpec } from '../../../model/index.ts';
+import { type ImagePin, type Node, pinOf, type TaskSpec } from '../../../model/index.ts';
 import { imagePrefetchJob, upcomingTemplates } from './prefetch-job.ts';
 
 const job = imagePrefetchJob(() => expect.unreachable('these tests call only the pure methods'));
@@ -9,9 +9,8 @@ const [OLD, NEW] = [clusterPin('1'), clusterPin('2')];
 const DELAY_SECONDS = 600;
 
 /** Starts an update, and returns the world while the second replica waits. `inputs` follows the keys as the job runner does. */
-function startUpdate(pin: ImagePin, task: TaskSpec = {}, level: number = LEVEL_0_6) {
+function startUpdate(pin: ImagePin, task: TaskSpec = {}) {
   const world = new ImageWorld();
-  world.setFeatureLevel(level);
   world.create('app:1', { pin: OLD }, { UpdateConfig: { Parallelism: 1, Delay: DELAY_SECONDS * 1e9 } });
   const inputs = new Map<string, ReturnType<typeof job.input>>();
   world.store.onCommit((commit) => {
@@ -60,8 +59,4 @@ test.each<[string, (node: Node) => Node]>([
 
 test('an update that keeps its image fetches nothing', () => {
   expect(startUpdate(OLD).pending()).toEqual([]);
-});
-
-test('nothing is fetched early while the cluster may have managers of version 0.5', () => {
-  expect(startUpdate(NEW, {}, LEVEL_0_5).pending()).toEqual([]);
 });

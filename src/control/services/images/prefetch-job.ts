@@ -1,8 +1,6 @@
 import {
   conditionsOf,
-  hasFeatureLevel,
   isSameImage,
-  LEVEL_0_6,
   matchesConstraints,
   type Node,
   type NodeId,
@@ -53,8 +51,7 @@ export function imagePrefetchJob(prefetch: PrefetchImages): LeaderJob<{ nodeId: 
  */
 export function upcomingTemplates(view: View, nodeId: NodeId): TaskTemplate[] {
   const node = view.get('node', nodeId);
-  // A manager of version 0.5 sends an image only to a node that already has a task with it.
-  if (!canPrefetch(node) || !hasFeatureLevel(view, LEVEL_0_6)) return [];
+  if (!canPrefetch(node)) return [];
   const upcoming = new Set<TaskTemplate>();
   for (const { ServiceID, DesiredState, Internal } of view.tasksOfNode(nodeId)) {
     const service = view.get('service', ServiceID);

@@ -1,14 +1,7 @@
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { gateOnly } from '../../../../test/support/skip.ts';
-import {
-  type BackupSnapshot,
-  KEPT_REVISIONS,
-  LEVEL_0_5,
-  payloadOf,
-  stackVariablesId,
-  TRASH_MS,
-} from '../../../model/index.ts';
+import { type BackupSnapshot, KEPT_REVISIONS, payloadOf, stackVariablesId, TRASH_MS } from '../../../model/index.ts';
 import { imageUses } from '../../cluster/image-catalog/uses.ts';
 import { planNodeRecovery } from '../../cluster/recovery/index.ts';
 import {
@@ -80,8 +73,8 @@ class TrashWorld extends StackWorld {
   }
 }
 
-function removed(level?: number): TrashWorld {
-  const world = new TrashWorld(undefined, level);
+function removed(): TrashWorld {
+  const world = new TrashWorld();
   world.deployWith('first');
   world.removeWithVolumes();
   return world;
@@ -273,11 +266,6 @@ test('the purge of its last volume deletes the rest of a stack', () => {
   expect(trashPurge(world.view, ({ Name }) => Name === 'other').changes).toEqual([]);
   world.apply([trashPurge(world.view, ({ Name }) => Name === 'shop_data')]);
   expect(world.view.count('trashedObject')).toBe(0);
-});
-
-test('the variables stay in a cluster that has no trash for them yet', () => {
-  const world = removed(LEVEL_0_5);
-  expect([world.credentials, world.removals]).toEqual([['first'], []]);
 });
 
 test('a restored stack does not repeat a one-shot service that had completed, until that changes', () => {

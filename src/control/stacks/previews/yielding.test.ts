@@ -1,7 +1,7 @@
 // Previews give way to other stacks. The control loops do not check a preview's rights, so these tests can store the specs of version 0.5.
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { LEVEL_0_5, msToNanos, type NodeId, type ServiceSpec, STACK_LABEL, stackId } from '../../../model/index.ts';
+import { msToNanos, type NodeId, type ServiceSpec, STACK_LABEL, stackId } from '../../../model/index.ts';
 import { routeHolder } from '../../network/ingress/index.ts';
 import { allowedStopMs } from '../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../runtime/steps.ts';
@@ -36,8 +36,8 @@ function deploy(world: StackWorld, stack: string, specs: Record<string, ServiceS
 }
 
 /** Returns a cluster with a preview of the stack `staging`. The stack `shop` is production. */
-function withPreview(specs: Record<string, ServiceSpec>, level?: number): StackWorld {
-  const world = new StackWorld(undefined, level);
+function withPreview(specs: Record<string, ServiceSpec>): StackWorld {
+  const world = new StackWorld();
   world.createNetwork({ Name: 'ingress', Ingress: true });
   deploy(world, 'staging', { web: {} });
   const staging = world.view.get('stack', stackId('staging')) ?? expect.unreachable('no stack');
@@ -69,12 +69,6 @@ test('a preview stays below a new wildcard of its own stack', () => {
   const world = withPreview({ web: route('a.shop.test') });
   deploy(world, 'staging', { web: route('*.shop.test') });
   expect(holderOf(world, '/')).toBe(`${PREVIEW}_web`);
-});
-
-test('a preview keeps its host name while a manager of version 0.5 could disagree', () => {
-  const world = withPreview({ web: route('a.shop.test') }, LEVEL_0_5);
-  expect(() => world.start([service('web', 'web:1', route('a.shop.test'))])).toThrow('a.shop.test');
-  expect(previewKeys(world)).toEqual(['web']);
 });
 
 test('the reservations of a preview from version 0.5 keep no task from being placed', () => {

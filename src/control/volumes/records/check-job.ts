@@ -8,9 +8,7 @@ import {
   checkedVolumeOf,
   type ExpectedVolume,
   expectedVolumeOf,
-  hasFeatureLevel,
   holdersOf,
-  LEVEL_0_6,
   locksOf,
   MAX_ADOPTED_GENERATION,
   type Node,
@@ -162,7 +160,6 @@ function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
  * without this store knowing, as after `ruche init --force-new-cluster` on a manager that was cut off.
  */
 function foreignRecords(view: View, nodeId: string): VolumeRecord[] {
-  if (!hasFeatureLevel(view, LEVEL_0_6)) return [];
   return sortedById(view.find('volumeRecord', 'holder', nodeId)).filter(
     ({ NodeID, State, IsPooled, NewerOn }) => NodeID !== nodeId && State !== 'new' && (IsPooled ?? NewerOn),
   );

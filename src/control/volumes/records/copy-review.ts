@@ -1,13 +1,6 @@
 /** Tells each node what has become of the records of which it keeps copies. See docs/design/copies.md. */
 import type { Instant } from '../../../base/index.ts';
-import {
-  type CopyReview,
-  holdersOf,
-  LEVEL_0_6,
-  type Node,
-  type NodeId,
-  type VolumeRecord,
-} from '../../../model/index.ts';
+import { type CopyReview, holdersOf, type Node, type NodeId, type VolumeRecord } from '../../../model/index.ts';
 import type { Commit, View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { activeDumpRestores } from './operations.ts';
@@ -38,14 +31,9 @@ export function planCopyReview(view: View, recordIds: readonly string[], now: In
   };
 }
 
-/** Reports whether a node's version has a trash, and understands the requests about it. */
-export function supportsTrash({ Description }: Node): boolean {
-  return (Description?.Internal?.Ruche?.NewestLevel ?? 0) >= LEVEL_0_6;
-}
-
 function hasCopies(node: Node | undefined): node is Node {
   const { HasPool, HasTrash } = node?.Description?.Internal ?? {};
-  return node !== undefined && (HasPool ?? HasTrash) === true && supportsTrash(node);
+  return node !== undefined && (HasPool ?? HasTrash) === true;
 }
 
 /** Returns the records whose primary or standby is a node. */

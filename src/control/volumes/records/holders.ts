@@ -9,10 +9,8 @@
 import {
   asRemovedRecord,
   type Holder,
-  hasFeatureLevel,
   holdersOf,
   isSetAside,
-  LEVEL_0_6,
   type NodeId,
   pinnedHostname,
   type RemovedRecord,
@@ -70,8 +68,6 @@ export function verifyCopy(view: View, nodeId: NodeId, copy: ReportedSnapshot): 
     const hasData = successor !== undefined && successor.State !== 'new' && !isLeftBehind(successor);
     return { owner: undefined, isVerified: hasData && successor.Stack === copy.stack };
   }
-  // The store has no former holders while a node runs version 0.5. Only a holder is ever told the ID of a record.
-  if (!hasFeatureLevel(view, LEVEL_0_6)) return { owner, isVerified: true };
 
   const holders = [...(record === undefined ? [] : holdersOf(record)), ...removed.flatMap(({ Holders }) => Holders)];
   return { owner, isVerified: holders.some((holder) => holder.NodeID === nodeId && canHaveCopy(holder, copy)) };

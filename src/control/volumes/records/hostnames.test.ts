@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
 import { toReplicas } from '../../../../test/support/control/specs.ts';
 import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { type ContainerId, type ContainerSpec, LEVEL_0_5, LEVEL_0_6, type Mount } from '../../../model/index.ts';
+import type { ContainerId, ContainerSpec, Mount } from '../../../model/index.ts';
 import { replaceTask } from '../../replicas/tasks/index.ts';
 
 const volume = (name: string): Mount => ({
@@ -107,16 +107,19 @@ test.each(['queue.1', 'former.2'])('restored data brings the hostname of %s, whi
 });
 
 test('a task of version 0.5 keeps running, and passes the name of its container on', () => {
-  const world = new StackWorld(undefined, LEVEL_0_5);
+  const world = new StackWorld();
   world.deploy([stateful('queue')]);
   const task = world.assignedTask(world.named('queue').ID);
-  expect(task.Internal.Hostname).toBeUndefined();
+  const { Hostname: _hostname, ...Internal } = task.Internal;
   const ContainerStatus = { ContainerID: '0123456789abcdef0123' as ContainerId };
-  world.apply([replaceTask(task, { ...task, Status: { ...task.Status, ContainerStatus } })]);
+  const records = Array.from(world.view.list('volumeRecord'), ({ Hostnames: _hostnames, ...record }) => record);
+  world.apply([
+    { preconditions: [], changes: records.map((object) => ({ kind: 'put', table: 'volumeRecord', object })) },
+    replaceTask(task, { ...task, Internal, Status: { ...task.Status, ContainerStatus } }),
+  ]);
+  world.changeLeader();
   world.run(5);
 
-  world.setFeatureLevel(LEVEL_0_6);
-  world.run(5);
   expect(world.running(task.ServiceID).map(({ ID }) => ID)).toEqual([task.ID]);
   world.remove();
   world.deploy([stateful('broker')]);

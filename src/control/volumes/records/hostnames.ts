@@ -10,10 +10,8 @@ import { fnv1a64, type Random } from '../../../base/index.ts';
 import {
   GENERATED_HOSTNAME_LENGTH,
   hasComposeStartup,
-  hasFeatureLevel,
   imageReferenceOf,
   isGeneratedHostname,
-  LEVEL_0_6,
   MAX_REPLICA_HOSTNAMES,
   mountsApiSocket,
   newId,
@@ -98,7 +96,7 @@ export function followRestoredHostname(
 
 function namedReplica(view: View, key: SlotKey, spec: ServiceSpec): NamedReplica | undefined {
   const isOneOff = view.get('service', parseSlotKey(key).serviceId)?.Internal.Run !== undefined;
-  if (isOneOff || !hasFeatureLevel(view, LEVEL_0_6) || !keepsHostname(spec)) return undefined;
+  if (isOneOff || !keepsHostname(spec)) return undefined;
   const Repository = repositoryOfImage(imageReferenceOf(spec));
   return { key, stack: spec.Labels?.[STACK_LABEL] ?? '', Replica: replicaName(key, spec), Repository };
 }

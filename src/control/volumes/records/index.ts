@@ -10,7 +10,7 @@
 export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
 export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
-export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies, supportsTrash } from './copy-review.ts';
+export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
 export { recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export { highestGeneration, isOutdatedMark, isVolumeVerified, verifyCopy } from './holders.ts';
 export {

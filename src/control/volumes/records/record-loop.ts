@@ -1,4 +1,4 @@
-import type { Cluster, ExpectedVolume, NodeId, Service, ServiceId, Task, VolumeRecord } from '../../../model/index.ts';
+import type { ExpectedVolume, NodeId, Service, ServiceId, Task, VolumeRecord } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import { type SlotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
@@ -57,7 +57,6 @@ class RecordLoop implements Loop {
       else if (changed.table === 'service') this.#markService(changed.id as ServiceId, changed.before, changed.after);
       else if (changed.table === 'volumeRecord') this.#markRecord(changed.id, changed.before, changed.after);
       else if (changed.table === 'node' && changed.after === undefined) this.#removedNodes.mark(changed.id as NodeId);
-      else if (changed.table === 'cluster') this.#markCluster(changed.before, changed.after);
     }
   }
 
@@ -103,12 +102,6 @@ class RecordLoop implements Loop {
   #track(id: ServiceId): void {
     this.#tracked.add(id);
     this.#services.mark(id);
-  }
-
-  /** The hostnames of running tasks can be stored only once the feature level has risen. */
-  #markCluster(before: Cluster | undefined, after: Cluster | undefined): void {
-    if (before?.Internal.FeatureLevel === after?.Internal.FeatureLevel) return;
-    for (const id of this.#tracked) this.#services.mark(id);
   }
 
   #markService(id: ServiceId, before: Service | undefined, after: Service | undefined): void {

@@ -10,10 +10,8 @@ import {
   describeVolumes,
   equalCanonical,
   formerHoldersAfter,
-  hasFeatureLevel,
   isJob,
   isTerminal,
-  LEVEL_0_6,
   type Node,
   type NodeId,
   nameOf,
@@ -180,7 +178,7 @@ export class RecordWrites {
     const FormerHolders = formerHoldersAfter(before, { ...rest, Standby }, timeOfDay(this.view, this.#context.now));
     const after = {
       ...rest,
-      ...(FormerHolders.length > 0 && hasFeatureLevel(this.view, LEVEL_0_6) && { FormerHolders }),
+      ...(FormerHolders.length > 0 && { FormerHolders }),
       ...(Released && { Released }),
       ...(Problem && { Problem }),
       ...(IsPooled && { IsPooled }),

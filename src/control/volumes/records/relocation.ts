@@ -1,8 +1,6 @@
 import { assert } from '../../../base/index.ts';
 import {
   type Branch,
-  hasFeatureLevel,
-  LEVEL_0_6,
   type Node,
   type NodeId,
   nextGenerationOf,
@@ -87,12 +85,11 @@ function recordRelocation(
   time: Timestamp,
 ): void {
   const Generation = Math.max(record === undefined ? 1 : nextGenerationOf(record), formerGeneration + 1);
-  const startsBranch = branch !== undefined && hasFeatureLevel(writes.view, LEVEL_0_6);
   const arrived = {
     ...placeOf(node),
     State: 'unmarked',
     Generation,
-    ...(startsBranch && { Branches: withBranch(record?.Branches, { Generation, At: time, ...branch }) }),
+    ...(branch && { Branches: withBranch(record?.Branches, { Generation, At: time, ...branch }) }),
     ...(volume.IsPooled && { IsPooled: volume.IsPooled }),
     ...(hostnames && !hasHostnames(record, hostnames) && { Hostnames: hostnames }),
   } as const;
@@ -105,7 +102,7 @@ function recordRelocation(
   const otherNodes = (ids: readonly NodeId[]) =>
     [...new Set(ids)].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
   const OldCopies = otherNodes([...(record.OldCopies ?? []), record.NodeID]);
-  const isRetired = isPromotion || (record.NodeID !== node.ID && trashesOldCopies(writes.view));
+  const isRetired = isPromotion || record.NodeID !== node.ID;
   const formerPrimaries = isRetired ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
   writes.update(record, {
     ...arrived,
@@ -120,17 +117,12 @@ function recordRelocation(
   });
 }
 
-/** A node of version 0.5 retires only the volumes in its pool, so its other old copies stay until a user removes them. */
-function trashesOldCopies(view: View): boolean {
-  return hasFeatureLevel(view, LEVEL_0_6);
-}
-
 /** Describes the volume that stays on a node when its record moves away or starts empty. */
 export function oldCopyOf(view: View, record: Pick<VolumeRecord, 'Name' | 'NodeID' | 'Hostname'>): OldCopy {
   return {
     Name: record.Name,
     Hostname: hostnameOfData(view, record),
-    ...(trashesOldCopies(view) && { IsTrashed: true }),
+    IsTrashed: true,
   };
 }
 

@@ -5,9 +5,7 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   asRemovedRecord,
-  hasFeatureLevel,
   isHostPath,
-  LEVEL_0_6,
   parentStackOf,
   type TrashedObject,
   type VolumeRecord,
@@ -28,7 +26,7 @@ export function recordTrashing(view: View, record: VolumeRecord, now: Instant): 
   const preconditions = [unchanged('volumeRecord', record)];
   const removal = { kind: 'remove', table: 'volumeRecord', id: ID } as const;
   const leavesTrash = State !== 'new' && !isHostPath(Name) && parentStackOf(Stack) === undefined;
-  if (!leavesTrash || !hasFeatureLevel(view, LEVEL_0_6)) return { preconditions, changes: [removal] };
+  if (!leavesTrash) return { preconditions, changes: [removal] };
 
   const id = `trash:volume:${NodeID}:${Name}`;
   const stored = view.get('trashedObject', id)?.Internal.Item;

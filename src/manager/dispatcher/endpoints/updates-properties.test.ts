@@ -9,7 +9,6 @@ import { randomCases } from '../../../../test/support/tier.ts';
 import {
   type EndpointRecord,
   endpointRecordKey,
-  LEVEL_0_5,
   type NetworkId,
   type NodeId,
   type TaskState,
@@ -160,8 +159,7 @@ test('sends all nodes the records of the ingress nodes, however many of those ch
       await settle();
       const cluster = store.cluster() ?? expect.unreachable();
       const Labels = { 'ruche.ingress.enabled': 'true', 'ruche.ingress.node-label': 'edge=true' };
-      const Internal = { ...cluster.Internal, FeatureLevel: LEVEL_0_5 };
-      write(store, [put('cluster', { ...cluster, Internal, Spec: { ...cluster.Spec, Labels } })]);
+      write(store, [put('cluster', { ...cluster, Spec: { ...cluster.Spec, Labels } })]);
       for (const selected of steps) {
         const relabeled = Array.from(store.list('node'), (each, index) =>
           put('node', { ...each, Spec: { ...each.Spec, Labels: { edge: String(selected.includes(index + 1)) } } }),

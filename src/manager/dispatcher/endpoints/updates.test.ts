@@ -6,7 +6,6 @@ import { put, serviceObject, write } from '../../../../test/support/store/fixtur
 import { attach as attachContainer } from '../../../control/index.ts';
 import {
   ACME_ACCOUNT_ID,
-  LEVEL_0_5,
   type Network,
   type NetworkId,
   type NodeId,
@@ -287,7 +286,6 @@ test('sends the address of a node only while the proxies must exclude it from a 
     const object = {
       ...cluster,
       Spec: { ...cluster.Spec, Labels },
-      Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_5 },
     };
     write(store, [{ kind: 'put', table: 'cluster', object }]);
   };
@@ -295,7 +293,6 @@ test('sends the address of a node only while the proxies must exclude it from a 
     const Labels = { 'ruche.http.host': 'a.test', 'ruche.http.port': '80', 'ruche.http.allow': range };
     write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels } })]);
   };
-  // The fake agent cannot join at a higher feature level.
   const agent = await join('node1');
   trust('192.0.2.99');
   const ingress = networkObject({ Name: 'ingress', Driver: 'overlay', Ingress: true });

@@ -10,13 +10,7 @@ import {
   taskObject,
   write,
 } from '../../../../test/support/store/fixtures.ts';
-import {
-  featureLevels,
-  LEVEL_0_5,
-  LEVEL_0_6,
-  type ServiceSpec,
-  workerHeartbeatPeriodMs,
-} from '../../../model/index.ts';
+import { featureLevels, type ServiceSpec, workerHeartbeatPeriodMs } from '../../../model/index.ts';
 import type { Store } from '../../../store/index.ts';
 
 const repeat = (length: number, input: NodeInput = {}) => Array.from({ length }, () => input);
@@ -41,9 +35,9 @@ function runOnNode2(store: Store, spec: ServiceSpec): void {
   write(store, [put('task', taskObject(store, { node: 'node2', state: 'running' }))]);
 }
 
-function configure(store: Store, periodMs: number, FeatureLevel: number = LEVEL_0_6): void {
+function configure(store: Store, periodMs: number): void {
   const object = clusterObject({ Dispatcher: { HeartbeatPeriod: periodMs * 1_000_000 } });
-  write(store, [put('cluster', { ...object, Internal: { ...object.Internal, FeatureLevel } })]);
+  write(store, [put('cluster', object)]);
 }
 
 /** Starts a dispatcher in a cluster whose workers have a period of 3 s. Its first node is a manager. */
@@ -62,10 +56,9 @@ test.each([
   { live: 10, down: 2_000, settingMs: 1_000, periodMs: 1_000 },
   { live: 2_345, down: 0, settingMs: 999, periodMs: 999 },
   { live: 2_345, down: 0, settingMs: 20_000, periodMs: 20_000 },
-  { live: 2_345, down: 0, settingMs: 1_000, level: LEVEL_0_5, periodMs: 1_000 },
 ])('the setting $settingMs gives $live live and $down down nodes a period of $periodMs ms', (input) => {
   const store = cluster({ nodes: [...repeat(input.live), ...repeat(input.down, { state: 'down' })] });
-  configure(store, input.settingMs, input.level);
+  configure(store, input.settingMs);
   expect(workerHeartbeatPeriodMs(store)).toBe(input.periodMs);
 });
 

@@ -3,10 +3,8 @@ import {
   COMPARE_LABEL,
   type EntryPointBaseline,
   equalCanonical,
-  hasFeatureLevel,
   httpRoutes,
   isJob,
-  LEVEL_0_6,
   labelValue,
   MIN_ERRORS,
   probesOf,
@@ -57,7 +55,7 @@ export function isCompared(spec: ServiceSpec): boolean {
  * application server or a database breaks the unchanged site in front of it, and a removed service may have a successor.
  */
 export function planBaselineExamination(view: View, changes: readonly ServiceChange[]): ExaminationPlan {
-  const isNeeded = hasFeatureLevel(view, LEVEL_0_6) && changes.some(({ action }) => action !== 'none');
+  const isNeeded = changes.some(({ action }) => action !== 'none');
   const neighbors = routesOfSpecs(changes.flatMap(({ live }) => live?.Spec ?? []));
   const subjects = (isNeeded ? changes : []).flatMap(({ action, live, desired }) => {
     if (live === undefined || isJob(live.Spec) || usesHostNetwork(live.Spec)) return [];
@@ -71,7 +69,7 @@ export function planBaselineExamination(view: View, changes: readonly ServiceCha
 
 /** Returns the queries that show how services respond at their entry points now, outside of a deployment. */
 export function planResponseExamination(view: View, services: readonly Service[]): ExaminationPlan {
-  const compared = hasFeatureLevel(view, LEVEL_0_6) ? services.filter(({ Spec }) => isCompared(Spec)) : [];
+  const compared = services.filter(({ Spec }) => isCompared(Spec));
   const subjects = compared.flatMap((service) => {
     const ofStack = servicesOfStack(view, stackOfSpec(service.Spec) ?? '');
     const neighbors = routesOfSpecs([...new Set([service, ...ofStack.values()])].map(({ Spec }) => Spec));

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { routed } from '../../../../../test/support/control/route-world.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
 import { job, service } from '../../../../../test/support/control/stack-world.ts';
-import { LEVEL_0_5, type ServiceSpec } from '../../../../model/index.ts';
+import type { ServiceSpec } from '../../../../model/index.ts';
 import { releaseCheckOf } from '../../../replicas/tasks/index.ts';
 
 const publishing = (PublishedPort: number, TargetPort: number) => ({
@@ -134,12 +134,6 @@ test('a health check does not excuse a published port that is closed', () => {
 test('a first release that responds with errors only gets a warning', () => {
   const world = running(web('bad:1'));
   expect(world.record.Notes).toEqual(['Warning: shop_web: GET a.test/ fails: HTTP status 500.']);
-});
-
-test('a cluster with a node of version 0.5 compares nothing', () => {
-  const world = running(web('web:1'));
-  world.setFeatureLevel(LEVEL_0_5);
-  expect(world.deploy([web('bad:1')]).State).toBe('succeeded');
 });
 
 test('the check of new tasks is gone after the release, and a rollback has none', () => {

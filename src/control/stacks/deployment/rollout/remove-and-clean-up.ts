@@ -4,10 +4,8 @@
  */
 import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
 import {
-  hasFeatureLevel,
   haveSameContainers,
   isHostPath,
-  LEVEL_0_6,
   pinOf,
   type RevisionContent,
   type RevisionRecord,
@@ -81,7 +79,7 @@ export function recordCompletions(view: View, stack: StoredStack, batch: Batch):
   const { Phase, Rollback, Services } = stack.Deployment;
   if ((Phase !== 'rollout' && Phase !== 'removal') || Rollback !== undefined) return false;
   const { Origin, RollbackTo: previous = stack.Current } = latestRecord(stack);
-  if (Origin === 'removal' || previous === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return false;
+  if (Origin === 'removal' || previous === undefined) return false;
   const names = new Set(
     Services.flatMap(({ Name, Action }) => (Action === 'remove' || Action === 'replace' ? Name : [])),
   );
@@ -150,11 +148,11 @@ function deletedVolumes(view: View, stack: StoredStack): VolumeRecord[] {
 
 /**
  * Removes the stored variables of a removed stack, which have been copied to the trash with its volumes: they may have
- * the only copy of a database's password. A cluster with a node of version 0.5 has no such trash, so there they stay.
+ * the only copy of a database's password.
  */
 function removeVariables(view: View, stack: StoredStack, batch: Batch): void {
   const id = stackVariablesId(stack.Spec.Name);
-  if (view.get('stackVariables', id) !== undefined && hasFeatureLevel(view, LEVEL_0_6) && !batch.isFull)
+  if (view.get('stackVariables', id) !== undefined && !batch.isFull)
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackVariables', id }] });
 }
 

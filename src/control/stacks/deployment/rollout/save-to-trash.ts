@@ -6,8 +6,6 @@
 import type { Instant } from '../../../../base/index.ts';
 import {
   encodeJson,
-  hasFeatureLevel,
-  LEVEL_0_6,
   type RevisionContent,
   type RevisionRecord,
   type StoredStack,
@@ -41,7 +39,7 @@ export function saveToTrash(
   batch: Batch,
   now: Instant,
 ): void {
-  if (stack.Preview !== undefined || !hasFeatureLevel(view, LEVEL_0_6)) return;
+  if (stack.Preview !== undefined) return;
   const { Name } = stack.Spec;
   const RemovedAt = latestRecord(stack).CreatedAt;
   const items = [

@@ -10,9 +10,7 @@ import {
   type Author,
   type CheckoutRecord,
   equalCanonical,
-  hasFeatureLevel,
   imageReferenceOf,
-  LEVEL_0_6,
   type ProjectDirectory,
   payloadOf,
   pinDigest,
@@ -130,20 +128,15 @@ export function withAuthors(
 }
 
 /** Returns `undefined` unless the names are known for all services, including those that a partial deployment leaves as they are. */
-function variablesWithValues(
-  { view, kept }: ProposedRevision,
-  request: StackRequest,
-  base: RevisionContent | undefined,
-) {
+function variablesWithValues({ kept }: ProposedRevision, request: StackRequest, base: RevisionContent | undefined) {
   const ofRequest = request.Variables?.WithValues;
   const ofKeptServices = kept?.size ? base?.Inputs?.VariablesWithValues : [];
-  if (ofRequest === undefined || ofKeptServices === undefined || !hasFeatureLevel(view, LEVEL_0_6)) return undefined;
+  if (ofRequest === undefined || ofKeptServices === undefined) return undefined;
   return [...new Set([...ofRequest, ...ofKeptServices])].sort();
 }
 
 /** Returns the commands and labels with variables, by service. The services that a partial deployment leaves out keep their entries. */
 function variableFields({ view, stack, kept }: ProposedRevision, { Services = [] }: StackRequest) {
-  if (!hasFeatureLevel(view, LEVEL_0_6)) return undefined;
   const earlier = Object.entries(baseRevision(view, stack)?.content.Inputs?.VariableFields ?? {});
   const entries = earlier.filter(([name]) => kept?.has(name));
   for (const { Spec = {}, VariableFields } of Services)
@@ -248,9 +241,8 @@ class Attribution {
    * A client of version 0.5 sends only the results of references, so all authors of its files count as their writers.
    */
   #addVariableTexts(): void {
-    const { view, content } = this.#proposed;
-    const keepsReferences = this.#request.Variables?.WithValues !== undefined && hasFeatureLevel(view, LEVEL_0_6);
-    if (!keepsReferences) return;
+    const { content } = this.#proposed;
+    if (this.#request.Variables?.WithValues === undefined) return;
     const record = content.Checkout ?? {};
     const paths = Object.keys(record.VariableFiles ?? {});
     const keptFiles = paths.filter((path) => this.#keptPaths.has(path));

@@ -1,5 +1,5 @@
 /** Plans how each service of a release is compared with the release before it. See docs/design/release-checks.md. */
-import { hasFeatureLevel, LEVEL_0_6, type ReleaseBaseline, type StoredStack } from '../../../../../model/index.ts';
+import type { ReleaseBaseline, StoredStack } from '../../../../../model/index.ts';
 import { type Warning, warning } from '../../../../runtime/write-context.ts';
 import {
   entryPointBaselines,
@@ -44,11 +44,10 @@ export function planComparison(
   changes: readonly ServiceChange[],
   { running, acceptedStatus }: ComparisonOptions,
 ): PlannedComparison {
-  const { view, origin } = proposed;
+  const { origin } = proposed;
   if (origin === 'removal' || running === undefined) return { baselines: new Map(), checks: new Map(), warnings: [] };
   const lastGood = lastGoodRelease(proposed, stored);
   const hasWork = lastGood !== undefined || changes.some(({ action }) => action !== 'none');
-  const isEnabled = hasWork && hasFeatureLevel(view, LEVEL_0_6);
   const releases = [observationsOf(running), lastGood?.observations ?? []];
   const neighbors = routesOfSpecs(changes.flatMap(({ desired }) => desired?.Spec ?? []));
 
@@ -58,7 +57,7 @@ export function planComparison(
     const entryPoints = desired === undefined ? [] : entryPointsOf(desired.Spec, neighbors);
     const hasOwnRule = hasReadinessRule(change, examination);
     const uncompared = { change, entryPoints, hasOwnRule, baseline: undefined };
-    if (!isEnabled || desired === undefined || !isCompared(desired.Spec)) return uncompared;
+    if (!hasWork || desired === undefined || !isCompared(desired.Spec)) return uncompared;
 
     const EntryPoints = entryPointBaselines(name, entryPoints, releases);
     const wasListening = (startsTasks && examination?.task?.isListening) || lastGood?.listeners.has(name);

@@ -10,9 +10,7 @@ import {
   changesNode,
   describeVolumes,
   desiredReplicas,
-  hasFeatureLevel,
   isHostPath,
-  LEVEL_0_6,
   type NodeId,
   parentStackOf,
   recordedMounts,
@@ -343,7 +341,7 @@ function adoptCopy(
     name: mount.name,
     stack: copy.Stack === mount.stack || isHostPath(mount.name) ? mount.stack : undefined,
   });
-  const claim = isClaimed && hasFeatureLevel(view, LEVEL_0_6) && { ClaimedBy: node.ID };
+  const claim = isClaimed && { ClaimedBy: node.ID };
   const record =
     findVolumeRecord(view, node.ID, mount.name) ??
     writes.create({ ...names, ...placeOf(node), ...claim, State: 'unmarked', IsRequired: true });

@@ -12,14 +12,12 @@ import {
   countsAsWritable,
   declinesLease,
   desiredReplicas,
-  hasFeatureLevel,
   hasSnapshots,
   hasStandby,
   isExclusive,
   isHostPath,
   isIgnoredMount,
   isJob,
-  LEVEL_0_6,
   labelValue,
   localVolumeMounts,
   MIN_MANAGERS_FOR_LEASES,
@@ -88,9 +86,9 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
     const members = [origin, ...companions].filter((spec) => !isJob(spec));
     if (members.some(({ Labels }) => declinesLease(Labels))) continue;
     const liveSpecOf = (spec: ServiceSpec) => liveServices.get(nameOfSpec(spec))?.Spec;
-    const hadStandby = hasStandby(liveSpecOf(origin) ?? {}) && hasFeatureLevel(view, LEVEL_0_6);
+    const hadStandby = hasStandby(liveSpecOf(origin) ?? {});
     // The lease label replaces a task, unless its service gets the standby label with it. That takes data.
-    const keepsTasks = (spec: ServiceSpec) => hadStandby || (hasFeatureLevel(view, LEVEL_0_6) && !hasVolumeData(spec));
+    const keepsTasks = (spec: ServiceSpec) => hadStandby || !hasVolumeData(spec);
     const unleased = members
       .filter((spec) => !isExclusive(spec.Labels) && !leased.has(spec) && !isKept(spec))
       .filter((spec) => getsLeaseLabel(keepsTasks(spec) ? liveSpecOf(spec) : undefined, managers));
