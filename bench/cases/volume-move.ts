@@ -55,7 +55,7 @@ export const bench: Bench = {
           const cpuBefore = cpuTimeMs(leader);
           samples.total.push(await timed(() => succeed(process.execPath, command, { timeoutMs: MOVE_TIMEOUT_MS })));
           leaderCpuPerGiB.push((cpuTimeMs(leader) - cpuBefore) / (sizeMiB / 1024));
-          const moves: VolumeOperationInfo[] = JSON.parse(await ruche('volume move --json'));
+          const moves: VolumeOperationInfo[] = JSON.parse(await ruche('volume history --json'));
           samples.stop.push(moves.at(-1)?.StoppedMs ?? Number.NaN);
         };
         samples.gap.push(await gapDuring(move));

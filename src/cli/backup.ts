@@ -22,10 +22,6 @@ interface PassphraseOption {
 }
 
 const passphraseFile = '--passphrase-file <file>';
-const encryptionOption = [
-  passphraseFile,
-  "File with the passphrase to encrypt the output, or - for stdin (default: use the swarm's unlock key)",
-] as const;
 
 /** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
@@ -40,12 +36,11 @@ export function registerBackup(program: Command): void {
       'Back up one service, or all volumes, the cluster state and its images. A task without a backup command is paused for its copy',
     )
     .option('-o, --output <file>', 'Write only the cluster state, without volumes and images, to an encrypted file')
-    .option(...encryptionOption)
+    .option(
+      passphraseFile,
+      "File with the passphrase to encrypt the output, or - for stdin (default: use the swarm's unlock key)",
+    )
     .action(backUpNow);
-  // This is the old spelling of `ruche backup now --output`.
-  withConnection(backup.command('create <file>', { hidden: true }))
-    .option(...encryptionOption)
-    .action(writeStateFile);
   withConnection(backup.command('verify [file]'))
     .description('Read all data in the backup repository, or check a backup file and summarize its contents')
     .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required with a file)")

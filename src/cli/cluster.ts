@@ -132,8 +132,6 @@ export function registerCluster(
     .description('Upgrade all nodes, or the named ones, one at a time and without stopping tasks')
     .option(...packagesOption)
     .option(...keyOption)
-    // Scripts for version 0.5 pass this option, although the command no longer asks anything.
-    .addOption(new Option('-y, --yes').hideHelp())
     .action(async (names: string[], flags: InstallFlags) => {
       await noteNewerRelease(flags);
       const packages = await openPackages(flags);
@@ -177,8 +175,6 @@ export function registerCluster(
       '--move-to <node>',
       'First move the services that have local volumes to this node, with their data (default: to their standbys)',
     )
-    // This is the old spelling of `ruche node replace`.
-    .addOption(new Option('--restore').conflicts(['force', 'moveTo']).hideHelp())
     .option('-y, --yes', 'Do not prompt before a move, or before snapshots are lost')
     .action(remove);
   withConnection(node.command('replace <node> [user@host]'))
@@ -249,12 +245,10 @@ async function reboot(names: string[], flags: ConnectionOptions & { dryRun?: tru
 interface RemoveFlags extends ConnectionOptions {
   readonly force?: true;
   readonly moveTo?: string;
-  readonly restore?: true;
   readonly yes?: true;
 }
 
 async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlags): Promise<void> {
-  if (flags.restore) return await replace(name, undefined, { ...flags, ...(yes && { yes }) });
   const daemon = await resolveDaemon(flags);
   const moveData = ({ ServiceID, Slot }: DataReplica, target: string) =>
     moveReplica(daemon, { Service: ServiceID, Slot, Node: target }, { yes });

@@ -2,7 +2,7 @@ import { Argument, type Command, type Option } from 'commander';
 import { type NameKind, nameKinds, objectNames } from './object-names.ts';
 import { writeOutput } from './output.ts';
 import { localProject } from './project.ts';
-import { currentSpelling } from './spellings.ts';
+import { withoutSynonyms } from './spellings.ts';
 
 /** Each script passes the words up to the cursor to `ruche __complete`, and completes file names if it prints nothing. */
 export const completionScripts: Readonly<Record<string, string>> = {
@@ -53,7 +53,7 @@ export async function complete(program: Command, words: readonly string[], listN
     return found.map((name) => `${option}=${name}`);
   }
   const matching = (names: readonly string[]) => [...new Set(names)].filter((name) => name.startsWith(current)).sort();
-  const { command, position, values, pending } = parseWords(program, currentSpelling(program, words.slice(0, -1)));
+  const { command, position, values, pending } = parseWords(program, withoutSynonyms(program, words.slice(0, -1)));
   const help = command.createHelp();
   if (pending === undefined) {
     if (current.startsWith('-')) return matching(help.visibleOptions(command).flatMap(({ long }) => long ?? []));

@@ -16,10 +16,9 @@ import type { LocalDataFlags } from './directories/transfer.ts';
 import { cliError } from './errors.ts';
 import { collect } from './options.ts';
 import { printNote } from './output.ts';
-import { describeDisabledServices, runningDisabledServices } from './stack/disabled-services.ts';
+import { describeDisabledService, runningDisabledServices } from './stack/disabled-services.ts';
 import { offerIngress } from './stack/ingress-offer.ts';
 import { describeNamesake } from './stack/name-hint.ts';
-import { supportedBy } from './stack/old-managers.ts';
 import { printExpiry } from './stack/previews.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { failureFields, isVerbose, planAndApply, type SubmitFlags, withSubmitOptions } from './stack/submit.ts';
@@ -159,7 +158,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
   };
   const requestOf = async (selection: Stack) => {
-    const request = { ...stackRequestOf(supportedBy(checkout.deployed, selection), flags.pull), ...fields };
+    const request = { ...stackRequestOf(selection, flags.pull), ...fields };
     return flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   };
   const preview = parsePreviewStack(stack.name);
@@ -177,7 +176,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     const { notes, warnings, omittedWarnings } = notesForPlan(stack.notes, known, isVerbose(flags));
     const untracked = checkout.describe(plan);
     return {
-      notes: [...describeDisabledServices(disabled, plan), ...imageNotes, ...notes, ...untracked.notes],
+      notes: [...disabled.map(describeDisabledService), ...imageNotes, ...notes, ...untracked.notes],
       risks: untracked.risks,
       questions: [...questions, ...untracked.questions],
       omittedWarnings,

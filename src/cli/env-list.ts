@@ -5,7 +5,6 @@ import { formatDiagnostic, traceVariables, type VariableSource } from '../compos
 import {
   describeCopies,
   type ListedVariable,
-  sourcesOf,
   VARIABLE_SOURCES,
   VARIABLE_STATES,
   v1,
@@ -84,7 +83,7 @@ async function originsInCluster(
   const values = showValues && writtenValues(await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name })));
   const origins = new Map<string, Origin>();
   for (const variable of listed) {
-    const [Source = NO_SOURCE, ...Overrides] = sourcesOf(variable).map((source) => VARIABLE_SOURCES[source]);
+    const [Source = NO_SOURCE, ...Overrides] = variable.Sources.map((source) => VARIABLE_SOURCES[source]);
     origins.set(variable.Name, { Source, Overrides, Value: values?.get(variable.Name) });
   }
   return origins;
@@ -129,7 +128,7 @@ async function originsInCheckout(
   const origins = new Map<string, Origin>();
   for (const [name, { sources, written, usesDefault }] of traces) {
     const listed = inCluster.get(name);
-    const clusterSources = listed === undefined ? [] : sourcesOf(listed);
+    const clusterSources = listed?.Sources ?? [];
     const describe = (source: VariableSource) => {
       if (source.kind === 'stored') return VARIABLE_SOURCES[clusterSources.includes('copy') ? 'copy' : 'stored'];
       if (source.kind === 'kept') return `deployed ${checkout.relative(source.path)}`;

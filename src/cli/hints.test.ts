@@ -15,7 +15,6 @@ test.each([
   ['failover db', 'ruche volume move SERVICE NODE'],
   ['preview ls', 'ruche stack ls'],
   ['stack previews ls', 'ruche stack ls'],
-  ['restore swarm.backup --force', 'ruche cluster restore --offline swarm.backup --force'],
   ['cluster ls', 'ruche node ls'],
   ['domain ls', 'ruche ingress status'],
   ['up -d', 'ruche deploy'],

@@ -84,12 +84,6 @@ const equivalents = new Map([
 
 /** Returns what to run instead of a command line, if it has a well-known command that `program` lacks. */
 export function hintFor(program: Command, words: readonly string[]): string | undefined {
-  // Before version 0.6, this command restored a manager from a file.
-  if (
-    words[0] === 'restore' &&
-    words.some((word) => /^--(passphrase-file|advertise-addr|listen-addr|state|force)(=|$)/.test(word))
-  )
-    return `To restore a manager from a file, run: ruche cluster restore --offline ${words.slice(1).map(formatShellArgument).join(' ')}`;
   const name = unknownCommand(program, words);
   if (name === undefined) return undefined;
   const isDockerCommand = dockerCommands.some((pattern) => pattern.test(`${name} `));

@@ -3,7 +3,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { hintFor } from './hints.ts';
 import { printableLines, writeError } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
-import { checkFileOptions, currentSpelling } from './spellings.ts';
+import { checkFileOptions, withoutSynonyms } from './spellings.ts';
 import { hintForClone } from './stack/name-hint.ts';
 import { version } from './version.ts';
 
@@ -31,7 +31,7 @@ export function runProgram(program: Command): void {
   });
   const given = process.argv.slice(2);
   const projectOption = leadingProjectOption(given);
-  const words = currentSpelling(program, given.slice(projectOption.length));
+  const words = withoutSynonyms(program, given.slice(projectOption.length));
   const hint = hintFor(program, words);
   if (hint !== undefined) program.error(`error: ${printableLines(hint)}`);
   program

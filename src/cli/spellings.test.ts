@@ -1,35 +1,42 @@
 import { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { createProgram } from './program.ts';
-import { checkFileOptions, currentSpelling } from './spellings.ts';
+import { checkFileOptions, withoutSynonyms } from './spellings.ts';
 
-const respell = (line: string) => currentSpelling(createProgram(), line.split(' ')).join(' ');
+const respell = (line: string) => withoutSynonyms(createProgram(), line.split(' ')).join(' ');
 
 test.each([
   ['node remove remove', 'node rm remove'],
   ['stack list --json', 'stack ls --json'],
-  ['notify add ops', 'notify create ops'],
-  ['rollout abort web', 'rollout cancel web'],
-  ['cron stop report', 'cron cancel report'],
-  ['endpoint show', 'endpoint status'],
-  ['backup swarm.backup', 'backup create swarm.backup'],
-  ['backup --context prod --passphrase-file=key /a/b', 'backup create --context prod --passphrase-file=key /a/b'],
-])('"ruche %s" still works', (typed, current) => {
+])('"ruche %s" is a synonym', (typed, current) => {
   expect(respell(typed)).toBe(current);
 });
 
-test.each([
-  'backup',
-  'backup lss',
-  'backup verfy swarm.backup',
-  'backup --socket /run/ruche.sock status',
-  'backup --passphrase-file ./key status',
-  'exec web list',
-  'restore shop',
-  'restore shop --from-trash',
-  'stack abort shop',
-])('"ruche %s" does not become another command', (line) => {
+test.each(['exec web list', 'backup lss'])('"ruche %s" does not become another command', (line) => {
   expect(respell(line)).toBe(line);
+});
+
+test.each([
+  ['backup create file', 'unknown command'],
+  ['backup swarm.backup', 'unknown command'],
+  ['backup repository show', 'unknown command'],
+  ['cron stop report', 'unknown command'],
+  ['endpoint show', 'unknown command'],
+  ['notify add ops', 'unknown command'],
+  ['rollout abort web', 'unknown command'],
+  ['volume backup db', 'unknown command'],
+  ['node rm --restore node1', 'unknown option'],
+  ['cluster upgrade --yes', 'unknown option'],
+  ['volume move', 'ruche volume history'],
+  ['volume restore db', 'ruche volume snapshot ls'],
+])('"ruche %s" of version 0.5 is an error', async (line, message) => {
+  const program = createProgram();
+  const throwErrors = (command: Command) => {
+    command.exitOverride().configureOutput({ writeErr: () => undefined });
+    command.commands.forEach(throwErrors);
+  };
+  throwErrors(program);
+  await expect(program.parseAsync(line.split(' '), { from: 'user' })).rejects.toThrow(message);
 });
 
 test.each([

@@ -178,7 +178,6 @@ export {
   describeCopies,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
-  sourcesOf,
   VARIABLE_SOURCES,
   VARIABLE_STATES,
   writtenValues,

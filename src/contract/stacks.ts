@@ -352,11 +352,9 @@ const variableSchema = named(
   'StackVariable',
   {
     Name: text(),
-    Sources: Type.Optional(
-      list(
-        oneOf('stored', 'copy', 'kept'),
-        'The sources that have a value. The first one wins. A `copy` is a stored variable that version 0.5 took from `.env`, and `kept` is the deployed `.env`.',
-      ),
+    Sources: list(
+      oneOf('stored', 'copy', 'kept'),
+      'The sources that have a value. The first one wins. A `copy` is a stored variable that version 0.5 took from `.env`, and `kept` is the deployed `.env`.',
     ),
     State: Type.Optional(oneOf('changed', 'removed', 'deployed', 'unused')),
     UpdatedAt: Type.Optional(time()),
@@ -386,7 +384,7 @@ const variableUpdateSchema = Type.Object(
 
 const variableUpdateResultSchema = named('VariableUpdateResult', {
   Changed: list(text()),
-  Imported: list(text(), 'It is empty. Version 0.5 listed the variables that it had copied from the deployed `.env`.'),
+  Imported: list(text(), 'It is always empty.'),
   ...warningProperties,
 });
 

@@ -13,9 +13,8 @@ import { clusterObject, nodeObject, put, serviceObject, taskObject, write } from
 import { uploadCreation } from '../control/index.ts';
 import { createLog } from '../daemon/log.ts';
 import { computeDigest, digestHex, type ImageSource, parseDigest, ReplicaStore } from '../images/index.ts';
-import { imageBlob, type Peers } from '../rpc/index.ts';
+import type { Peers } from '../rpc/index.ts';
 import { Store } from '../store/index.ts';
-import { receiveBytes, sendBytes } from './byte-streams.ts';
 import { ImageReplicas, UNUSED_COPY_GRACE_MS } from './image-replicas.ts';
 import { type CatalogManager, ImageReplicator, SECOND_COPY_WAIT_MS, SWEEP_INTERVAL_MS } from './image-replicator.ts';
 import { ImageUploads, UNFINISHED_UPLOAD_MS } from './image-uploads.ts';
@@ -203,19 +202,6 @@ test('a worker fetches only the layers that it lacks, also after the source of t
   const { loader } = workerEngine([base]);
   expect(await loadLayers(loader, from('b', v1.id), v1.id, signal)).toBe(v1.id);
   expect(managers.b.served).toEqual([v1.id, computeDigest(top1)]);
-});
-
-test('nodes and managers of version 0.5 still exchange uncompressed layers with newer ones', async () => {
-  deploy(v1.id);
-  await replicated(v1.id);
-  const digest = computeDigest(top1);
-  const stream = await worker.open(idOf('a'), imageBlob, { image: v1.id, digest }, { signal });
-  expect(Buffer.concat(await Array.fromAsync(receiveBytes(stream, { clock, signal })))).toEqual(top1);
-
-  const oldManager = cluster.node('o');
-  oldManager.handleStream(imageBlob, (each) => sendBytes(each, inChunks(top1), { clock }));
-  await cluster.listen('o', oldManager);
-  expect(Buffer.concat(await Array.fromAsync(from('o', v1.id).read(digest, signal)))).toEqual(top1);
 });
 
 test('a worker gets neither an image nor a layer that its tasks do not use', async () => {

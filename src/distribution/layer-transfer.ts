@@ -11,7 +11,7 @@ import {
 } from '../images/index.ts';
 import { localImageIds } from '../model/index.ts';
 import { replicationError } from '../replication/index.ts';
-import { type CallerInfo, imageBlob, imageChunks, imageSizes, type Peers } from '../rpc/index.ts';
+import { type CallerInfo, imageChunks, imageSizes, type Peers } from '../rpc/index.ts';
 import { encodeChunks } from './adaptive-compression.ts';
 import { abortOnClose, sendBytes } from './byte-streams.ts';
 import { distributionError } from './errors.ts';
@@ -47,16 +47,12 @@ export function serveLayers({ peers, clock, replicas, manager }: LayerServer): v
     await replicas.ensure(image, from.caller === 'manager' ? 'nearby' : 'cluster', signal);
     return await replicas.source(image).sizes(signal);
   });
-  const serveBlobs = (method: typeof imageBlob, encode: (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>) =>
-    peers.handleStream(method, async (stream, { image, digest }, { from }) => {
-      await authorize(image, from);
-      const signal = abortOnClose(stream);
-      const chunks = replicas.source(image).read(parseDigest(digest, 'the request'), signal);
-      await sending.run(() => sendBytes(stream, encode(chunks), { clock, idleMs: SEND_IDLE_MS }), signal);
-    });
-  serveBlobs(imageChunks, (chunks) => encodeChunks(chunks, clock));
-  // Only nodes of version 0.5 call this method.
-  serveBlobs(imageBlob, (chunks) => chunks);
+  peers.handleStream(imageChunks, async (stream, { image, digest }, { from }) => {
+    await authorize(image, from);
+    const signal = abortOnClose(stream);
+    const chunks = replicas.source(image).read(parseDigest(digest, 'the request'), signal);
+    await sending.run(() => sendBytes(stream, encodeChunks(chunks, clock), { clock, idleMs: SEND_IDLE_MS }), signal);
+  });
 }
 
 export interface LayerLoader {

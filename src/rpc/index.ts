@@ -26,7 +26,6 @@ export {
   certificateRenew,
   clusterMethods,
   imageArchive,
-  imageBlob,
   imageChunks,
   imageDescribe,
   imageExists,

@@ -93,7 +93,7 @@ export class SnapshotHost {
       case 'snapshot-retire':
         return await this.#retire(request.current, request.snapshots, signal);
       case 'snapshot-list':
-        return await this.#list(request.includesCopies === true, signal);
+        return await this.#list(signal);
       case 'snapshot-hold': {
         using held = new DisposableStack();
         for (const id of request.ids) held.use(await this.#open(id, signal));
@@ -151,14 +151,10 @@ export class SnapshotHost {
     });
   }
 
-  /**
-   * Lists the node's snapshots. Received snapshots and trashed volumes are included only on request, because managers
-   * of version 0.5 do not expect them.
-   */
-  async #list(includesCopies: boolean, signal: AbortSignal): Promise<ReportedSnapshot[]> {
+  /** Lists the node's snapshots, including the received ones and the volumes in the trash. */
+  async #list(signal: AbortSignal): Promise<ReportedSnapshot[]> {
     const { engines, host } = this.#options;
     const snapshots = engines.pool.listSnapshots().map(toReport);
-    if (!includesCopies) return snapshots.filter(({ isReceived }) => !isReceived);
     return [...snapshots, ...(await host.copies.listTrashedVolumes(signal))];
   }
 

@@ -295,7 +295,6 @@ goldenValues('rpc-manager-message', { sessionEnded }, encodeManagerMessage, deco
 
 const endpoints: ManagerMessage = {
   kind: 'assignments',
-  isCompact: true,
   assignments: {
     ...{ kind: 'incremental', fence, tasks: [], removedTasks: [], templates: [], removedTemplates: [] },
     records: [

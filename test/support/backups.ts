@@ -31,7 +31,7 @@ export function commandsOn(socket: () => string) {
     rucheWithInput,
     docker,
     tryRuche: (...words: Words) => run(process.execPath, ['dist/ruche.mjs', ...split(words)], options()),
-    snapshots: async (name: string) => JSON.parse(await ruche(`volume restore ${name} --json`)) as BackupSnapshot[],
+    snapshots: async (name: string) => JSON.parse(await ruche(`volume snapshot ls ${name} --json`)) as BackupSnapshot[],
     /** Waits until a service's one task runs, and is not `previous`. */
     runningTask: (service: string, previous?: string) =>
       waitFor(

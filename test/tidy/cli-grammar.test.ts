@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/program.ts';
-import { currentSpelling, renamedCommands } from '../../src/cli/spellings.ts';
+import { withoutSynonyms } from '../../src/cli/spellings.ts';
 
 const program = createProgram();
 const commands = new Map(descendantsOf(program));
@@ -56,18 +56,13 @@ test.each([
 test.each(groups)('a mistyped verb after "%s" is an error', async (name, group) => {
   group.exitOverride().configureOutput({ writeErr: () => undefined });
   group.hook('preAction', () => expect.unreachable('an action has started'));
-  const words = currentSpelling(program, [...name.split(' '), 'lss']);
+  const words = withoutSynonyms(program, [...name.split(' '), 'lss']);
   await expect(program.parseAsync(words, { from: 'user' })).rejects.toThrow("unknown command 'lss'");
 });
 
-test.each([...renamedCommands.keys()])('the old spelling "%s" is hidden, and leads to a command', (name) => {
-  expect(commands.has(name)).toBe(false);
-  expect(commands.has(currentSpelling(program, name.split(' ')).join(' '))).toBe(true);
-});
-
-test('guides and messages use the current spellings', () => {
+test('guides and messages use no synonyms', () => {
   const files = globSync(['README.md', '{docs,examples,skills}/**/*.md', '{src,web}/**/*.{ts,tsx}']);
-  const isOutdated = (line: string) => currentSpelling(program, line.split(' ')).join(' ') !== line;
+  const isOutdated = (line: string) => withoutSynonyms(program, line.split(' ')).join(' ') !== line;
   const outdated = files.flatMap((file) => {
     const lines = readFileSync(file, 'utf8').match(/(?<=\bruche )[a-z-]+( [\w./-]*\w)+/g) ?? [];
     return lines.filter(isOutdated).map((line) => `${file}: ruche ${line}`);
@@ -78,6 +73,6 @@ test('guides and messages use the current spellings', () => {
 test('"list" and "remove" work wherever "ls" and "rm" do', () => {
   for (const name of commands.keys()) {
     const spelledOut = name.replace(/ ls$/, ' list').replace(/ rm$/, ' remove');
-    expect(currentSpelling(program, spelledOut.split(' ')).join(' ')).toBe(name);
+    expect(withoutSynonyms(program, spelledOut.split(' ')).join(' ')).toBe(name);
   }
 });

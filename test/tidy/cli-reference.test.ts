@@ -14,7 +14,7 @@ that command. Every command accepts \`--help\`. [Configuration](configuration.md
 
 const CONVENTIONS = `## Conventions
 
-- Commands have Docker's nouns and [verbs](../checklists/new-command.md#common-verbs). The spellings of earlier releases still work.
+- Commands have Docker's nouns and [verbs](../checklists/new-command.md#common-verbs).
 - \`--json\` prints the result as JSON on the standard output. With \`--quiet\`, a list has only names or IDs.
 - \`--dry-run\` prints the plan of a change, and changes nothing.
 - \`--yes\` skips a prompt. \`--force\` overrides a safety check.

@@ -1,11 +1,11 @@
 import { useMutation } from '@tanstack/react-query';
 import { type ComponentProps, useId, useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
+import type { ListedVariable } from '../../src/contract/index.ts';
 import {
   describeCopies,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
-  sourcesOf,
   VARIABLE_SOURCES,
   VARIABLE_STATES,
   writtenValues,
@@ -61,7 +61,7 @@ export function Variables({ stack }: { stack: string }) {
           // The key hides a value again when it changes.
           Value: ({ Name, State, UpdatedAt }) =>
             State === 'removed' ? '–' : <Value key={UpdatedAt} stack={stack} name={Name} />,
-          Source: (variable) => describeSources(sourcesOf(variable)),
+          Source: (variable) => describeSources(variable.Sources),
           Status: ({ State }) => (State ? <Badge tone={tones[State]} label={sentence(VARIABLE_STATES[State])} /> : '–'),
           Changed: ({ UpdatedAt }) => (UpdatedAt ? <Ago time={UpdatedAt} /> : '–'),
           Actions: ({ Name, State }) =>
@@ -81,7 +81,7 @@ export function Variables({ stack }: { stack: string }) {
   );
 }
 
-function describeSources(sources: ReturnType<typeof sourcesOf>): string {
+function describeSources(sources: ListedVariable['Sources']): string {
   const [source = '–', ...overridden] = sources.map((each) => VARIABLE_SOURCES[each]);
   return overridden.length === 0 ? source : `${source}, overrides ${formatList(overridden)}`;
 }

@@ -50,7 +50,7 @@ export async function requestBuild(builder: Builder, request: BuildRequest): Pro
   return sendBuild(builder, request, { ...context, cached });
 }
 
-/** Returns `undefined` for a builder from before version 0.6, which keeps no chunks. */
+/** Returns `undefined` if the builder refuses the query. */
 async function findCachedChunks(
   { address }: Builder,
   chunks: readonly Chunk[],

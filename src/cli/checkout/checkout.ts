@@ -156,7 +156,6 @@ export class Checkout {
 
   /** Returns the users who have supplied an input from the cluster, without the caller, administrators and those of `--trust`. */
   untrustedAuthors(kind: keyof NonNullable<DeployedCheckout['OtherAuthors']>, key: string): string[] {
-    // A manager from before version 0.6 names no authors.
     const known = this.deployed.OtherAuthors?.[kind] ?? {};
     const authors = (Object.hasOwn(known, key) ? known[key] : undefined) ?? ['unknown'];
     return authors.filter((name) => !this.#trustedUsers.includes(name));

@@ -1,5 +1,5 @@
 // The data that `x-ruche` protects must be on one node. The command moves it there itself, with the user's permissions.
-import { clientError, type DaemonAddress, describeCluster, formatAddress } from '../../client/index.ts';
+import { type DaemonAddress, describeCluster } from '../../client/index.ts';
 import { type Plan, planObstacle, planRisks } from '../../contract/index.ts';
 import { printNote } from '../output.ts';
 import { confirm } from '../prompt.ts';
@@ -9,7 +9,7 @@ import { moveReplica } from '../volume/move.ts';
  * Shows the moves that a plan with `x-ruche` needs, asks, and performs them. Each move loses no write, and can be repeated after a failure.
  *
  * @returns The plan that is valid afterward.
- * @throws {RucheError} `daemon-too-old` if the manager has ignored `x-ruche`, or the error of a move.
+ * @throws {RucheError} The error of a move.
  */
 export async function planAfterMoves(
   daemon: DaemonAddress,
@@ -17,8 +17,7 @@ export async function planAfterMoves(
   flags: { readonly yes?: true; readonly dryRun?: true; readonly json?: true },
 ): Promise<Plan> {
   let plan = await makePlan();
-  const { DataMoves } = plan;
-  if (DataMoves === undefined) throw clientError('daemon-too-old', { address: formatAddress(daemon) });
+  const { DataMoves = [] } = plan;
   // No service should stop for a deployment that would then be refused.
   if (DataMoves.length === 0 || planObstacle(plan) !== undefined) return plan;
   printNote('To be protected as of one instant, the data must first be on one node:');

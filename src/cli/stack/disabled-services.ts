@@ -1,7 +1,6 @@
 /** A deployment keeps the services whose profiles are not enabled, as Compose does. */
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import type { Stack } from '../../compose/index.ts';
-import type { Plan } from '../../contract/index.ts';
 import type { Service } from '../../model/index.ts';
 
 /** Returns the names of the services that exist on the cluster, and that only their profiles leave out of a deployment. */
@@ -15,11 +14,6 @@ export async function runningDisabledServices(
   return unselected.filter((name) => live.some(({ Spec }) => Spec.Name === name));
 }
 
-/** Returns a note for each of those services. A manager from before version 0.6 removes them. */
-export function describeDisabledServices(names: readonly string[], { Changes }: Plan): string[] {
-  return Changes.filter(({ Name }) => names.includes(Name)).map(({ Name, Action }) =>
-    Action === 'remove'
-      ? `${Name} is removed, because its profile is not enabled. To keep it, add --profile.`
-      : `${Name} stays as it is, because its profile is not enabled. To update it, add --profile. To remove it, run "docker service rm ${Name}".`,
-  );
+export function describeDisabledService(name: string): string {
+  return `${name} stays as it is, because its profile is not enabled. To update it, add --profile. To remove it, run "docker service rm ${name}".`;
 }

@@ -1,10 +1,11 @@
 import { Command } from 'commander';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { serveJson } from '../../../test/support/json-server.ts';
+import { registerBackup } from '../backup.ts';
 import { registerVolume } from './command.ts';
 
-/** Runs `ruche volume` against a daemon that sends `body` for every request. Returns the requests and the output. */
-async function runVolume(body: object | ((url: string) => object), ...words: readonly string[]) {
+/** Runs `ruche volume` or `ruche backup` against a daemon that sends `body` for every request. Returns the requests and the output. */
+async function run(body: object | ((url: string) => object), ...words: readonly string[]) {
   const requests: string[] = [];
   const socket = await serveJson(({ method, url = '' }) => {
     requests.push(`${method} ${url}`);
@@ -14,13 +15,14 @@ async function runVolume(body: object | ((url: string) => object), ...words: rea
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const program = new Command();
   registerVolume(program);
-  await program.parseAsync(['volume', ...words, '--socket', socket], { from: 'user' });
+  registerBackup(program);
+  await program.parseAsync([...words, '--socket', socket], { from: 'user' });
   return { requests, output: write.mock.calls.map(([text]) => text).join('') };
 }
 
 test('a detached move submits its plan, prints its ID and does not wait', async () => {
   const plan = { ID: 'm1', Source: 'a', Target: 'b', Volumes: [{ Name: 'data' }], Replicas: ['db.1'], Warnings: [] };
-  const { requests, output } = await runVolume(plan, 'move', 'db', 'b', '--detach');
+  const { requests, output } = await run(plan, 'volume', 'move', 'db', 'b', '--detach');
   expect(requests).toEqual(['POST /ruche/v1/volume-operations/move', 'POST /ruche/v1/volume-operations/move']);
   expect(output).toContain('Started move m1.');
 });
@@ -32,18 +34,18 @@ test('a list has the recorded volumes of a node that is down, and exits with 2',
   onTestFinished(() => {
     process.exitCode = undefined;
   });
-  const { output } = await runVolume((url: string) => (url.includes('volume-records') ? records : listing), 'ls');
+  const { output } = await run((url: string) => (url.includes('volume-records') ? records : listing), 'volume', 'ls');
   expect(output).toMatch(/^NAME.*\ndata +node2 \(no response\) +- +db.1 +- +-\n$/);
   expect(process.exitCode).toBe(2);
 });
 
 test('a detached backup does not wait', async () => {
-  const { requests, output } = await runVolume({ Name: 'db', PendingRequest: 'r1' }, 'backup', 'db', '--detach');
+  const { requests, output } = await run({ Name: 'db', PendingRequest: 'r1' }, 'backup', 'now', 'db', '--detach');
   expect(requests).toEqual(['POST /ruche/v1/services/db/backup']);
   expect(output).toContain('Started a backup of db.');
 });
 
 test('a detached backup fails if it has already failed', async () => {
   const status = { Name: 'db', ServedRequest: 'r1', State: 'failed', Problem: 'no task runs' };
-  await expect(runVolume(status, 'backup', 'db', '--detach')).rejects.toThrow('has failed: no task runs');
+  await expect(run(status, 'backup', 'now', 'db', '--detach')).rejects.toThrow('has failed: no task runs');
 });

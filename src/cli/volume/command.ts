@@ -1,9 +1,7 @@
 import { type Command, Option } from 'commander';
 import { withConnection } from '../connection.ts';
 import { collect, parseTime, quietOption } from '../options.ts';
-import { type BackupFlags, backUp, listBackups, withBackupOptions } from './backup.ts';
 import { createSnapshots } from './create-snapshots.ts';
-import { usageError } from './errors.ts';
 import { listVolumes } from './list.ts';
 import { move } from './move.ts';
 import { listOperations } from './operation.ts';
@@ -67,24 +65,14 @@ export function registerVolume(program: Command): void {
       'Start from the copy on the node, which is the standby of a lost node. A volume may be named instead of a service',
     )
     .option('-y, --yes', 'Do not prompt before replacing a volume on the node or stopping other replicas')
-    .addOption(
-      new Option('-d, --detach', 'Return as soon as the move has started').conflicts(['dryRun', 'cancel', 'json']),
-    )
-    .addOption(new Option('--cancel <move>', 'Cancel the move with this ID').conflicts(['dryRun', 'yes', 'json']))
-    .addOption(new Option('--json').hideHelp())
+    .addOption(new Option('-d, --detach', 'Return as soon as the move has started').conflicts(['dryRun', 'cancel']))
+    .addOption(new Option('--cancel <move>', 'Cancel the move with this ID').conflicts(['dryRun', 'yes']))
     .action(move);
   withConnection(volume.command('history'))
     .description('Show the moves, failovers, restores and imports of the last day, including those in progress')
     .option('--json', 'Print the list as JSON')
     .addOption(quietOption('IDs'))
     .action(listOperations);
-  // This is the old spelling of `ruche backup now`, and without a service, of `ruche backup ls`.
-  withBackupOptions(volume.command('backup [service]', { hidden: true })).action((service, flags: BackupFlags) => {
-    if (service !== undefined) return backUp(service, flags);
-    if (flags.files || flags.acceptSize || flags.detach || flags.cancel)
-      throw usageError('name the service to back up');
-    return listBackups(flags);
-  });
   const snapshot = volume.command('snapshot').description('List and take snapshots of volumes');
   withConnection(snapshot.command('ls [volume-or-service]'))
     .description('List the snapshots on the nodes, on standbys, in the trash and in the backup repository')
@@ -103,7 +91,7 @@ export function registerVolume(program: Command): void {
       'Snapshot to restore, or "latest" for the last backup. Repeat it to restore several volumes together',
       collect,
     )
-    .addOption(atOption().conflicts(['cancel', 'json']))
+    .addOption(atOption().conflicts('cancel'))
     .option('--node <node>', 'Node to restore to; the service follows its data (default: where the volume is)')
     .addOption(
       new Option('--volume <volume>', 'Volume that a dump replaces, if its service has several. Repeat it for more')
@@ -135,7 +123,6 @@ export function registerVolume(program: Command): void {
         'dryRun',
       ]),
     )
-    .addOption(new Option('--json').hideHelp().conflicts(['snapshot', 'cancel']))
     .action(restoreAsTyped);
 }
 

@@ -4,7 +4,7 @@ import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
-import { awaitOperation, cancelOperation, listOperations, START_OPTIONS } from './operation.ts';
+import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
 
 interface MoveOptions {
   readonly dryRun?: true;
@@ -17,19 +17,18 @@ interface MoveOptions {
 interface MoveFlags extends ConnectionOptions, MoveOptions {
   readonly acceptDataLoss?: true;
   readonly cancel?: string;
-  readonly json?: true;
 }
 
 export async function move(name: string | undefined, node: string | undefined, flags: MoveFlags): Promise<void> {
-  if (name !== undefined && (flags.cancel ?? flags.json) !== undefined)
-    throw usageError('--cancel and --json take no service');
-  const isMoveIntended = name !== undefined || flags.dryRun || flags.yes || flags.detach || flags.acceptDataLoss;
-  if (isMoveIntended && node === undefined)
-    throw usageError('name a service and the node to move it to: ruche volume move SERVICE NODE');
+  if (flags.cancel !== undefined) {
+    if (name !== undefined) throw usageError('--cancel takes no service');
+    return printPlain(await cancelOperation(await resolveDaemon(flags), flags.cancel));
+  }
+  if (name === undefined || node === undefined)
+    throw usageError(
+      'name a service and the node to move it to: ruche volume move SERVICE NODE; to list the moves, run: ruche volume history',
+    );
   const daemon = await resolveDaemon(flags);
-  if (flags.cancel !== undefined) return printPlain(await cancelOperation(daemon, flags.cancel));
-  // This is the old spelling of `ruche volume history`.
-  if (name === undefined || node === undefined) return await listOperations(flags);
   const replica = parseReplica(name);
   await moveReplica(daemon, { ...replica, Node: node, ...(flags.acceptDataLoss && { AcceptsDataLoss: true }) }, flags);
 }

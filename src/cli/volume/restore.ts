@@ -12,7 +12,7 @@ import { confirm } from '../prompt.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
 import { ownerOfVolume } from './owner.ts';
-import { chooseSnapshots, currentUntil, listSnapshots, type SnapshotChoice } from './snapshots.ts';
+import { chooseSnapshots, currentUntil, type SnapshotChoice } from './snapshots.ts';
 import { chooseStackState, findStackData, MAX_STATE_AGE_MS, type StackState } from './stack-restore.ts';
 
 interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
@@ -24,7 +24,6 @@ interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly dryRun?: true;
   readonly yes?: true;
   readonly cancel?: string;
-  readonly json?: true;
 }
 
 /**
@@ -38,18 +37,12 @@ export async function restoreAsTyped(fullName: string | undefined, flags: Restor
 }
 
 export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {
-  const daemon = await resolveDaemon(flags);
-  if (flags.cancel !== undefined) return printPlain(await cancelOperation(daemon, flags.cancel, flags.yes === true));
-  const hasRestoreOption =
-    (flags.node ?? flags.as ?? flags.toStack ?? flags.volume ?? flags.output ?? flags.dryRun ?? flags.yes) !==
-    undefined;
-  const hasChoice = (flags.snapshot ?? flags.at) !== undefined;
-  if (hasRestoreOption && !hasChoice)
+  if ((flags.snapshot ?? flags.at ?? flags.cancel) === undefined)
     throw usageError(
       'choose what to restore with --snapshot or --at; to list the snapshots, run: ruche volume snapshot ls',
     );
-  // This is the old spelling of `ruche volume snapshot ls`.
-  if (!hasChoice) return await listSnapshots(name, flags);
+  const daemon = await resolveDaemon(flags);
+  if (flags.cancel !== undefined) return printPlain(await cancelOperation(daemon, flags.cancel, flags.yes === true));
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 

@@ -1,4 +1,4 @@
-import { compareText, formatBytes, formatShellArgument, messageOf, RucheError } from '../../base/index.ts';
+import { compareText, formatBytes, formatShellArgument, messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeSnapshot, type ResponseOf, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
 import {
@@ -49,10 +49,7 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
 
 /** Returns the snapshots of all nodes, oldest first, and the nodes that have not responded. */
 export function listLocalSnapshots(daemon: DaemonAddress): Promise<ResponseOf<'GET /local-snapshots'>> {
-  return fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS).catch((error: unknown) => {
-    if (error instanceof RucheError && error.code === 'daemon-too-old') return { Snapshots: [], Missing: [] };
-    throw error;
-  });
+  return fetchApi(daemon, v1('GET /local-snapshots'), START_OPTIONS);
 }
 
 /** The nodes that this command has warned about. The restore of a stack lists the snapshots once for each service. */

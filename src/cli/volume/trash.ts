@@ -1,4 +1,3 @@
-import { RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { lastStatesOf, type TrashedStackInfo, v1 } from '../../contract/index.ts';
 import {
@@ -74,13 +73,8 @@ export async function chooseTrashedVolume(
 }
 
 /** Returns the removals of stacks that can be undone, oldest first. */
-export async function fetchTrashedStacks(daemon: DaemonAddress): Promise<TrashedStackInfo[]> {
-  try {
-    return await fetchApi(daemon, v1('GET /trashed-stacks'));
-  } catch (error) {
-    if (error instanceof RucheError && error.code === 'daemon-too-old') return [];
-    throw error;
-  }
+export function fetchTrashedStacks(daemon: DaemonAddress): Promise<TrashedStackInfo[]> {
+  return fetchApi(daemon, v1('GET /trashed-stacks'));
 }
 
 /** Prints the trash, and exits with 2 if a node has not responded. */

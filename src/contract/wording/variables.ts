@@ -22,14 +22,9 @@ export const VARIABLE_SOURCES = {
   kept: 'deployed .env',
 } as const;
 
-/** Returns the sources of a variable in the order of their precedence. A manager of version 0.5 lists only stored variables, and names no source. */
-export function sourcesOf({ Sources, State }: ListedVariable): NonNullable<ListedVariable['Sources']> {
-  return Sources ?? (State === 'removed' ? [] : ['stored']);
-}
-
 /** Returns a warning about the variables that version 0.5 has copied from `.env`, if there are any. */
 export function describeCopies(variables: readonly ListedVariable[]): string | undefined {
-  const names = variables.filter((variable) => sourcesOf(variable).includes('copy')).map(({ Name }) => Name);
+  const names = variables.filter(({ Sources }) => Sources.includes('copy')).map(({ Name }) => Name);
   if (names.length === 0) return undefined;
   return `Version 0.5 has copied ${formatList(names)} from .env, and a copy overrides that file. To use the file again, remove the copy with "ruche env rm", and deploy from a checkout that has the file.`;
 }
@@ -49,12 +44,11 @@ export function writtenValues({ Variables, Record: record }: DeployedCheckout): 
 export function describeVariableUpdate(
   stack: string,
   { Variables }: RequestOf<'POST /stacks/{name}/variables'>,
-  { Changed, Imported }: { readonly Changed: readonly string[]; readonly Imported: readonly string[] },
+  { Changed }: { readonly Changed: readonly string[] },
 ): string[] {
   const unchanged = Variables.map(({ Name }) => Name).filter((name) => !Changed.includes(name));
   const verb = Variables.some(({ Value }) => Value === null) ? 'Removed' : 'Set';
   const lines: string[] = [];
-  if (Imported.length > 0) lines.push(`Imported from the deployed .env: ${formatList(Imported)}`);
   if (unchanged.length > 0) lines.push(`Already set, and not changed: ${formatList(unchanged)}`);
   if (Changed.length > 0)
     lines.push(

@@ -91,7 +91,7 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings | unde
 /** Returns a text that changes with each setting that an administrator chooses. */
 export function proxySettingsKey(settings: ProxySettings): string {
   const { HttpPort, HttpsPort, TrustedProxies, ProxyProtocol, AccessLog } = settings;
-  // Unset values are left out, because nodes of version 0.5 must compute the same text.
+  // Unset values are left out, because nodes of the previous release must compute the same text.
   const newer = [settings.FloatingAddress, settings.ErrorPage, settings.DefaultCertificate].flatMap(
     (value) => value ?? [],
   );

@@ -32,7 +32,7 @@ export interface LabelRule {
   readonly isInternal?: true;
   /** Allows a group name before the last part of the label: `ruche.a.b` then also defines `ruche.a.NAME.b`. */
   readonly hasGroups?: true;
-  /** Accepts the value `off`, which counts as absent, but keeps a deployment from adding the label. It needs version 0.6. */
+  /** Accepts the value `off`, which counts as absent, but keeps a deployment from adding the label. */
   readonly canBeOff?: true;
   /** The value that applies when the label is absent. */
   readonly default?: string;

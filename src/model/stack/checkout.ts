@@ -28,7 +28,7 @@ export type BuildRecord = Static<typeof buildRecordSchema>;
 export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   /** The values that the project used from each untracked `.env` or `env_file`, by the file's path and then by name. */
   VariableFiles: map(map(string())),
-  /** The `VariableTemplate` of each of those values that has references. It takes the place of the value, except for clients of version 0.5. */
+  /** The `VariableTemplate` of each of those values that has references. It takes the place of the value. */
   VariableTemplates: map(map(map(string()))),
   /** The paths of those files that are the `env_file` of a service. Only they are recorded with all of their variables. */
   CompleteFiles: list(string()),

@@ -27,7 +27,7 @@ export interface StackVariable {
   readonly Name: string;
   /** It is absent once the variable has been removed, because a removal must be deployed too. */
   readonly Value?: string;
-  /** Only an imported value with references has it. `Value` is then its result at that time, for clients of version 0.5. */
+  /** Only an imported value with references has it. `Value` is then its result at that time. */
   readonly Template?: VariableTemplate;
   /** The generation that last changed it, or 0 if version 0.5 copied it from the deployed `.env`. */
   readonly Generation: number;

@@ -134,7 +134,7 @@ export interface VolumeOperation extends Meta {
     readonly CopiedAt?: Instant;
     /** When that copy got the next generation. Without this time, a failover has given up no write. */
     readonly PromotedAt?: Instant;
-    /** The engine's volumes on the target that have the replaced data. They are in its trash, unless it runs version 0.5. */
+    /** The engine's volumes on the target that have the replaced data. They are in its trash. */
     readonly KeptVolumes?: readonly string[];
     /** The IDs of the local snapshots that have the replaced data. */
     readonly UndoSnapshots?: readonly string[];

@@ -18,7 +18,7 @@ export interface ImageQuery {
   readonly references: readonly string[];
   /**
    * If set, an image that only the older revisions of stacks use is not needed on this node, provided that a manager or a registry
-   * has it too. A manager of version 0.5 ignores the field, so the node keeps the image.
+   * has it too.
    */
   readonly isLowOnSpace?: boolean;
 }

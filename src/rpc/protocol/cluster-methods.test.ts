@@ -32,7 +32,6 @@ test('each method has the expected channel and allowed callers', () => {
     'api.tunnel bulk: manager',
     'api.viewer bulk: worker manager',
     'image.sizes bulk: worker manager',
-    'image.blob bulk: worker manager',
     'image.chunks bulk: worker manager',
     'registry.credentials control: worker manager',
     'image.archive bulk: worker manager',

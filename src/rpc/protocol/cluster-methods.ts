@@ -82,9 +82,12 @@ export const imageSizes = callMethod({
   timeoutMs: 1_800_000,
 });
 
-/** Streams the configuration or an uncompressed layer of an image from the called manager's copy. */
-export const imageBlob = streamMethod({
-  name: 'image.blob',
+/**
+ * Streams the configuration or an uncompressed layer of an image from the called manager's copy. The manager may compress
+ * each message. See `distribution/adaptive-compression.ts`.
+ */
+export const imageChunks = streamMethod({
+  name: 'image.chunks',
   callers: ['worker', 'manager'],
   channel: 'bulk',
   maxConcurrent: 8,
@@ -93,9 +96,6 @@ export const imageBlob = streamMethod({
   down: opaque,
   limits: { windowBytes: MIB, messageBytes: MIB, queueBytes: MIB },
 });
-
-/** Like `imageBlob`, but the manager may compress each message. See `distribution/adaptive-compression.ts`. Version 0.5 lacks it. */
-export const imageChunks: typeof imageBlob = { ...imageBlob, name: 'image.chunks' };
 
 /** Returns the cluster's credentials for the registry of a task on the calling node, as an X-Registry-Auth value. */
 export const registryCredentials = callMethod({
@@ -384,7 +384,7 @@ const loadReport = object(
     isAccepting: bool,
   },
   {
-    /** The share of the manager's heap limit that is in use. Version 0.5 does not report it. */
+    /** The share of the manager's heap limit that is in use. */
     heapPercent: count,
   },
 );
@@ -477,7 +477,6 @@ export const clusterMethods: readonly Method[] = [
   apiTunnel,
   apiViewer,
   imageSizes,
-  imageBlob,
   imageChunks,
   registryCredentials,
   imageArchive,

@@ -3,8 +3,9 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { RucheError } from '../../base/index.ts';
 import { type EndpointRecord, endpointRecordKey, newId } from '../../model/index.ts';
+import { encodePayload } from './codec.ts';
 import { decodeCompactRecords, decodeRemovals, encodeCompactRecords, encodeRemovals } from './compact-records.ts';
-import { decodeRecord, encodeRecords, sharedRecordDecoder } from './record-codec.ts';
+import { decodeRecord, sharedRecordDecoder } from './record-codec.ts';
 import { digestRecords } from './record-digest.ts';
 
 const random = new SeededRandom(1);
@@ -72,7 +73,7 @@ test('takes less than a quarter of the bytes for the records of a usual network'
     nodeRecord({ DataPathMTU: 1500 }),
     taskRecord({ Container: '0123456789ab' }),
   ]).flat();
-  expect(encodeCompactRecords(records).length).toBeLessThan(encodeRecords(records).length / 4);
+  expect(encodeCompactRecords(records).length).toBeLessThan(encodePayload({ records }).length / 4);
 });
 
 test('encodes a record once, however many messages contain it', () => {

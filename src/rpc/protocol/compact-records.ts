@@ -1,4 +1,4 @@
-// The compact encoding of endpoint records, which takes about a quarter of the bytes of `record-codec.ts`. Records with
+// The compact encoding of endpoint records, which takes about a quarter of the bytes of `codec.ts`. Records with
 // the same header, such as the tasks of one service, form a group that contains the header once. See `record-rows.ts`.
 //
 // records: any number of | u8 layout | u32 header length | header as a payload from codec.ts | u32 row count | rows |

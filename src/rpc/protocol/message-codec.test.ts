@@ -4,6 +4,8 @@ import { Packr, pack } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
 import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import { encodePayload } from './codec.ts';
+import { encodeCompactRecords } from './compact-records.ts';
 import {
   decodeAgentMessage,
   decodeManagerMessage,
@@ -13,7 +15,6 @@ import {
   MAX_MESSAGE_BYTES,
 } from './message-codec.ts';
 import type { AgentMessage, ManagerMessage } from './messages.ts';
-import { encodeRecords } from './record-codec.ts';
 
 const fence = { epoch: 1, term: 2, index: 3 };
 
@@ -291,7 +292,7 @@ describe('invalid messages are rejected', () => {
     const network = { Kind: 'network', Network: net, Name: 'lan', VxlanID: 0, DataPathPort: 4789, Subnets: [] };
     const empty = { kind: 'complete', fence, tasks: [], removedTasks: [], templates: [], removedTemplates: [] };
     const decodeWith = (Driver: unknown) => () => {
-      const records = encodeRecords([{ ...network, Internal: false, Ingress: false, Driver } as EndpointRecord]);
+      const records = encodeCompactRecords([{ ...network, Internal: false, Ingress: false, Driver } as EndpointRecord]);
       return decodeManagerMessage(encode(1, { kind: 'assignments', assignments: { ...empty, records } }));
     };
     const IPAM = { Config: [{ Subnet: '192.0.2.0/24' }] };
@@ -350,4 +351,11 @@ describe('invalid messages are rejected', () => {
       { numRuns: 2000 },
     );
   });
+});
+
+test('decodes assignments without records, which the previous release does not mark as compact', () => {
+  const lists = { tasks: [], removedTasks: [], templates: [], removedTemplates: [], removedRecords: [] };
+  const assignments = { kind: 'incremental', fence: { epoch: 1, term: 2, index: 3 }, ...lists };
+  const bytes = encodePayload({ kind: 'assignments', assignments: { ...assignments, records: new Uint8Array() } });
+  expect(decodeManagerMessage(bytes)).toEqual({ kind: 'assignments', assignments: { ...assignments, records: [] } });
 });

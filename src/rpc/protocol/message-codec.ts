@@ -4,7 +4,7 @@ import { rpcError } from '../errors.ts';
 import { decodePayload, encodePayload, MAX_VALUES, UNLIMITED_VALUES, validated } from './codec.ts';
 import { decodeCompactRecords, decodeRemovals, encodeCompactRecords, encodeRemovals } from './compact-records.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
-import { decodeRecord, decodeRecords, encodeRecords, type RecordDecoder } from './record-codec.ts';
+import { decodeRecord, type RecordDecoder } from './record-codec.ts';
 import { isRecord } from './schema.ts';
 import { sanitize } from './untrusted-text.ts';
 
@@ -43,25 +43,29 @@ export function decodeAgentMessage(bytes: Uint8Array, maxValues = MAX_VALUES): A
 export function encodeManagerMessage(message: ManagerMessage): Uint8Array {
   if (message.kind !== 'assignments' || message.assignments.records === undefined) return encode(message);
   const { records, removedRecords } = message.assignments;
-  const encoded = message.isCompact
-    ? { records: encodeCompactRecords(records), removedRecords: removedRecords && encodeRemovals(removedRecords) }
-    : { records: encodeRecords(records) };
-  return encode({ ...message, assignments: { ...message.assignments, ...encoded } });
+  const encoded = {
+    records: encodeCompactRecords(records),
+    removedRecords: removedRecords && encodeRemovals(removedRecords),
+  };
+  // An agent of the previous release expects another encoding unless `isCompact` is set.
+  const { kind, assignments, ...rest } = message;
+  return encode({ kind, isCompact: true, assignments: { ...assignments, ...encoded }, ...rest });
 }
 
 /** Like `decodeAgentMessage`, for a manager's message. */
 export function decodeManagerMessage(bytes: Uint8Array, recordDecoder: RecordDecoder = decodeRecord): ManagerMessage {
-  const message = decode(bytes, UNLIMITED_VALUES);
+  const { isCompact, ...message } = decode(bytes, UNLIMITED_VALUES);
   const { kind, assignments } = message;
   if (kind !== 'assignments' || !isRecord(assignments) || assignments.records === undefined)
     return validate(message, bytes.byteLength, managerMessageSchemas) as ManagerMessage;
   // The record decoder validates the records, so they are added after the rest of the message has been validated.
-  const isCompact = message.isCompact === true;
   const { records, removedRecords } = assignments;
-  const removals = isCompact && removedRecords !== undefined && { removedRecords: decodeRemovals(removedRecords) };
+  // The previous release omits `isCompact` if there are neither records nor removals.
+  const removals = isCompact === true &&
+    removedRecords !== undefined && { removedRecords: decodeRemovals(removedRecords) };
   const content = { ...assignments, ...removals, records: [] as EndpointRecord[] };
   const result = validate({ ...message, assignments: content }, bytes.byteLength, managerMessageSchemas);
-  content.records = isCompact ? decodeCompactRecords(records, recordDecoder) : decodeRecords(records, recordDecoder);
+  content.records = decodeCompactRecords(records, recordDecoder);
   return result as ManagerMessage;
 }
 

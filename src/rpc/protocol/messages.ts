@@ -252,7 +252,7 @@ export const agentMessageSchemas = {
       appliedFence: fence,
       /** The endpoint records that the agent already has. */
       recordDigests: list(recordDigest, MAX_RECORD_DIGESTS),
-      /** Set if the agent can decode assignments with `isCompact`. Version 0.5 cannot. */
+      /** It is always set. Without it, a manager of the previous release sends records in another encoding. */
       readsCompactRecords: bool,
     },
   ),
@@ -330,8 +330,6 @@ export const managerMessageSchemas = {
   assignments: object(
     { assignments },
     {
-      /** Set if `compact-records.ts` encodes the records and their removals. */
-      isCompact: bool,
       /** Set if the manager may hold back the next endpoint changes for this long. */
       broadcastPauseMs: count,
     },

@@ -126,8 +126,7 @@ export type VolumeRequest =
   | { readonly operation: 'check' | 'supersede'; readonly volumes: readonly ExpectedVolume[] }
   | ({ readonly operation: 'forget' } & ForgetRequest)
   /**
-   * These requests manage the trash, and version 0.5 has none of them. The input of a review is a `CopyReview` as JSON,
-   * and that of a purge is a list of IDs.
+   * These requests manage the trash. The input of a review is a `CopyReview` as JSON, and that of a purge is a list of IDs.
    */
   | { readonly operation: 'copy-records' | 'copy-review' | 'copy-purge' }
   | { readonly operation: 'list'; readonly withSizes: boolean }
@@ -144,7 +143,7 @@ export type VolumeRequest =
 export type SnapshotRequest =
   | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
   | { readonly operation: 'snapshot-retire'; readonly current: ExpectedVolume; readonly snapshots: SnapshotGroup }
-  /** `includesCopies` adds the received snapshots, and the volumes in the trash. */
+  /** Without `includesCopies`, a node of the previous release omits the received snapshots and the trash. */
   | { readonly operation: 'snapshot-list'; readonly includesCopies?: true }
   | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-holders'; readonly holders: readonly SnapshotHolder[] }
@@ -161,7 +160,7 @@ export interface TakeRequest {
   readonly snapshots: SnapshotGroup;
   /** The snapshots that the standby has, with the best parents first. */
   readonly offeredIds: readonly string[];
-  /** The standby's copies, from which the volumes must descend. A cluster with a node of version 0.5 asks for no proof. */
+  /** The standby's copies, from which the volumes must descend. */
   readonly copies?: readonly StandbyEntry[];
   /** The node refuses if a container that can write to one of these volumes is running. */
   readonly stoppedVolumes?: readonly string[];
@@ -264,7 +263,7 @@ const nodeVolume = Type.Object({
   Driver: text,
   Stack: Type.Optional(text),
   IsSuperseded: Type.Optional(Type.Boolean()),
-  /** The record and the generation whose data the volume has. A node of version 0.5 does not report it. */
+  /** The record and the generation whose data the volume has. */
   Mark: Type.Optional(Type.Object({ ID: text, Generation: Type.Integer({ minimum: 1 }) })),
   IsShared: Type.Optional(Type.Boolean()),
   SizeBytes: Type.Optional(Type.Integer({ minimum: 0 })),

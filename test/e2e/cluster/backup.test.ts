@@ -28,10 +28,10 @@ test('restores a swarm from a backup on a new host, and its workers reconnect', 
   await cluster.docker('service', 'create', '-q', '--name', 'web', ...constraint, 'busybox', 'sleep', '86400');
   const file = join(directory, 'swarm.backup');
   const socket = ['--socket', manager.socket];
-  expect((await ruche('backup', file, ...socket)).stderr).toContain('--passphrase-file');
+  expect((await ruche('backup', 'now', '--output', file, ...socket)).stderr).toContain('--passphrase-file');
   const key = ['--passphrase-file', '-'];
-  expect(await ruche('backup', file, ...socket, ...key)).toMatchObject({ status: 0, stderr: '' });
-  expect((await ruche('backup', file, ...socket, ...key)).stderr).toContain('already exists');
+  expect(await ruche('backup', 'now', '--output', file, ...socket, ...key)).toMatchObject({ status: 0, stderr: '' });
+  expect((await ruche('backup', 'now', '--output', file, ...socket, ...key)).stderr).toContain('already exists');
   expect((await ruche('backup', 'verify', file, ...key)).stdout).toContain('2 nodes, 1 services');
   await cluster.docker('service', 'create', '-q', '--detach', '--name', 'later', '--replicas', '0', 'busybox');
 

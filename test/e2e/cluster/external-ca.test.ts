@@ -95,7 +95,7 @@ async function workerCertificate(): Promise<X509Certificate> {
 /** Writes a backup and returns the cluster object in it as JSON. */
 async function storedCluster(): Promise<string> {
   await rm(path('backup'), { force: true });
-  await ruche('backup', path('backup'), '--socket', manager.socket);
+  await ruche('backup', 'now', '--output', path('backup'), '--socket', manager.socket);
   return JSON.stringify((await readBackup(path('backup'), 'correct horse battery')).store.cluster());
 }
 

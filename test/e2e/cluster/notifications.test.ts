@@ -62,8 +62,8 @@ afterAll(async () => {
 
 test('the test command reports whether a destination responds', { timeout: TIMEOUT_MS }, async () => {
   for (const line of [`ops ${origin}/ops/confidential`, `dead ${origin}/dead/confidential --format slack`])
-    expect(await ruche(`notify add ${line}`)).toMatchObject({ status: 0 });
-  await ruche(`notify add monitor ${origin}/monitor/confidential --format heartbeat --interval 10s`);
+    expect(await ruche(`notify create ${line}`)).toMatchObject({ status: 0 });
+  await ruche(`notify create monitor ${origin}/monitor/confidential --format heartbeat --interval 10s`);
   expect(await ruche('notify test ops')).toMatchObject({ status: 0, stdout: 'ops accepted a test from node1.\n' });
   expect(counts('test', /works/)).toEqual([1]);
   expect(await ruche('notify test dead')).toMatchObject({

@@ -103,7 +103,7 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
 
   test('saves the state after a deployment, and lists the data that has no backup', async () => {
     await inTask('blog_db', 'echo newer > /data/table');
-    await ruche('volume backup blog_db');
+    await ruche('backup now blog_db');
     await writeFile(join(directory, 'url'), 'http://127.0.0.1:1/hook');
     await ruche(`notify create ops --url-file ${directory}/url`);
     await docker('swarm update --autolock');

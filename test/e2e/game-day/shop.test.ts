@@ -151,7 +151,7 @@ async function expectSchedulesRun(shop: Shop, since: number): Promise<void> {
 
 /** Checks that each snapshot has the orders from before its start, and restores the last one. */
 async function expectBackupsRestore(shop: Shop, acknowledged: readonly verdicts.AcknowledgedRow[]): Promise<void> {
-  const listing = await shop.rucheOk(['volume', 'restore', 'shop_db', '--json']);
+  const listing = await shop.rucheOk(['volume', 'snapshot', 'ls', 'shop_db', '--json']);
   const snapshots = JSON.parse(listing) as Array<{ ID: string; Time: string }>;
   let last = { ID: '', orderCount: 0 };
   for (const { ID, Time } of snapshots.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time))) {

@@ -26,7 +26,7 @@ test('no request fails while a service is scaled, updated with and without a can
   await load.waitForConvergence(4);
   const ruche = (line: string) =>
     succeed(process.execPath, ['dist/ruche.mjs', ...line.split(' '), '--socket', swarm.socketOf('node2')]);
-  for (const decision of ['abort', 'promote']) {
+  for (const decision of ['cancel', 'promote']) {
     await docker('service update -q -d --no-resolve-image --image traffic:1 --label-add ruche.update.canary=1 served');
     await expect
       .poll(() => ruche('rollout status served'), { interval: 1_000 })

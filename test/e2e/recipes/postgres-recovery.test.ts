@@ -138,7 +138,7 @@ http.urlopen(request, timeout=5, context=ssl._create_unverified_context())`;
 
   test('returns all members to a backup', async () => {
     await ruche('backup repository set', repository());
-    await ruche('volume backup shop_db');
+    await ruche('backup now shop_db');
     await addOrder();
     await ruche(`volume restore shop_db --yes --snapshot ${(await snapshots('shop_db')).at(-1)?.ID}`);
     await expectOrders(1001);

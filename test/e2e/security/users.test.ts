@@ -187,7 +187,7 @@ test('revoking a token on one manager ends its terminal on another', async () =>
 });
 
 test('users and grants survive the loss of the leader', async () => {
-  await root(`${RUCHE} backup swarm.backup --passphrase-file password`);
+  await root(`${RUCHE} backup now --output swarm.backup --passphrase-file password`);
   const leader = (await swarm?.leader()) ?? '';
   await swarm?.kill(leader);
   await eventually(

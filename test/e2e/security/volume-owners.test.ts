@@ -87,7 +87,7 @@ describe('a volume of a task in a user namespace', requiresRestic, () => {
       await inside(write('saved'));
       await expectNote('saved');
 
-      await ruche(`volume backup ${name}`);
+      await ruche(`backup now ${name}`);
       await inside(write('discarded'));
       await ruche(`volume restore ${volume} --snapshot latest --yes`);
       await expectNote('saved');

@@ -270,7 +270,7 @@ test("a restore applies later releases again, and keeps what may be the applicat
   await inside('node2', 'saved_app', 'echo mine > /site/edited; echo saved > /site/row');
   await createFastRepository(join(root, 'backups'), join(root, 'password'));
   await exitsWith(0, ruche(`backup repository set ${root}/backups --password-file ${root}/password`, 'root'));
-  await exitsWith(0, ruche('volume backup saved_app'));
+  await exitsWith(0, ruche('backup now saved_app'));
 
   for (const name of ['added', 'changed', 'edited']) write(`saved/site/${name}`, '2');
   for (const path of ['site/deleted', 'seed/b']) fs.rmSync(join(root, 'saved', path));

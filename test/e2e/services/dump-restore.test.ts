@@ -73,7 +73,7 @@ describe('restores of dumps', {
     };
     await deploy(stack, { db, web: idle });
     await inTask(`${stack}_db`, 'head -c 20000000 /dev/urandom > /data/table; touch /data/newer');
-    await ruche(`volume backup ${stack}_db`);
+    await ruche(`backup now ${stack}_db`);
   }
 
   async function expectPreviousData(service: string): Promise<void> {
@@ -123,7 +123,7 @@ describe('restores of dumps', {
     await deploy(key, { db: { ...documented[key], ...settings, volumes: ['data:/data'], deploy: { labels } } });
     const sql = (statement: string) => ruche(`exec -n ${key}_db ${client}`, [statement]);
     await sql(SCHEMA + ROWS);
-    await ruche(`volume backup ${key}_db`);
+    await ruche(`backup now ${key}_db`);
     await sql('delete from orders; create table newer (id int)');
     await restore(`${key}_data`, `--node ${node}`);
     expect(await sql('select count(*) from orders join customers on customer = customers.id')).toBe('1000');
@@ -136,10 +136,10 @@ describe('restores of dumps', {
     await deploy('pipe', { db: idle });
     for (const command of ['cat /bin/sh /missing | gzip', 'cat /missing; echo done']) {
       await setLabel('pipe_db', 'command', command);
-      await expect(ruche('volume backup pipe_db')).rejects.toThrow('exited with code 1');
+      await expect(ruche('backup now pipe_db')).rejects.toThrow('exited with code 1');
     }
     await setLabel('sqlite_db', 'command', 'cat /missing | gzip');
-    const { stdout, stderr } = await tryRuche('volume backup sqlite_db');
+    const { stdout, stderr } = await tryRuche('backup now sqlite_db');
     const hasPipefail = (await run('dash', ['-o', 'pipefail', '-c', ':'])).status === 0;
     expect(stdout + stderr).toMatch(hasPipefail ? /exited with code 1/ : /has shrunk.*no shell that detects/s);
     await docker('service rm pipe_db sqlite_db');
@@ -205,7 +205,7 @@ describe('restores of dumps', {
     await setRepository('small');
     await deployFiles('shop', 'node1', 8083);
     await setLabel('shop_db', 'command', 'head -c 20000000 /dev/urandom');
-    await expect(ruche('volume backup shop_db')).rejects.toThrow('is full');
+    await expect(ruche('backup now shop_db')).rejects.toThrow('is full');
     await setLabel('shop_db', 'command', 'cat /data/table');
 
     await writeFile(join(directory, 'new'), 'new');
@@ -224,7 +224,7 @@ describe('restores of dumps', {
   test('damage stops no task, shows in the status after the regular check, and can be repaired', async () => {
     await deploy('intact', { db: { ...idle, volumes: ['data:/data'] } });
     await inTask('intact_db', 'touch /data/table');
-    await ruche('volume backup intact_db');
+    await ruche('backup now intact_db');
     const damage = 'printf damage | dd of="$(ls -S "$1"/data/*/* | head -n 1)" bs=1 seek=100000 conv=notrunc';
     await succeed('sh', ['-c', damage, 'sh', join(directory, 'small')]);
     const task = await runningTask('shop_db');
@@ -233,7 +233,7 @@ describe('restores of dumps', {
 
     await setRepository('small');
     await waitFor('the status has the damage', async () => (await status()).includes('ruche backup verify --repair'));
-    expect(await ruche('volume backup shop_db')).toContain('Warning: the backup repository is damaged');
+    expect(await ruche('backup now shop_db')).toContain('Warning: the backup repository is damaged');
     expect(await tryRuche('backup verify --repair')).toMatchObject({
       stdout: expect.stringContaining('shop_db.1.dump'),
       stderr: expect.stringContaining('--yes'),
@@ -241,7 +241,7 @@ describe('restores of dumps', {
     expect(await ruche('backup verify --repair --yes')).toContain('is repaired');
     expect(await status()).not.toContain('damaged');
     expect([await snapshots('shop_db'), await snapshots('intact_db')]).toMatchObject([[], [{ Kind: 'files' }]]);
-    await ruche('volume backup shop_db');
+    await ruche('backup now shop_db');
     await ruche(`volume restore shop_db --snapshot latest --output ${directory}/table`);
   });
 

@@ -111,7 +111,7 @@ describe('PostgreSQL with backups on S3', { ...requirements }, () => {
     await waitFor('pgbench commits', async () => (await transactions()) > 100);
     for (const kind of ['dump', 'files'] as const) {
       const committed = await transactions();
-      const output = await ruche(`volume backup shop_db${kind === 'files' ? ' --files' : ''}`);
+      const output = await ruche(`backup now shop_db${kind === 'files' ? ' --files' : ''}`);
       saved[kind] = { id: /snapshot (\w+)/.exec(output)?.[1] ?? '', transactions: committed };
     }
     const afterBackups = await transactions();

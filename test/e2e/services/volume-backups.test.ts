@@ -27,7 +27,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   const setRepository = (...options: (string | string[])[]) =>
     ruche(`backup repository set ${directory}/repository`, ...options);
   const statusOf = async (name: string) =>
-    (JSON.parse(await ruche('volume backup --json')) as BackupStatus[]).find(({ Name }) => Name === name);
+    (JSON.parse(await ruche('backup ls --json')) as BackupStatus[]).find(({ Name }) => Name === name);
   const pausedOn = (node: string) => dockerOn(node)('ps -q --filter status=paused');
   const setCommand = (name: string, command: string) =>
     docker(`service update --detach ${name} --label-add`, [`ruche.backup.command=${command}`]);
@@ -65,7 +65,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     await docker('service rm timed');
     await setRepository('--cluster-schedule=');
 
-    const [cluster] = JSON.parse(await ruche('volume restore --json')).filter(
+    const [cluster] = JSON.parse(await ruche('volume snapshot ls --json')).filter(
       ({ Kind }: { Kind: string }) => Kind === 'cluster',
     );
     await ruche(`volume restore --snapshot ${cluster.ID} --output ${directory}/swarm.backup`);
@@ -86,7 +86,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       const marker = join(directory, 'marker');
       await shell(FILL_VOLUME, await pathOf(node, name), marker);
       const original = await shell(DESCRIBE_VOLUME, await pathOf(node, name));
-      await ruche(`volume backup ${name}`);
+      await ruche(`backup now ${name}`);
       expect(await pausedOn(node)).toBe('');
       expect(await runningTask(name)).toEqual(first);
       const restore = `volume restore ${name} --snapshot latest`;
@@ -119,15 +119,15 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       const service = `${name}-dump`;
       await createService(service, node, '--label ruche.backup.schedule=@yearly');
       await setCommand(service, 'head -c 5000000 /dev/urandom; echo broken >&2; exit 3');
-      const failed = await tryRuche(`volume backup ${service}`);
+      const failed = await tryRuche(`backup now ${service}`);
       expect(failed).toMatchObject({ status: 1, stderr: expect.stringContaining('exited with code 3: broken') });
       expect((await tryRuche('status')).stdout).toContain(`the backup of ${service} has failed`);
       await setCommand(service, 'true');
-      expect((await tryRuche(`volume backup ${service}`)).stderr).toContain('has written nothing');
+      expect((await tryRuche(`backup now ${service}`)).stderr).toContain('has written nothing');
       expect(await snapshots(service)).toEqual([]);
 
       await setCommand(service, 'head -c 30000000 /dev/urandom | tee /data/dump');
-      await ruche(`volume backup ${service}`);
+      await ruche(`backup now ${service}`);
       await ruche(`volume restore ${service} --snapshot latest --output ${directory}/${service}`);
       await succeed('cmp', [join(directory, service), join(await pathOf(node, service), 'dump')]);
       expect((await tryRuche('status')).stdout).not.toContain(service);
@@ -137,9 +137,9 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
       const service = `${name}-hanging`;
       await createService(service, node, '--label', ['ruche.backup.command=echo start; sleep 7777 | cat; echo end']);
       const isRunning = async () => (await ruche(`exec -n ${service} ps`)).includes('sleep 7777');
-      const backup = tryRuche(`volume backup ${service}`);
+      const backup = tryRuche(`backup now ${service}`);
       await waitFor('the command runs', isRunning);
-      await ruche(`volume backup --cancel ${service}`);
+      await ruche(`backup now --cancel ${service}`);
       expect((await backup).stderr).toContain('it was canceled');
       await waitFor('the command has ended', async () => !(await isRunning()));
     });
@@ -147,7 +147,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     test('changes nothing while a container outside the swarm uses the volume', async () => {
       const service = `${name}-busy`;
       const first = await createService(service, node);
-      await ruche(`volume backup ${service}`);
+      await ruche(`backup now ${service}`);
       await ruche(`exec -n ${service} touch /data/newer`);
       const id = await dockerOn(node)(
         `run -d --name ${service} --network none -v ${service}:/data busybox sleep 86400`,
@@ -163,22 +163,22 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   test('refuses a volume with driver options, whose directory may be empty', async () => {
     await dockerOn('node4')(`volume create -o type=none -o o=bind -o device=${directory} device`);
     await createService('device', 'node4');
-    expect((await tryRuche('volume backup device')).stderr).toContain('only plain local volumes can be copied');
+    expect((await tryRuche('backup now device')).stderr).toContain('only plain local volumes can be copied');
   });
 
   test('never lets an empty replacement expire the snapshots of another node or an earlier service', async () => {
     await docker('service rm embedded-dump');
     await createService('embedded-dump', 'node4', '--label', ['ruche.backup.command=echo empty']);
-    await ruche('volume backup embedded-dump');
-    await ruche('volume backup embedded');
+    await ruche('backup now embedded-dump');
+    await ruche('backup now embedded');
     await ruche('exec -n embedded sh -c', ['rm -r /data/*']);
-    expect(await ruche('volume backup embedded')).toContain('has shrunk');
+    expect(await ruche('backup now embedded')).toContain('has shrunk');
     // Nothing expires until another backup has accepted the new size.
-    await ruche('volume backup embedded --accept-size');
+    await ruche('backup now embedded --accept-size');
     await setRepository('--keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0');
     await waitFor(
       'the repository is pruned',
-      async () => /checked: \d/.test(await ruche('backup repository show')),
+      async () => /checked: \d/.test(await ruche('backup repository status')),
       120_000,
     );
     expect((await snapshots('embedded-dump')).map(({ SizeBytes }) => SizeBytes)).toEqual([30_000_000, 6]);
@@ -199,7 +199,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
 
   test('pauses no task while the repository is unavailable', async () => {
     await rename(`${directory}/repository`, `${directory}/away`);
-    const { stderr } = await tryRuche('volume backup embedded');
+    const { stderr } = await tryRuche('backup now embedded');
     expect(existsSync(`${directory}/repository`)).toBe(false);
     await rename(`${directory}/away`, `${directory}/repository`);
     expect(stderr).toContain('restic cat failed');
@@ -251,7 +251,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     });
 
     test("resumes the task when its node's daemon is killed, and stores no partial snapshot", async () => {
-      const backup = tryRuche('volume backup large');
+      const backup = tryRuche('backup now large');
       await waitForPause();
       const freezer = await freezerOf(await pausedOn('node4'));
       await swarm.kill('node4');
@@ -263,16 +263,16 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     });
 
     test('resumes the task when the backup is canceled', async () => {
-      const backup = tryRuche('volume backup large');
+      const backup = tryRuche('backup now large');
       await waitForPause();
-      await ruche('volume backup --cancel large');
+      await ruche('backup now --cancel large');
       expect((await backup).stderr).toContain('it was canceled');
       await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '');
       expect(await snapshots('large')).toEqual([]);
     });
 
     test('repeats a backup whose leader is killed, and stores no partial snapshot', async () => {
-      await killLeader(waitForPause, 'volume backup large');
+      await killLeader(waitForPause, 'backup now large');
       expect((await snapshots('large')).map(({ SizeBytes }) => SizeBytes > 60_000_000)).toEqual([true]);
       await waitFor('the task is resumed', async () => (await pausedOn('node4')) === '');
     });
@@ -292,7 +292,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
     test('resumes a task of a Docker Engine when the daemon is killed', async () => {
       await createService('large-docker', 'node5');
       await ruche('exec -n large-docker sh -c', ['head -c 60000000 /dev/urandom > /data/file']);
-      const backup = tryRuche('volume backup large-docker');
+      const backup = tryRuche('backup now large-docker');
       const freezer = await freezerOf(
         await waitFor('the task is paused', async () => (await pausedOn('node5')) || undefined),
       );

@@ -102,7 +102,7 @@ describe('RabbitMQ keeps a durable queue', { ...requiresBtrfs, ...requiresRestic
     expect(ownHostname).not.toBe(hostname);
     await ruche('volume snapshot create copy_queue');
     const snapshotsOf = async (volume: string): Promise<BackupSnapshot[]> =>
-      JSON.parse(await ruche(`volume restore ${volume} --json`));
+      JSON.parse(await ruche(`volume snapshot ls ${volume} --json`));
     const backup = (await snapshotsOf('shop_data')).find(({ Local }) => Local === undefined);
     const snapshot = (await snapshotsOf('copy_data')).find(({ Local }) => Local?.Reason === 'manual');
 

@@ -159,7 +159,7 @@ describe('volume moves', () => {
     const trashed = await dockerOn('node5')('volume ls -q -f name=ruche-trash-');
     expect(await shell(DESCRIBE_VOLUME, await pathOf('node5', trashed))).toBe(original);
     expect(existsSync(marker)).toBe(false);
-    expect(await ruche('volume move')).toMatch(/files.1 +node4 +node5 +complete/);
+    expect(await ruche('volume history')).toMatch(/files.1 +node4 +node5 +complete/);
     await docker('service rm files reader');
   });
 

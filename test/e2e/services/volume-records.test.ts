@@ -264,7 +264,7 @@ describe('in a cluster', () => {
     await ruche(`backup repository set ${directory}/backups --password-file ${directory}/password`);
     await deploy('shop', 'db', pinnedTo('node1'));
     await inside('shop_db', 'echo orders > /data/table');
-    await ruche('volume backup shop_db');
+    await ruche('backup now shop_db');
     const [{ ID }] = JSON.parse(await ruche('volume inspect shop_data'));
     await ruche('stack rm shop --volumes --yes');
     await ruche('volume restore shop_data --snapshot latest --node node2 --yes');
@@ -284,7 +284,7 @@ describe('in a cluster', () => {
         `service create --no-resolve-image --name ${name} ${SHORT_WAIT_FLAGS} --mount src=${name},dst=/data`,
         `--label ruche.volume.affinity=require --label ruche.volume.nodes=${node} busybox sleep 86400`,
       );
-    await ruche(`backup ${stateBackup}`);
+    await ruche(`backup now --output ${stateBackup}`);
     await ruche('volume move moved node3 --yes');
     await inside('moved', 'echo new > /data/table');
 

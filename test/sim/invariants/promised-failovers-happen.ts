@@ -1,12 +1,6 @@
 import { predictWithStandbys } from '../../../src/api/index.ts';
 import { Forecast } from '../../../src/control/index.ts';
-import {
-  hasFeatureLevel,
-  LEVEL_0_6,
-  POOL_TIMEOUT_MS,
-  type StandbyResponse,
-  type StandbyResponses,
-} from '../../../src/model/index.ts';
+import { POOL_TIMEOUT_MS, type StandbyResponse, type StandbyResponses } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms, randomStream } from '../virtual/index.ts';
@@ -88,8 +82,6 @@ function predict(world: World, primary: Host, outage: Fault['kind']): FailoverPr
   const view = world.view();
   const now = [...world.managers()].find(({ host }) => host === world.leader())?.manager.storeNow();
   if (view === undefined || now === undefined || !hasStandbyData(view, primary)) return [];
-  // A cluster that still has a node of version 0.5 does not react to a dead pool.
-  if (outage.startsWith('pool') && !hasFeatureLevel(view, LEVEL_0_6)) return [];
   const forecast = finish(Forecast.of(view, now, randomStream(world.scenario.seed, 'what-if')));
   const source = { now, responses: readStandbys(world) };
   const { relocations } = finish(predictWithStandbys(forecast, { lose: [primary.nodeId] }, source));

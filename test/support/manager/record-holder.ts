@@ -9,19 +9,16 @@ export class RecordHolder {
   readonly #cache: AssignmentCache;
   /** The number of messages of each session that have been handled. */
   readonly #positions = new Map<FakeAgent, number>();
-  readonly #readsCompactRecords: boolean;
 
-  constructor(isNetworkInUse: (id: NetworkId) => boolean, readsCompactRecords = true) {
-    this.#readsCompactRecords = readsCompactRecords;
+  constructor(isNetworkInUse: (id: NetworkId) => boolean) {
     this.#cache = new AssignmentCache(new DirtyTracker(), isNetworkInUse);
   }
 
   open(agent: FakeAgent, nodeId: string): void {
     const appliedFence = this.#cache.fence;
     const applied = appliedFence && { appliedFence, recordDigests: this.#cache.recordDigests() };
-    const format = this.#readsCompactRecords && { readsCompactRecords: true };
     const node = { nodeId: nodeId as NodeId, description, bootId: 'boot' };
-    agent.send({ kind: 'openSession', version: 1, ...node, ...applied, ...format });
+    agent.send({ kind: 'openSession', version: 1, ...node, ...applied });
   }
 
   /** Applies and returns the assignments that have arrived since the last call. They pass through the wire format. */

@@ -96,7 +96,7 @@ test.each([
   expect(replicaState(world.view, world.service(ID), world.tasks(ID), observation)).toMatchObject({ reason });
 });
 
-test("ignores a manager's offer to tasks, and a manager of version 0.5, which reports nothing else", () => {
+test("ignores a manager's offer to tasks, and a manager that reports nothing else", () => {
   const world = new World();
   const { ID } = world.addNode({ role: 'manager', memoryMiB: 1_024 });
   const Resources = { MemoryBytes: 2 ** 20 };

@@ -29,7 +29,7 @@ export function taskCapacity(view: View): TaskCapacity | undefined {
 }
 
 /**
- * Returns 0 for a worker, and for a manager that has not reported its machine's memory, such as one of version 0.5. The memory in
+ * Returns 0 for a worker, and for a manager that has not reported its machine's memory. The memory in
  * `Resources` is no substitute, because a dedicated manager may offer almost none to tasks.
  */
 function managerMemoryBytes(node: Node | undefined): number {

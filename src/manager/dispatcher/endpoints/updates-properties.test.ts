@@ -295,21 +295,6 @@ test('sends all records to an agent that reports its fence but no digests', asyn
   expect(agentRecords(agent).size).toBe(24);
 });
 
-test.each([true, false])('sends compact records only to an agent that can read them: %s', async (canRead) => {
-  const { store, connect } = setupIngress(NODES, TASKS);
-  const [agent, holder] = [connect(), new RecordHolder(() => false, canRead)];
-  holder.open(agent, 'node1');
-  await settle();
-  for (const state of ['running', 'shutdown'] as const) {
-    write(store, [assignTask(store, 'task1', 'node2', state)]);
-    await settle();
-    holder.receive(agent);
-    expect(holder.activeRecords().has('ingress task task1')).toBe(state === 'running');
-  }
-  const messages = agent.received.filter((message) => message.kind === 'assignments');
-  expect(new Set(messages.map(({ isCompact = false }) => isCompact))).toEqual(new Set([canRead]));
-});
-
 test.each([
   [500, undefined],
   [700, 5_000],

@@ -187,7 +187,7 @@ export class ConnectionAcceptor {
   /** Returns the new session, or `undefined` after rejecting the connection. */
   #openSession({ connection, peer }: Client, request: OpenRequest): Session | undefined {
     const { view, fence, admission, sessionManager, isRunning } = this.#options;
-    const { nodeId, description, appliedFence, recordDigests, readsCompactRecords } = request;
+    const { nodeId, description, appliedFence, recordDigests } = request;
     const deny = (error: RucheError): undefined => {
       admission.rejections.record({ nodeId: peer.nodeId ?? nodeId, address: peer.address ?? '' }, error);
       return reject(connection, error.message);
@@ -204,7 +204,7 @@ export class ConnectionAcceptor {
     if (!this.#allowRegistration(nodeId)) return deny(managerError('sessions-too-many', { nodeId }));
     const address = request.address ?? peer.address;
     const heldRecords = appliedFence && recordDigests && { index: appliedFence.index, digests: recordDigests };
-    const details = { connection, bootId, description, address, heldRecords, readsCompactRecords };
+    const details = { connection, bootId, description, address, heldRecords };
     return sessionManager.open(node, details, peer.address);
   }
 

@@ -49,7 +49,6 @@ export interface SessionOptions {
   /** The node's address without a port: the advertised address, or else the source address of the connection. */
   readonly address: string | undefined;
   readonly heldRecords?: HeldRecords | undefined;
-  readonly readsCompactRecords?: boolean | undefined;
   readonly uptimeNow: () => Instant;
   /** Overrides the maximum number of tasks in one assignments message. */
   readonly maxChunkTasks?: number | undefined;
@@ -92,14 +91,12 @@ export class Session {
   /** The fence of the last assignments sent. The next incremental update applies on top of it. */
   #fence: Fence | undefined;
   #heldRecords: HeldRecords | undefined;
-  readonly #readsCompactRecords: boolean;
   /** The longest that the next broadcast may currently be delayed, in milliseconds. The agent learns it with its records. */
   broadcastPauseMs = 0;
 
   constructor(options: SessionOptions) {
     const { id, nodeId, bootId, connection, description, address, heldRecords, maxChunkTasks } = options;
     this.#heldRecords = heldRecords;
-    this.#readsCompactRecords = options.readsCompactRecords === true;
     this.#uptimeNow = options.uptimeNow;
     this.id = id;
     this.nodeId = nodeId;
@@ -116,12 +113,11 @@ export class Session {
   }
 
   #sendAssignments(assignments: Assignments): void {
-    const { records = [], removedRecords = [] } = assignments;
+    const { records = [] } = assignments;
     const { broadcastPauseMs } = this;
     this.send({
       kind: 'assignments',
       assignments,
-      ...(this.#readsCompactRecords && records.length + removedRecords.length > 0 && { isCompact: true }),
       ...(broadcastPauseMs > 0 && records.length > 0 && { broadcastPauseMs }),
     });
   }

@@ -238,7 +238,7 @@ class Attribution {
    * Records who wrote each file of variables. A client that resolves references checks the author of each stored variable by itself.
    * Without this record, an operator who stored one password would count as an author of every line in an administrator's `.env`.
    *
-   * A client of version 0.5 sends only the results of references, so all authors of its files count as their writers.
+   * A request without `WithValues` may have only the results of references, so all authors of its files count as their writers.
    */
   #addVariableTexts(): void {
     const { content } = this.#proposed;
