@@ -5,9 +5,9 @@ import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync,
 import { dirname, join, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Command } from 'commander';
+import { isOlderVersion } from '../src/base/index.ts';
 import { execOutput } from '../src/os/index.ts';
 import { Packages } from '../src/provision/index.ts';
-import { isOlder } from '../src/provision/packages.ts';
 import { SIGNATURE_NAMESPACE } from '../src/provision/signature.ts';
 import { template } from './package/archives.ts';
 
@@ -118,7 +118,7 @@ if (!version.includes('-')) {
   for (const { name } of debs) copyFileSync(join(directory, name), join(output, 'apt/pool', name));
   await writeAptRepository(join(output, 'apt'));
   const index = join(output, 'latest.json');
-  const isSuperseded = existsSync(index) && isOlder(version, JSON.parse(readFileSync(index, 'utf8')).version);
+  const isSuperseded = existsSync(index) && isOlderVersion(version, JSON.parse(readFileSync(index, 'utf8')).version);
   const downloads = files.map(({ name, data, sha256: sum }) => ({
     path: `${version}/${name}`,
     size: data.length,

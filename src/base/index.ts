@@ -1,4 +1,4 @@
-/** Clocks, randomness, errors and async helpers. This package imports nothing and performs no I/O. */
+/** Clocks, randomness, errors and async helpers. This package imports no other, and performs no I/O. */
 
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { poll } from './async/poll.ts';
@@ -43,3 +43,4 @@ export { withServiceNames } from './log-fields.ts';
 export { maskPasswords } from './passwords.ts';
 export type { Random } from './random.ts';
 export { FRAME_HEADER_BYTES, FrameParser, frameStreams, readFrameHeader } from './stream-frames.ts';
+export { isOlderVersion, releaseOf } from './versions.ts';

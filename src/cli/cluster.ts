@@ -14,6 +14,7 @@ import {
   prepareMachines,
   type Report,
   removeNode,
+  requireUpgradePath,
   SshSession,
   upgradeCluster,
 } from '../provision/index.ts';
@@ -136,6 +137,7 @@ export function registerCluster(
       await noteNewerRelease(flags);
       const packages = await openPackages(flags);
       const daemon = await resolveDaemon(flags);
+      await requireUpgradePath(daemon, packages.version);
       await withSession((session) => upgradeCluster(session, daemon, names, packages));
     });
   withConnection(cluster.command('reboot [nodes...]'))

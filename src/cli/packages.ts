@@ -1,8 +1,10 @@
 // Chooses the packages for servers. The installer of the client sets the two variables, in the command that it writes.
+
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { isOlderVersion } from '../base/index.ts';
 import type { DaemonAddress } from '../client/index.ts';
-import { isOlder, latestVersion, Packages, runningVersion } from '../provision/index.ts';
+import { latestVersion, Packages, runningVersion } from '../provision/index.ts';
 import { cliError } from './errors.ts';
 import { requireReadable } from './input-files.ts';
 import { printNote } from './output.ts';
@@ -46,6 +48,6 @@ export async function openPackages(flags: PackageFlags, cluster?: DaemonAddress)
 export async function noteNewerRelease(flags: PackageFlags): Promise<void> {
   const site = releaseSite(flags);
   const latest = site && (await latestVersion(site));
-  if (!latest || !isOlder(clientVersion, latest)) return;
+  if (!latest || !isOlderVersion(clientVersion, latest)) return;
   printNote(`Ruche ${latest} is available. To use it, first upgrade this client: curl -fsSL ${site}/install.sh | sh`);
 }

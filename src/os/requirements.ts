@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { messageOf } from '../base/index.ts';
+import { isOlderVersion, messageOf } from '../base/index.ts';
 import { type Distribution, type PackageManager, packageCommand, readDistribution } from './distribution.ts';
 import { osError } from './errors.ts';
 import { execOutput } from './exec.ts';
@@ -202,7 +202,7 @@ export async function inspectProgram(name: ProgramName, host = localProgramHost(
     return { kind: 'failing', detail: messageOf(error), fix };
   }
   const version = /^.*?(\d+(?:\.\d+)+)/.exec(output)?.[1];
-  if (version === undefined || oldestVersion === undefined || !isBelow(version, oldestVersion))
+  if (version === undefined || oldestVersion === undefined || !isOlderVersion(version, oldestVersion))
     return { kind: 'usable', path, version };
   const fix =
     upgrades[distribution.release] ??
@@ -214,7 +214,7 @@ export async function inspectProgram(name: ProgramName, host = localProgramHost(
 /** Returns the known defect of a usable version of a program. */
 export function defectOf(name: ProgramName, version: string): ProgramRequirement['defect'] {
   const { defect } = PROGRAM_REQUIREMENTS[name];
-  return defect !== undefined && isBelow(version, defect.fixedIn) ? defect : undefined;
+  return defect !== undefined && isOlderVersion(version, defect.fixedIn) ? defect : undefined;
 }
 
 /**
@@ -232,8 +232,4 @@ export async function requireProgram(name: ProgramName, host = localProgramHost(
 export function missingProgramError(name: ProgramName): Error {
   const detail = `not found; ${PROGRAM_REQUIREMENTS[name].purpose}`;
   return osError('program-unusable', { name, node: hostname(), detail, fix: installCommand([name]) });
-}
-
-function isBelow(version: string, minimum: string): boolean {
-  return version.localeCompare(minimum, 'en', { numeric: true }) < 0;
 }

@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { isOlderVersion } from '../base/index.ts';
 import { findExecutable } from './search-path.ts';
 import { runCommand, TOOL_ENVIRONMENT } from './tools.ts';
 
@@ -37,14 +38,13 @@ export function parseRuncVersion(output: string): string | undefined {
 
 async function isNewer(path: string, otherPath: string): Promise<boolean> {
   const [release, other] = await Promise.all([readRelease(path), readRelease(otherPath)]);
-  if (release === undefined || other === undefined) return false;
-  const differences = release.map((part, index) => part - (other[index] ?? 0));
-  return (differences.find((difference) => difference !== 0) ?? 0) > 0;
+  return release !== undefined && other !== undefined && isOlderVersion(other, release);
 }
 
-async function readRelease(path: string): Promise<number[] | undefined> {
+/** Returns `undefined` for a release candidate. */
+async function readRelease(path: string): Promise<string | undefined> {
   // A failure matters only for the runc that is chosen, and the caller reports it when it runs that one.
   const result = await runCommand(path, ['--version'], { timeoutMs: VERSION_TIMEOUT_MS }).catch(() => undefined);
   const version = parseRuncVersion(result?.stdout ?? '') ?? '';
-  return /^(\d+)\.(\d+)\.(\d+)\b(?![-~]rc)/.exec(version)?.slice(1).map(Number);
+  return /^\d+\.\d+\.\d+\b(?![-~]rc)/.exec(version)?.[0];
 }

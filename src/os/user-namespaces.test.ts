@@ -18,7 +18,7 @@ test.each([
 });
 
 test.each([
-  [{ kernel: '5.15.0-91-generic' }, 'Linux 5.15 is older than 5.19'],
+  [{ kernel: '5.15.0-91-generic' }, 'Linux 5.15.0 is older than 5.19'],
   [{ ownIdMap: '' }, 'CONFIG_USER_NS'],
   [{ maxNamespaces: 0 }, 'user.max_user_namespaces'],
   [{ ownIdMap: '0 100000 65536\n' }, 'the daemon itself'],

@@ -1,9 +1,11 @@
 // See docs/design/user-namespaces.md.
+
 import { once } from 'node:events';
 import { openSync } from 'node:fs';
 import { statfs, writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname } from 'node:path';
+import { isOlderVersion, releaseOf } from '../base/index.ts';
 import { describeExit, spawn, waitForExit } from './exec.ts';
 import { readIfExists, undefinedIfNotFound } from './processes.ts';
 
@@ -28,19 +30,17 @@ export interface NamespaceQuota {
 
 const MAX_STDERR_BYTES = 2000;
 
-type KernelVersion = readonly [major: number, minor: number];
-
 /** overlayfs accepts idmapped layers from this version on. */
-const MIN_KERNEL: KernelVersion = [5, 19];
+const MIN_KERNEL = '5.19';
 
 /** The file systems that can hold idmapped layers, by their statfs(2) magic numbers. */
-const KERNEL_FOR_FILE_SYSTEM: ReadonlyMap<number, KernelVersion> = new Map([
+const KERNEL_FOR_FILE_SYSTEM: ReadonlyMap<number, string> = new Map([
   [0xef53, MIN_KERNEL], // ext4
   [0x5846_5342, MIN_KERNEL], // XFS
   [0x9123_683e, MIN_KERNEL], // btrfs
   [0xf2f5_2010, MIN_KERNEL], // F2FS
   [0x2fc1_2fc1, MIN_KERNEL], // ZFS, which has supported both overlayfs and idmapped mounts since version 2.2
-  [0x0102_1994, [6, 3]], // tmpfs
+  [0x0102_1994, '6.3'], // tmpfs
 ]);
 
 export interface UserNamespaceHost {
@@ -68,14 +68,14 @@ export async function findUserNamespaceObstacle(stateDirectory: string): Promise
 
 /** The decision of `findUserNamespaceObstacle`. */
 export function userNamespaceObstacle(host: UserNamespaceHost): string | undefined {
-  const [major = 0, minor = 0] = host.kernel.split('.').map((part) => Number.parseInt(part, 10));
-  const isAtLeast = (needed: KernelVersion) => major > needed[0] || (major === needed[0] && minor >= needed[1]);
-  if (!isAtLeast(MIN_KERNEL)) return `Linux ${major}.${minor} is older than ${MIN_KERNEL.join('.')}`;
+  const kernel = releaseOf(host.kernel);
+  if (isOlderVersion(kernel, MIN_KERNEL)) return `Linux ${kernel} is older than ${MIN_KERNEL}`;
   if (host.ownIdMap === '') return 'the kernel was built without CONFIG_USER_NS';
   if (host.maxNamespaces === 0) return 'the sysctl user.max_user_namespaces is 0';
   if (!/^\s*0\s+0\s+4294967295\s*$/.test(host.ownIdMap)) return 'the daemon itself runs in a user namespace';
   const needed = KERNEL_FOR_FILE_SYSTEM.get(host.fileSystem);
-  if (needed === undefined || !isAtLeast(needed)) return 'the state directory is not on ext4, XFS, btrfs or ZFS';
+  if (needed === undefined || isOlderVersion(kernel, needed))
+    return 'the state directory is not on ext4, XFS, btrfs or ZFS';
   return undefined;
 }
 

@@ -15,6 +15,12 @@ export const provisionError = defineErrors({
     message: ({ keyFile, reason }: { keyFile: string; reason: string }) =>
       `cannot verify the packages with the key ${keyFile}, so nothing was installed: ${reason}`,
   },
+  'upgrade-skips-release': {
+    kind: 'conflict',
+    message: ({ level, version, through }: { level: number; version: string; through: string }) =>
+      `the cluster has feature level ${level}, which is from before Ruche ${through}, so it cannot be upgraded directly to ${version}. Nothing was changed. ` +
+      `First upgrade all nodes with the ruche command of version ${through}, and end any hold with "ruche cluster release"`,
+  },
   'join-tokens-hidden': {
     kind: 'forbidden',
     message: () => 'permission denied: adding a node requires the admin role; to see your roles, run: ruche whoami',

@@ -14,9 +14,9 @@ export {
 export { type JoinTokens, readJoinTokens } from './join-tokens.ts';
 export { type Machine, type Membership, type Report, SshSession, sshHostName } from './machine.ts';
 export { getNode, listNodes, updateNode } from './nodes.ts';
-export { isOlder, latestVersion, Packages } from './packages.ts';
+export { latestVersion, Packages } from './packages.ts';
 export { planReboot } from './reboot.ts';
 export { demoteNode, removeNode } from './remove.ts';
 export { tearDown } from './teardown.ts';
-export { upgradeCluster } from './upgrade.ts';
+export { requireUpgradePath, upgradeCluster } from './upgrade.ts';
 export { waitUntilClear } from './wait.ts';

@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto';
-import { formatBytes } from '../base/index.ts';
+import { formatBytes, isOlderVersion } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type Finding, missingNftFeaturesFinding, nftFeaturesScript } from '../diagnostics/index.ts';
 import { packageCommand, parseDistribution, readScript } from '../os/index.ts';
 import type { Machine } from './machine.ts';
-import { isOlder, type Packages } from './packages.ts';
+import type { Packages } from './packages.ts';
 
 /** The package, its unpacked files and its dependencies need about this much. */
 const MIN_FREE_BYTES = 500 * 1024 ** 2;
@@ -77,12 +77,11 @@ export function isInSwarm({ swarm, swarmState }: SystemInfo): boolean {
 /** Returns why `version` cannot be installed on a machine with this system, if there is a reason. */
 export function findProblem(info: SystemInfo, version: string, nowSeconds: number): string | undefined {
   const { system, kernelLacks, arch = '', glibc, init, installed, fullest } = info;
-  const isBelow = (actual: string, minimum: string) => actual.localeCompare(minimum, 'en', { numeric: true }) < 0;
   const unsupported = (need: string) => `this system is not supported; Ruche needs ${need}`;
   if (system !== 'Linux') return unsupported(`Linux, but it has ${system}`);
   if (ARCHITECTURES[arch] === undefined) return unsupported(`an amd64 or arm64 CPU, but it has ${arch}`);
   const minGlibc = arch === 'aarch64' ? MIN_GLIBC.arm64 : MIN_GLIBC.amd64;
-  if (!glibc || isBelow(glibc, minGlibc)) return unsupported(`glibc ${minGlibc} or newer`);
+  if (!glibc || isOlderVersion(glibc, minGlibc)) return unsupported(`glibc ${minGlibc} or newer`);
   if (init !== 'systemd') return unsupported('systemd');
   const distribution = parseDistribution(
     Object.entries(info)
@@ -96,7 +95,7 @@ export function findProblem(info: SystemInfo, version: string, nowSeconds: numbe
     const { detail, fix } = missingNftFeaturesFinding(kernelLacks.trim().split(' '), distribution);
     return `${detail}. To fix it: ${fix}`;
   }
-  if (installed && isOlder(version, installed))
+  if (installed && isOlderVersion(version, installed))
     return `it has Ruche ${installed}, which is newer than ${version}; select other packages with --packages`;
   const freeBytes = Number(info.freeKiB) * 1024;
   if (installed !== version && freeBytes < MIN_FREE_BYTES)

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
-import { isOlder, Packages } from './packages.ts';
+import { Packages } from './packages.ts';
 
 test('downloads packages, and rejects one that is corrupt or missing', async () => {
   const sums = ['amd64', 'arm64'].map((name) => `${hash('sha256', name)}  ruche_1.2.3-rc.1_${name}.deb\n`).join('');
@@ -19,10 +19,4 @@ test('downloads packages, and rejects one that is corrupt or missing', async () 
 test('rejects plain HTTP and a directory without packages', async () => {
   await expect(Packages.open('http://192.0.2.1')).rejects.toThrow('must use HTTPS');
   await expect(Packages.open(import.meta.dirname)).rejects.toThrow('npm run package');
-});
-
-test('orders versions by number, with prereleases first', () => {
-  const versions = ['1.9.0', '1.10.0-rc.2', '1.10.0-rc.10', '1.10.0', '1.10.1', '2.0.0'];
-  for (const [index, version] of versions.entries())
-    expect(versions.filter((other) => isOlder(other, version))).toEqual(versions.slice(0, index));
 });

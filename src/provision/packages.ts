@@ -81,12 +81,6 @@ export async function latestVersion(site: string): Promise<string | undefined> {
   }
 }
 
-/** Returns whether version `a` precedes `b`. A prerelease precedes its release. */
-export function isOlder(a: string, b: string): boolean {
-  const key = (version: string) => (version.includes('-') ? version.replace('-', '.0.') : `${version}.1`);
-  return key(a).localeCompare(key(b), 'en', { numeric: true }) < 0;
-}
-
 const unusable = (source: string, reason: string) => provisionError('packages-unusable', { source, reason });
 
 async function read(source: string, name: string, timeoutMs = DOWNLOAD_TIMEOUT_MS): Promise<Buffer> {

@@ -4,9 +4,10 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { serveJson } from '../../test/support/json-server.ts';
 import type { Node } from '../model/index.ts';
 import type { Machine } from './machine.ts';
-import { resumeMembership, upgradeOrder } from './upgrade.ts';
+import { requireUpgradePath, resumeMembership, upgradeOrder } from './upgrade.ts';
 
 const node = (ID: string, Role: string, State: string, Leader = false) =>
   ({ ID, Spec: { Role }, Status: { State }, ManagerStatus: { Leader, Reachability: 'reachable' } }) as Node;
@@ -44,4 +45,14 @@ test.each([
   } as unknown as Machine;
   expect(await resumeMembership(socket, machine, withRole(earlier), 'key').catch(String)).toContain(outcome);
   expect(sent).toEqual(outcome === 'it is being unlocked' ? [{ UnlockKey: 'key' }] : []);
+});
+
+test.each([
+  { level: 4, version: '0.7.0', outcome: 'First upgrade all nodes with the ruche command of version 0.6' },
+  { level: 4, version: '0.7.0-dev', outcome: 'Nothing was changed' },
+  { level: 4, version: '0.6.1', outcome: 'undefined' },
+  { level: 5, version: '0.7.0', outcome: 'undefined' },
+])('an upgrade skips no release: from level $level to $version', async ({ level, version, outcome }) => {
+  const socket = await serveJson(() => ({ FeatureLevel: level }));
+  expect(await requireUpgradePath(socket, version).then(String, String)).toContain(outcome);
 });

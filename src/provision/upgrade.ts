@@ -1,7 +1,9 @@
 import { engineVersion } from '../api/index.ts';
-import { trueFirst } from '../base/index.ts';
+import { isOlderVersion, releaseOf, trueFirst } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { Node } from '../model/index.ts';
+import { v1 } from '../contract/index.ts';
+import { featureLevels, type Node, releaseOfLevel } from '../model/index.ts';
+import { provisionError } from './errors.ts';
 import { checkMachine, install, runningVersion } from './install.ts';
 import type { Machine, SshSession } from './machine.ts';
 import { connectToNode, getNode, healthProblem, isManager, listNodes, nameOf, requireSameNode } from './nodes.ts';
@@ -25,6 +27,20 @@ export function upgradeOrder(nodes: readonly Node[]): Node[] {
       trueFirst(!isLeader(a), !isLeader(b)) ||
       nameOf(a).localeCompare(nameOf(b)),
   );
+}
+
+/**
+ * Checks that the nodes of a cluster can work beside nodes with a version. This client knows that only for its own release
+ * and for later ones, so it accepts any earlier version.
+ *
+ * @throws {RucheError} `upgrade-skips-release`
+ */
+export async function requireUpgradePath(cluster: DaemonAddress, version: string): Promise<void> {
+  const { OldestLevel, NewestLevel } = featureLevels;
+  if (isOlderVersion(releaseOf(version), releaseOfLevel[NewestLevel])) return;
+  const { FeatureLevel: level } = await fetchApi(cluster, v1('GET /status'));
+  if (level < OldestLevel)
+    throw provisionError('upgrade-skips-release', { level, version, through: releaseOfLevel[OldestLevel] });
 }
 
 /** Upgrades the named nodes, or all nodes, one at a time. Throws at the first node that does not become healthy. */

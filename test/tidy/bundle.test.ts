@@ -90,6 +90,7 @@ describe('optional parts', () => {
       'pino-std-serializers',
       'quick-format-unescaped',
       'safe-stable-stringify',
+      'semver',
       'sonic-boom',
       'thread-stream',
       'typebox',

@@ -3,7 +3,7 @@ import { hash, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, realpath, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { messageOf } from '../../base/index.ts';
+import { isOlderVersion, messageOf } from '../../base/index.ts';
 import { readIfExists } from '../../os/index.ts';
 import { resolveLinks } from '../checkout/repository.ts';
 import { cliError } from '../errors.ts';
@@ -58,7 +58,7 @@ export async function updateCopy(release: RecipeRelease, directory: string): Pro
   });
   if (manifest?.recipe !== recipe.name)
     throw refuse(`it is not a copy of the recipe ${recipe.name}; choose another place with --directory`);
-  if (manifest.version.localeCompare(version, 'en', { numeric: true }) > 0)
+  if (isOlderVersion(version, manifest.version))
     throw refuse(`it comes from Ruche ${manifest.version}; upgrade this client`);
   const names = Object.keys({ ...manifest.digests, ...files }).sort();
   const outside = names.find((name) => !resolveLinks(join(root, name)).startsWith(root + sep));

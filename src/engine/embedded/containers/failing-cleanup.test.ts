@@ -250,7 +250,7 @@ describe('cleanup failures', () => {
     const full = {
       ...context,
       random: { bytes: (length: number) => new Uint8Array(length).fill(0xcc), below: () => 0 },
-      host: { ...context.host, kernel: [6, 1] },
+      host: { ...context.host, kernel: '6.1.0' },
       files: fullDisk,
       journal: new Journal(join(directory, 'containers'), fullDisk as unknown as FileWorker),
       images: { retain: () => true, release: () => undefined, resolve: async () => image },

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
+import { releaseOf } from '../../../base/index.ts';
 import {
   findProgram,
   findRunc,
@@ -22,8 +23,8 @@ export interface HostInfo {
   readonly cpus: number;
   readonly memoryBytes: number;
   readonly architecture: 'amd64' | 'arm64';
-  /** The major and minor version. */
-  readonly kernel: readonly [number, number];
+  /** The version without its suffix, such as `6.1.0`. */
+  readonly kernel: string;
   /** Changes on every boot. It is stored because /run is not always a tmpfs. */
   readonly bootId: string;
   readonly bootedAtMs: number;
@@ -92,13 +93,12 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
   const canLimitSwap =
     cgroups.version === 2 ||
     (memoryMount !== undefined && (await readIfExists(`${memoryMount}/memory.memsw.limit_in_bytes`)) !== undefined);
-  const [major = 0, minor = 0] = release().split('.').map(Number);
   return {
     hostname: hostname(),
     cpus: cpus().length,
     memoryBytes: totalmem(),
     architecture: hostArchitecture(),
-    kernel: [major, minor],
+    kernel: releaseOf(release()),
     bootId: boot.id,
     bootedAtMs: boot.atMs,
     cgroupVersion: cgroups.version,

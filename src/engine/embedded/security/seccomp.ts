@@ -1,5 +1,4 @@
-import type { RucheError } from '../../../base/index.ts';
-import { messageOf } from '../../../base/index.ts';
+import { isOlderVersion, messageOf, type RucheError } from '../../../base/index.ts';
 import { embeddedError } from '../errors.ts';
 import type { OciSeccomp, OciSeccompRule } from '../spec/oci.ts';
 import type { Capability } from './capabilities.ts';
@@ -33,8 +32,8 @@ interface ProfileRule extends Omit<OciSeccompRule, 'args'> {
 export interface SeccompTarget {
   readonly capabilities: readonly Capability[];
   readonly architecture: 'amd64' | 'arm64';
-  /** Major and minor version. */
-  readonly kernel: readonly [number, number];
+  /** The version without its suffix. */
+  readonly kernel: string;
 }
 
 /** The architectures of the default filter. A program of any other, such as x32, is killed. */
@@ -173,11 +172,7 @@ function matchesIncludes(condition: Condition, target: SeccompTarget): boolean {
   const { caps, arches, minKernel } = condition;
   if (caps?.length && !caps.every((name) => target.capabilities.some((has) => has === name))) return false;
   if (arches?.length && !arches.includes(target.architecture)) return false;
-  if (minKernel !== undefined && minKernel !== '') {
-    const [major = 0, minor = 0] = minKernel.split('.').map(Number);
-    if (target.kernel[0] < major || (target.kernel[0] === major && target.kernel[1] < minor)) return false;
-  }
-  return true;
+  return !minKernel || !isOlderVersion(target.kernel, minKernel);
 }
 
 function matchesExcludes(condition: Condition, target: SeccompTarget): boolean {

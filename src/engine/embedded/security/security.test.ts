@@ -31,7 +31,7 @@ describe('capabilities', () => {
   });
 });
 
-const target = { capabilities: defaultCapabilities, architecture: 'amd64', kernel: [6, 1] } as const;
+const target = { capabilities: defaultCapabilities, architecture: 'amd64', kernel: '6.1.0' } as const;
 const profile: SeccompProfile = {
   defaultAction: 'SCMP_ACT_ERRNO',
   defaultErrnoRet: 38,

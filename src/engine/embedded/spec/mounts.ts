@@ -1,4 +1,5 @@
 import { posix } from 'node:path';
+import { isOlderVersion } from '../../../base/index.ts';
 import type { Mount } from '../../../model/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
@@ -205,12 +206,12 @@ export function mountRequests(
 }
 
 /** Reports whether a kernel supports recursive read-only mounts. They need mount_setattr, added in Linux 5.12. */
-export function hasRecursiveReadOnly([major, minor]: readonly [number, number]): boolean {
-  return major > 5 || (major === 5 && minor >= 12);
+export function hasRecursiveReadOnly(kernel: string): boolean {
+  return !isOlderVersion(kernel, '5.12');
 }
 
 /** Rejects ReadOnlyForceRecursive on older kernels. As in Docker, other read-only mounts become non-recursive. */
-export function validateRecursiveReadOnly(create: ContainerCreate, kernel: readonly [number, number]): void {
+export function validateRecursiveReadOnly(create: ContainerCreate, kernel: string): void {
   const mounts = create.HostConfig?.Mounts ?? [];
   if (hasRecursiveReadOnly(kernel) || !mounts.some((mount) => mount.BindOptions?.ReadOnlyForceRecursive)) return;
   rejectMount('bind', 'ReadOnlyForceRecursive requires Linux 5.12 or later');

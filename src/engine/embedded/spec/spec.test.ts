@@ -108,12 +108,12 @@ describe('config.json', () => {
     const mounts = [{ ...bind, recursive: true, propagation: 'rprivate' }];
     const { mounts: configMounts } = buildConfig({ ...plan, hasRecursiveReadOnly: false, mounts });
     expect(configMounts.find(({ destination }) => destination === '/t')?.options).toEqual(['rbind', 'ro', 'rprivate']);
-    expect(hasRecursiveReadOnly([5, 10])).toBe(false);
-    expect(hasRecursiveReadOnly([5, 12])).toBe(true);
-    expect(hasRecursiveReadOnly([6, 1])).toBe(true);
+    expect(hasRecursiveReadOnly('5.10.0')).toBe(false);
+    expect(hasRecursiveReadOnly('5.12.0')).toBe(true);
+    expect(hasRecursiveReadOnly('6.1.0')).toBe(true);
     const HostConfig = { Mounts: [{ Type: 'bind', BindOptions: { ReadOnlyForceRecursive: true } }] } as const;
-    expect(() => validateRecursiveReadOnly({ Image: 'i', HostConfig }, [5, 10])).toThrow('Linux 5.12');
-    expect(() => validateRecursiveReadOnly({ Image: 'i', HostConfig }, [5, 12])).not.toThrow();
+    expect(() => validateRecursiveReadOnly({ Image: 'i', HostConfig }, '5.10.0')).toThrow('Linux 5.12');
+    expect(() => validateRecursiveReadOnly({ Image: 'i', HostConfig }, '5.12.0')).not.toThrow();
   });
 
   test('mounts generated files after a user mount of their parent directory', () => {
