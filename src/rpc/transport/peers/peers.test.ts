@@ -12,10 +12,12 @@ import {
 } from '../../../../test/support/rpc/sample-methods.ts';
 import { TestLink } from '../../../../test/support/rpc/test-link.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { featureLevels } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Network, PeerLink } from './network.ts';
 import { REPEAT_AFTER_MS } from './rejection-log.ts';
 
+const LEVELS = `${featureLevels.OldestLevel} to ${featureLevels.NewestLevel}`;
 const x = bytesOf('x');
 
 function managers() {
@@ -331,19 +333,18 @@ describe('connections', () => {
 
   test('rejects incompatible versions with upgrade advice', async () => {
     const cluster = managers();
-    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 7, oldest: 6 } };
+    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 91, oldest: 90 } };
     const newer = cluster.node('b', { versions });
-    const message =
-      'the other daemon supports feature version 4 to 5, but this one supports 6 to 7: upgrade the other daemon to an intermediate version';
+    const message = `the other daemon supports feature version ${LEVELS}, but this one supports 90 to 91: upgrade the other daemon to an intermediate version`;
     await expect(newer.call(a, echo, x)).rejects.toThrow(message);
     expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
 
-  test('rejects a peer from an unpublished version', async () => {
+  test('rejects a peer of version 0.5', async () => {
     const cluster = managers();
-    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 2, oldest: 1 } };
+    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 4, oldest: 3 } };
     await expect(cluster.node('b', { versions }).call(a, echo, x)).rejects.toThrow(
-      'the other daemon supports feature version 4 to 5, but this one supports 1 to 2: upgrade this daemon',
+      `the other daemon supports feature version ${LEVELS}, but this one supports 3 to 4: upgrade this daemon`,
     );
     expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
@@ -357,9 +358,12 @@ describe('connections', () => {
 
   test("accepts overlapping versions and exposes the peer's feature levels", async () => {
     const cluster = managers();
-    const versions = { protocol: { newest: 2, oldest: 1 }, featureLevel: { newest: 4, oldest: 1 } };
+    const versions = {
+      protocol: { newest: 2, oldest: 1 },
+      featureLevel: { newest: featureLevels.OldestLevel, oldest: 1 },
+    };
     const newer = cluster.node('b', { versions });
     expect(textOf(await newer.call(a, echo, x))).toBe('x');
-    expect(cluster.server.helloOf(b)?.featureLevel).toEqual({ newest: 4, oldest: 1 });
+    expect(cluster.server.helloOf(b)?.featureLevel).toEqual({ newest: featureLevels.OldestLevel, oldest: 1 });
   });
 });
