@@ -42,6 +42,8 @@ export const AREAS: readonly Area[] = [
   {
     folders: ['src/volumes/', 'src/control/volumes/', 'src/control/data/', 'src/cli/volume/'],
     tests: [
+      'daemon/release-data',
+      'daemon/stored-formats',
       'embedded/volume-pool',
       'services/volume',
       'services/deploy-data',

@@ -203,6 +203,7 @@ const snapshotsSchema = Type.Array(
       IsAfterReset: Type.Optional(Type.Boolean()),
       Path: text("The snapshot's only file."),
       SizeBytes: Type.Integer(),
+      Problem: Type.Optional(text('Why it cannot be restored: its tags are damaged, or are from a newer version.')),
       Local: Type.Optional(
         Type.Object(
           {

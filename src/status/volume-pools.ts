@@ -20,7 +20,7 @@ export function poolProblems(view: View, showsCause: boolean): ClusterProblem[] 
 }
 
 /**
- * Names the files that a standby does not get as they are. That does not make the cluster degraded.
+ * Names unreadable snapshot records, and the files that a standby does not get as they are. That does not make the cluster degraded.
  *
  * @param showsCause Whether the reader may see all stacks. The file can belong to any of them.
  */

@@ -28,6 +28,16 @@ export const volumeDataError = defineErrors({
     message: ({ name }: { name: string }) =>
       `volume ${name} is in a volume pool that is missing or not mounted; see "ruche status"`,
   },
+  'stored-file-damaged': {
+    kind: 'conflict',
+    message: ({ file, reason, remedy }: { file: string; reason: string; remedy: string }) =>
+      `${file} is damaged (${reason}), and was left as it is. ${remedy}`,
+  },
+  'stored-file-newer': {
+    kind: 'conflict',
+    message: ({ file, version, supported }: { file: string; version: number; supported: number }) =>
+      `${file} has format version ${version}, but this version of Ruche reads only ${supported}, so it was left as it is. Run the version that wrote it`,
+  },
   'restic-wrong-password': {
     kind: 'conflict',
     message: () =>

@@ -33,6 +33,7 @@ import {
 import { decodeHello, encodeHello, type Hello } from '../../src/rpc/transport/framing/hello.ts';
 import { type AnyPut, decodeEntry, type Entry, encodeEntry, Store, snapshotSlices } from '../../src/store/index.ts';
 import { openLog } from '../../src/wal/index.ts';
+import { volumeFileSamples } from '../support/volume-files.ts';
 import { SimulatedDisk } from '../support/wal/simulated/index.ts';
 import { goldenFormat, mapValues } from './golden.ts';
 import {
@@ -451,3 +452,11 @@ goldenValues(
   (record) => Buffer.from(JSON.stringify(record)),
   (bytes) => decodeVolumeRecord(bytes.toString(), 'data', 'volume.json'),
 );
+
+for (const { name, format, value } of volumeFileSamples)
+  goldenValues(
+    name,
+    { value },
+    (stored) => Buffer.from(format.encode(stored)),
+    (bytes) => format.decode(bytes.toString(), name),
+  );

@@ -40,6 +40,7 @@ export async function listSnapshots(name: string | undefined, flags: ConnectionO
   if (flags.json) return printJson(snapshots);
   if (flags.quiet) return printPlain(...new Set(snapshots.map(({ ID }) => shortId(ID))));
   printSnapshots(snapshots);
+  for (const { Problem } of snapshots) if (Problem !== undefined) printNote(`Warning: ${Problem}`);
   if (local.unverified.length > 0) printNote(UNVERIFIED_NOTE);
   if (name !== undefined && snapshots.length === 0)
     printNote(`No volume or service with the full name ${name} has a snapshot. To list all, omit the name.`);

@@ -188,6 +188,8 @@ export interface BackupSnapshot {
   /** The snapshot's only file. */
   readonly Path: string;
   readonly SizeBytes: number;
+  /** Why the snapshot cannot be restored: its tags are damaged, or are from a newer version. Its other fields may be wrong. */
+  readonly Problem?: string;
   /** It is set for a snapshot that is in the pool of its node instead. Its size is unknown, and reported as 0. */
   readonly Local?: {
     readonly Reason: SnapshotReason;

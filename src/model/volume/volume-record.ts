@@ -161,6 +161,8 @@ export interface VolumeCheck {
    */
   readonly generation?: number;
   readonly isPooled?: true;
+  /** The node cannot read the volume's mark, so it knows nothing about the data. It starts no task with that volume. */
+  readonly isUnreadable?: true;
 }
 
 /** Returns the generation for the next data of a record. */

@@ -173,8 +173,8 @@ export class Restic {
       .flatMap((snapshot) => {
         const size = sizes.get(snapshot.id);
         const parsed = parseSnapshot(snapshot, size ?? 0);
-        if (parsed !== undefined && size === undefined) onUnreadable?.(parsed);
-        return (size !== undefined && parsed) || [];
+        if (size === undefined) onUnreadable?.(parsed);
+        return size === undefined ? [] : parsed;
       })
       .sort(compareSnapshots);
   }
@@ -314,7 +314,7 @@ export class Restic {
       await this.#run(access, ['forget', '--quiet', '--', ...ids.slice(start, start + MAX_IDS_PER_COMMAND)], signal, 0);
   }
 
-  /** Returns the snapshots of one cluster, oldest first. Without their sizes, that is faster than `list`, and includes damaged ones. */
+  /** Returns the snapshots of one cluster, oldest first. Without their sizes, that is faster than `list`, and includes those with damaged data. */
   async listOrigins(
     access: RepositoryAccess,
     clusterId: string,
@@ -322,8 +322,8 @@ export class Restic {
   ): Promise<Array<Omit<BackupSnapshot, 'SizeBytes'>>> {
     const snapshots = await this.#query<ResticSnapshot>(access, ['snapshots'], signal);
     return snapshots
-      .flatMap((snapshot) => parseSnapshot(snapshot, 0) ?? [])
-      .filter(({ ClusterID }) => ClusterID === clusterId)
+      .map((snapshot) => parseSnapshot(snapshot, 0))
+      .filter(({ ClusterID, Problem }) => ClusterID === clusterId && Problem === undefined)
       .sort(compareSnapshots);
   }
 

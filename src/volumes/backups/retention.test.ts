@@ -28,7 +28,7 @@ test.each<Partial<SnapshotOrigin>>([
   { Slot: 2 },
   { VolumeIDs: ['new'] },
   { IsAfterReset: true },
-  { Kind: 'dump' },
+  { Kind: 'dump', Service: 'db' },
   { ClusterID: 'other' },
 ])('the only backup of a volume survives any policy and newer backups with %j', (difference) => {
   expect(kept([stored('2020-01-01'), stored('2030-01-01', difference)], NOTHING)).toEqual(['2020-01-01', '2030-01-01']);
@@ -85,4 +85,22 @@ test('nothing expires in the first day after a restore of the cluster', () => {
   const options = { clusterId: 'own', retention: NOTHING, usedImages: new Set<string>(), serviceIds, now };
   const expiredAfter = (hours: number) => findExpired(snapshots, { ...options, restoredAt: now - hours * 3_600_000 });
   expect([expiredAfter(23), expiredAfter(24)]).toEqual([[], ['2030-01-01']]);
+});
+
+test.each([
+  'format=2',
+  'slot=damaged',
+])('a backup with the tag %s never expires, nor do the images it may need', (tag) => {
+  const refused = ['2020-01-01', '2020-01-02'].map((time) => {
+    const snapshot = stored(time, { Kind: 'cluster' });
+    return { ...snapshot, tags: [...(snapshot.tags ?? []), tag] };
+  });
+  const image = stored('2020-01-03', { Kind: 'image', Image: `sha256:${'a'.repeat(64)}` });
+  const others = [stored('2030-01-01'), stored('2030-01-02')];
+  expect(kept([...refused, image, ...others], NOTHING)).toEqual([
+    '2020-01-01',
+    '2020-01-02',
+    '2020-01-03',
+    '2030-01-02',
+  ]);
 });

@@ -49,15 +49,15 @@ export interface RetentionOptions {
  * Nothing expires for a day after a restore of the cluster, because a prune can make the reads of that restore fail.
  *
  * An image expires when neither the cluster nor a remaining backup of its state needs it.
+ *
+ * A snapshot whose tags are damaged or too new never expires. If it is a backup of the cluster's state, no image does.
  */
 export function findExpired(snapshots: readonly ResticSnapshot[], options: RetentionOptions): string[] {
   const { clusterId, retention, usedImages, shrunkIds = [], serviceIds, restoredAt, now } = options;
   if (restoredAt !== undefined && now - restoredAt < DAY_MS) return [];
 
-  const own = snapshots.flatMap((snapshot) => {
-    const parsed = parseSnapshot(snapshot, 0);
-    return parsed?.ClusterID === clusterId ? { ...parsed, series: seriesOf(snapshot) } : [];
-  });
+  const all = snapshots.map((snapshot) => ({ ...parseSnapshot(snapshot, 0), series: seriesOf(snapshot) }));
+  const own = all.filter(({ ClusterID, Problem }) => ClusterID === clusterId && Problem === undefined);
 
   const shrunk = own.filter(({ ID }) => shrunkIds.some((id) => ID.startsWith(id)));
   const isOfRemovedService = ({ ServiceID }: BackupSnapshot) => ServiceID !== undefined && !serviceIds.has(ServiceID);
@@ -67,6 +67,9 @@ export function findExpired(snapshots: readonly ResticSnapshot[], options: Reten
   const backups = own.filter(({ Kind, Time }) => Kind !== 'image' && Date.parse(Time) <= now);
   const allSeries = [...Map.groupBy(backups, ({ series }) => series).values()];
   const expired = new Set(allSeries.flatMap((series) => (series.some(isHeld) ? [] : applyPolicy(series, retention))));
+
+  const hasUnknownNeeds = all.some(({ Kind, Problem }) => Kind === 'cluster' && Problem !== undefined);
+  if (hasUnknownNeeds) return Array.from(expired, ({ ID }) => ID);
 
   const remaining = own.filter((snapshot) => !expired.has(snapshot));
   const neededImages = new Set(remaining.flatMap(({ NeededImages = [] }) => NeededImages));

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { backupOptions, parseSnapshot, tagOf } from './snapshot-tags.ts';
 
@@ -22,4 +23,32 @@ test('a hostname in the repository that Ruche cannot have generated is ignored',
   ]);
   expect(snapshot).toMatchObject({ Kind: 'files' });
   expect(snapshot).not.toHaveProperty('Hostnames');
+});
+
+const VALID = ['ruche', 'kind=files', 'cluster=c', 'volume=data'];
+
+test.each([
+  [VALID, undefined],
+  [[...VALID, 'format=1', 'added-later=1'], undefined],
+  [['format=2'], 'snapshot a of /data.tar has format version 2'],
+  [[...VALID, 'format=new'], 'snapshot a of /data.tar is damaged (its tag format must be a number)'],
+  [[...VALID, 'slot=first'], 'its tag slot must be a number'],
+  [['kind=files', 'cluster=c'], 'its tag volume is missing'],
+  [['kind=dump', 'cluster=c'], 'its tag service is missing'],
+  [['kind=tape', 'cluster=c'], 'its tag kind must be one of'],
+  [[], 'its tag kind is missing'],
+])('the tags %j have the problem %s', (tags, problem) => {
+  expect(withTags(tags).Problem).toEqual(problem && expect.stringContaining(problem));
+});
+
+test('whatever a backup is named, its tags are read without a problem', () => {
+  const kinds = fc.constantFrom('files', 'dump', 'cluster', 'image');
+  const property = fc.property(kinds, fc.string({ minLength: 1, unit: 'binary' }), fc.nat(9999), (Kind, name, Slot) => {
+    const names = { Volume: name, Service: name, Image: name, Slot };
+    const options = backupOptions({ Kind, ClusterID: 'c', NodeID: 'n', Hostname: name, Time, ...names });
+    const snapshot = withTags(options[2]?.slice('--tag='.length).split(',') ?? []);
+    expect(snapshot).toMatchObject({ Kind, ...names });
+    expect(snapshot.Problem).toBeUndefined();
+  });
+  fc.assert(property, { seed: 160 });
 });

@@ -2,14 +2,45 @@
  * Encodes the origin of a snapshot as restic tags, and decodes it. The tags are the only catalog of the backups, so a new
  * cluster can restore them with nothing but the repository.
  */
-import { type BackupSnapshot, formatReplicaHostnames, parseReplicaHostnames } from '../../model/index.ts';
+import * as Type from 'typebox';
+import { sanitizeLine } from '../../base/index.ts';
+import {
+  type BackupSnapshot,
+  findViolation,
+  formatReplicaHostnames,
+  parseReplicaHostnames,
+} from '../../model/index.ts';
+import { volumeDataError } from '../errors.ts';
 
-export type SnapshotOrigin = Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
+export type SnapshotOrigin = Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes' | 'Problem'>;
 
 /** The tag that marks a snapshot as Ruche's. Other snapshots in the same repository are ignored. */
 export const RUCHE_TAG = 'ruche';
 
-const KINDS: ReadonlyArray<BackupSnapshot['Kind']> = ['files', 'dump', 'cluster', 'image'];
+const KINDS = ['files', 'dump', 'cluster', 'image'] as const;
+
+/**
+ * The version of the tags, and of what a snapshot contains. A snapshot without the tag `format` has version 1, and that
+ * version is written without it: `restic forget` and the previous release would take a new tag for a new series, and
+ * keep the old one forever.
+ */
+const FORMAT_VERSION = 1;
+
+const requiredName = Type.String({ minLength: 1, description: 'a name' });
+const digits = Type.String({ pattern: '^[0-9]{1,9}$', description: 'a number' });
+const commonTags = Type.Object({
+  format: Type.Optional(digits),
+  kind: Type.Enum(KINDS, { description: `one of ${KINDS.join(', ')}` }),
+  cluster: Type.String(),
+  slot: Type.Optional(digits),
+});
+/** The tags without which nobody can tell what a snapshot is a copy of. */
+const tagsOfKind: Readonly<Record<BackupSnapshot['Kind'], Type.TSchema>> = {
+  files: Type.Object({ volume: requiredName }),
+  dump: Type.Object({ service: requiredName }),
+  cluster: Type.Object({}),
+  image: Type.Object({ image: requiredName }),
+};
 
 /** Formats a tag. The value is escaped, because it can come from a user or a worker, and restic splits tags at commas. */
 export const tagOf = (name: string, value: string | number) =>
@@ -64,12 +95,34 @@ export interface ResticSnapshot {
   readonly tags?: readonly string[];
 }
 
-/** Decodes the tags of a snapshot. Returns `undefined` if this version does not know its kind. */
-export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): BackupSnapshot | undefined {
+/** Returns why a snapshot must be neither restored nor deleted, if its tags are damaged or too new. */
+function findProblem(file: string, Kind: BackupSnapshot['Kind'], tags: URLSearchParams): string | undefined {
+  const version = Number(tags.get('format') ?? 1);
+  if (version > FORMAT_VERSION)
+    return volumeDataError('stored-file-newer', { file, version, supported: FORMAT_VERSION }).message;
+  const values = Object.fromEntries(tags);
+  const violation = findViolation(commonTags, values) ?? findViolation(tagsOfKind[Kind], values);
+  if (violation === undefined) return undefined;
+  const reason = `its tag ${violation.at.slice(1)} ${violation.problem}`;
+  const remedy = 'Choose another snapshot by its ID, or read this one with "restic dump"';
+  return volumeDataError('stored-file-damaged', { file, reason, remedy }).message;
+}
+
+/** Tells the kind of a snapshot by the name that `backupOptions` gives to its file. */
+function kindOfPath(path: string): BackupSnapshot['Kind'] {
+  if (path === '/swarm.backup') return 'cluster';
+  return path.endsWith('.dump') ? 'dump' : 'files';
+}
+
+/**
+ * Decodes the tags of a snapshot. A snapshot whose tags are damaged or too new gets a `Problem`, and as many fields as
+ * can be read. Leaving it out would make a restore of the last backup silently choose an older one.
+ */
+export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): BackupSnapshot {
   const tags = new URLSearchParams((snapshot.tags ?? []).join('&'));
-  const Kind = KINDS.find((kind) => kind === tags.get('kind'));
-  const [Path] = snapshot.paths;
-  if (Kind === undefined || Path === undefined) return undefined;
+  const [Path = '/'] = snapshot.paths;
+  const Kind = KINDS.find((kind) => kind === tags.get('kind')) ?? kindOfPath(Path);
+  const Problem = findProblem(sanitizeLine(`snapshot ${snapshot.id.slice(0, 8)} of ${Path}`), Kind, tags);
   const [Stack, Service, slot, Volume] = ['stack', 'service', 'slot', 'volume'].map((name) => tags.get(name));
   const ServiceID = tags.get('service-id');
   const VolumeIDs = tags.get('volume-ids')?.split('.');
@@ -86,7 +139,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     ...(Stack && { Stack }),
     ...(Service && { Service }),
     ...(ServiceID && { ServiceID }),
-    ...(slot && { Slot: Number(slot) }),
+    ...(slot && Number.isSafeInteger(Number(slot)) && { Slot: Number(slot) }),
     ...(Volume && { Volume }),
     ...(VolumeIDs?.every((id) => /^[0-9a-z]{25}$/.test(id)) && { VolumeIDs }),
     ...(Hostnames.length > 0 && { Hostnames }),
@@ -95,6 +148,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     ...(NeededImages && { NeededImages }),
     Path,
     SizeBytes,
+    ...(Problem !== undefined && { Problem }),
   };
 }
 

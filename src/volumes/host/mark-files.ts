@@ -1,9 +1,13 @@
 /** Stores marks, which are small files in which a node notes which of the cluster's data each of its volumes has. */
+
 import { hash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { Log } from '../../base/index.ts';
 import { isHostPath } from '../../model/index.ts';
-import { replaceFile, statHostPath, syncDirectory, undefinedIfNotFound } from '../../os/index.ts';
+import { statHostPath, syncDirectory } from '../../os/index.ts';
+import { markFormat } from '../formats/formats.ts';
+import { isRefusedFile } from '../formats/stored-format.ts';
 import type { HostEngines } from './directories.ts';
 import type { MarkStorage, VolumeMark } from './marks.ts';
 import { identityOf, identityOfOwnDirectory } from './staging.ts';
@@ -17,23 +21,32 @@ export async function openMarkFiles(engines: HostEngines, directory: string): Pr
   await syncDirectory(dirname(directory));
   const fileOf = (name: string) => join(directory, `${hash('sha256', name)}.json`);
   return {
-    async read(name) {
-      const text = await readFile(fileOf(name), 'utf8').catch(undefinedIfNotFound);
-      return text === undefined ? undefined : (JSON.parse(text) as VolumeMark); // Only `write` creates these files.
-    },
-    write: (mark) => replaceFile(fileOf(mark.Name), JSON.stringify(mark)),
+    read: (name) => markFormat.read(fileOf(name)),
+    write: (mark) => markFormat.write(fileOf(mark.Name), mark),
     async remove(name) {
-      await rm(fileOf(name), { force: true });
+      await markFormat.remove(fileOf(name));
       await syncDirectory(directory);
     },
     fingerprint: (name, signal) => fingerprintOfData(engines, name, signal),
   };
 }
 
-/** Reads all marks in a directory. */
-export async function readMarkFiles(directory: string): Promise<VolumeMark[]> {
+/** Reads the marks in a directory. It logs and omits a file that it cannot read, so that the node's other volumes stay usable. */
+export async function readMarkFiles(directory: string, log: Pick<Log, 'warn'>): Promise<VolumeMark[]> {
   const names = (await readdir(directory)).filter((name) => name.endsWith('.json'));
-  return await Array.fromAsync(names, async (name) => JSON.parse(await readFile(join(directory, name), 'utf8')));
+  const marks = await Array.fromAsync(names, (name) =>
+    markFormat.read(join(directory, name)).catch(skipRefusedMark(log)),
+  );
+  return marks.filter((mark) => mark !== undefined);
+}
+
+/** Returns an error handler that logs a mark which is damaged or too new, and rethrows any other error. */
+export function skipRefusedMark(log: Pick<Log, 'warn'>): (error: unknown) => undefined {
+  return (error) => {
+    if (!isRefusedFile(error)) throw error;
+    log.warn({ error: error.message }, 'cannot read the mark of a volume');
+    return undefined;
+  };
 }
 
 /**

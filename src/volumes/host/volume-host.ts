@@ -49,7 +49,7 @@ import {
   reserveInPool,
 } from './directories.ts';
 import { dump, load } from './dump.ts';
-import { openMarkFiles, readMarkFiles } from './mark-files.ts';
+import { openMarkFiles, readMarkFiles, skipRefusedMark } from './mark-files.ts';
 import { dataGenerationOf, VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
 import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
@@ -116,7 +116,7 @@ export class VolumeHost {
     await pauses.recover();
     const markDirectory = join(stateDirectory, 'volume-marks');
     const marks = new VolumeMarks(await openMarkFiles(engines, markDirectory));
-    const copies = openNodeCopies(engines, marks, await readMarkFiles(markDirectory), {
+    const copies = openNodeCopies(engines, marks, await readMarkFiles(markDirectory, log), {
       clock: limits.clock,
       random,
       log,
@@ -291,7 +291,9 @@ export class VolumeHost {
     const directory = this.#dataPath(expectedVolume.Name);
     if (directory !== undefined && (await isLost(this.#engines.pool, directory)))
       return { problem: 'missing', isPooled: true };
-    const check = await this.marks.check(expectedVolume, signal);
+    // One unreadable mark must not fail the checks of the node's other volumes.
+    const result = await this.marks.check(expectedVolume, signal).catch(skipRefusedMark(this.#log));
+    const check = result ?? { isUnreadable: true };
     return directory !== undefined && (await isPooled(directory)) ? { ...check, isPooled: true } : check;
   }
 
@@ -368,7 +370,8 @@ export class VolumeHost {
     const listed = await Array.fromAsync(
       volumes,
       async ({ Name, Driver, Labels, Options }): Promise<NodeVolume | []> => {
-        const mark = Driver === 'local' ? await this.marks.markOf(Name, signal) : undefined;
+        const mark =
+          Driver === 'local' ? await this.marks.markOf(Name, signal).catch(skipRefusedMark(this.#log)) : undefined;
         if (mark?.Trash !== undefined) return [];
         const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
         const Generation = mark && dataGenerationOf(mark);

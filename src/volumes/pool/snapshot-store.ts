@@ -2,14 +2,17 @@
  * Keeps the snapshots in a node's btrfs pool, each with a small JSON file that is called its record. A hold on a
  * snapshot keeps it from being deleted. The holder is whatever needs it, such as a release or a standby.
  */
+
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Random, Semaphore } from '../../base/index.ts';
 import { LOCAL_SNAPSHOT_PREFIX, type SnapshotHolder, VOLUME_NAME } from '../../model/index.ts';
 import { renameDurably, replaceFile, undefinedIfNotFound } from '../../os/index.ts';
 import { disposeOf } from '../copies/deletion.ts';
 import { nestedSubvolume, refused } from '../errors.ts';
+import { snapshotFormat } from '../formats/formats.ts';
+import { isRefusedFile } from '../formats/stored-format.ts';
 import { deleteSubvolume, findNestedSubvolume, quoteFileName, runTool } from './btrfs.ts';
 import { HoldReconciler } from './holds.ts';
 import type { LocalSnapshot } from './retention.ts';
@@ -51,6 +54,8 @@ export type WhilePaused = (work: (signal: AbortSignal) => Promise<unknown>) => P
 export class SnapshotStore {
   /** The error of each volume's last snapshot, by the path of the volume. The pool reports it until a monotonic time. */
   readonly failures = new Map<string, { readonly message: string; readonly until: number }>();
+  /** The errors of the records that are damaged or too new. Their snapshots are never listed, and therefore never deleted. */
+  readonly #refusals: string[] = [];
   readonly #root: string;
   readonly #snapshots = new Map<string, LocalSnapshot>();
   /**
@@ -74,13 +79,33 @@ export class SnapshotStore {
   /** Reads the records. It writes nothing, because the pool may be full or read-only. */
   async load(): Promise<void> {
     this.#snapshots.clear();
+    this.#refusals.length = 0;
     const directory = join(this.#root, 'records');
     const files = (await readdir(directory).catch(undefinedIfNotFound)) ?? [];
     for (const file of files.filter((name) => name.endsWith('.json'))) {
-      const snapshot: LocalSnapshot = JSON.parse(await readFile(join(directory, file), 'utf8'));
+      const snapshot = await this.#readRecord(join(directory, file));
+      if (snapshot === undefined) continue;
       if (existsSync(this.pathOf(snapshot))) this.#snapshots.set(snapshot.id, snapshot);
       else this.#abandoned.add(snapshot);
     }
+  }
+
+  /** Returns `undefined` for a record that it cannot use, so that the pool's volumes and other snapshots stay usable. */
+  async #readRecord(file: string): Promise<LocalSnapshot | undefined> {
+    try {
+      const snapshot = await snapshotFormat.read(file);
+      if (snapshot === undefined || this.#recordOf(snapshot) === file) return snapshot;
+      throw snapshotFormat.damaged(file, 'it has the ID of another snapshot');
+    } catch (error) {
+      if (!isRefusedFile(error)) throw error;
+      this.#refusals.push(error.message);
+      return undefined;
+    }
+  }
+
+  /** Names the first record that could not be read. */
+  get warning(): string | undefined {
+    return this.#refusals[0];
   }
 
   list(): LocalSnapshot[] {
@@ -250,7 +275,7 @@ export class SnapshotStore {
   async #write(snapshot: LocalSnapshot): Promise<void> {
     const file = this.#recordOf(snapshot);
     await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-    await replaceFile(file, JSON.stringify(snapshot));
+    await replaceFile(file, snapshotFormat.encode(snapshot));
   }
 
   #recordOf({ id }: LocalSnapshot): string {

@@ -149,9 +149,9 @@ export class VolumePool {
     return this.#problem;
   }
 
-  /** Names a file that a standby does not get as it is, and the remedy. Unlike with a `problem`, the pool works. */
+  /** Names an unreadable record or a file that a standby does not get as it is, and the remedy. Unlike with a `problem`, the pool works. */
   get warning(): string | undefined {
-    return this.#flags.warning;
+    return this.snapshots.warning ?? this.#flags.warning;
   }
 
   /** Whether the node has a pool that is in use. */

@@ -40,5 +40,5 @@ test('the start of an archive shows whether it has a state', async () => {
 });
 
 test('a listing cannot name a path outside of the volume', () => {
-  expect(() => decodeArchivedState(archiveWith(['../escape']))).toThrow('invalid list');
+  expect(() => decodeArchivedState(archiveWith(['../escape']))).toThrow('do not form a tree');
 });

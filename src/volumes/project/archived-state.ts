@@ -2,34 +2,26 @@
  * A snapshot of a project directory lists the project's files that it has, in a comment at the start of its tar archive. A version alone
  * would not do, because a snapshot outlives the revisions and images of its stack.
  */
+
 import { gunzipSync, gzipSync } from 'node:zlib';
-import * as Type from 'typebox';
+import { messageOf } from '../../base/index.ts';
 import { decodeComment, encodeComment, MAX_COMMENT_BYTES } from '../../images/tar/index.ts';
-import { findViolation, isProjectManifest, MAX_MANIFEST_BYTES } from '../../model/index.ts';
-import { refused } from '../errors.ts';
+import { isProjectManifest, MAX_MANIFEST_BYTES } from '../../model/index.ts';
+import { archivedStateFormat } from '../formats/formats.ts';
 import type { FileListing } from './file-set.ts';
+import type { ArchivedState } from './volume-state.ts';
 
 const PREFIX = 'ruche-project-files:';
+const SUBJECT = "the snapshot's list of the project's files";
 /**
  * The size limit of the archived state. It allows for several file listings, because a volume has more than one after
  * an interrupted update.
  */
 const MAX_STATE_BYTES = 4 * MAX_MANIFEST_BYTES;
 
-export interface ArchivedState {
-  readonly bases: readonly FileListing[];
-  /** Some of the files were not in Git, so they may be data. */
-  readonly hasUntracked: boolean;
-}
-
-const stateSchema = Type.Object({
-  bases: Type.Array(Type.Object({ version: Type.String() }), { minItems: 1 }),
-  hasUntracked: Type.Boolean(),
-});
-
 /** Returns the blocks that precede the archive, or `undefined` if they would be too large to be read. */
 export function encodeArchivedState(state: ArchivedState): Buffer | undefined {
-  const text = Buffer.from(JSON.stringify(state));
+  const text = Buffer.from(archivedStateFormat.encode(state));
   const blocks = encodeComment(PREFIX + gzipSync(text).toString('base64'));
   return text.length <= MAX_STATE_BYTES && blocks.length <= MAX_COMMENT_BYTES ? blocks : undefined;
 }
@@ -37,16 +29,23 @@ export function encodeArchivedState(state: ArchivedState): Buffer | undefined {
 /**
  * Reads the state from the first `MAX_COMMENT_BYTES` of an archive, if it has one. Another node has written it, so it is not trusted.
  *
- * @throws {RucheError} `volume-operation-refused`
+ * @throws {RucheError} `stored-file-damaged` or `stored-file-newer`
  */
 export function decodeArchivedState(start: Buffer): ArchivedState | undefined {
   const comment = decodeComment(start);
   if (!comment?.startsWith(PREFIX)) return undefined;
-  const compressed = Buffer.from(comment.slice(PREFIX.length), 'base64');
-  const state: ArchivedState = JSON.parse(gunzipSync(compressed, { maxOutputLength: MAX_STATE_BYTES }).toString());
+  const state = archivedStateFormat.decode(decompress(comment.slice(PREFIX.length)), SUBJECT);
   const isTree = ({ entries }: FileListing) => isProjectManifest({ stack: '', entries });
-  if (findViolation(stateSchema, state) === undefined && state.bases.every(isTree)) return state;
-  throw refused("the snapshot has an invalid list of the project's files; save it with --output, and import that file");
+  if (!state.bases.every(isTree)) throw archivedStateFormat.damaged(SUBJECT, 'its paths do not form a tree');
+  return state;
+}
+
+function decompress(base64: string): string {
+  try {
+    return gunzipSync(Buffer.from(base64, 'base64'), { maxOutputLength: MAX_STATE_BYTES }).toString();
+  } catch (error) {
+    throw archivedStateFormat.damaged(SUBJECT, messageOf(error));
+  }
 }
 
 /** Reports whether an archive has a state. It reads only the start. */

@@ -3,14 +3,14 @@
  * a volume can have both the project's files and files that the application has written. A conflict is a file of the
  * application that an update would overwrite.
  */
+
 import { hash } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { type Log, Semaphore } from '../../base/index.ts';
 import { MAX_COMMENT_BYTES } from '../../images/tar/index.ts';
 import type {
-  ConflictResolution,
   FileComparison,
   FileComparisonRequest,
   FileOwner,
@@ -19,17 +19,19 @@ import type {
   ProjectFileSet,
   VolumeReference,
 } from '../../model/index.ts';
-import { isEmptyHostDirectory, readIfExists, replaceFile } from '../../os/index.ts';
+import { isEmptyHostDirectory } from '../../os/index.ts';
 import { disposeOf } from '../copies/deletion.ts';
 import { refused } from '../errors.ts';
+import { projectStateFormat } from '../formats/formats.ts';
 import { findDirectory, type HostEngines } from '../host/directories.ts';
 import { requireSpace, type SpaceLimits } from '../host/space.ts';
 import { createVolume, identityOf, syncFileSystem } from '../host/staging.ts';
 import { MAX_LISTED_CONFLICTS } from '../transport/operations.ts';
-import { type ArchivedState, decodeArchivedState, encodeArchivedState } from './archived-state.ts';
+import { decodeArchivedState, encodeArchivedState } from './archived-state.ts';
 import { type FileChange, findChanges } from './changes.ts';
 import { type FileListing, type OpenImage, openFileSet, versionOf } from './file-set.ts';
 import { runHelper } from './helper-client.ts';
+import type { VolumeState } from './volume-state.ts';
 
 /**
  * How many earlier versions of a project directory a volume remembers. This is more than the revisions that a stack
@@ -37,19 +39,6 @@ import { runHelper } from './helper-client.ts';
  */
 const MAX_EARLIER_VERSIONS = 50;
 const NO_FILES: FileListing = { version: '', entries: [] };
-
-/** What a node has noted about the project's files in one volume. */
-interface VolumeState {
-  /** Identifies the volume's directory. It differs once the volume has been replaced, as by a move or a restore. */
-  readonly identity: string | undefined;
-  /** The version that was applied last, and then those whose update was interrupted. */
-  readonly bases: readonly FileListing[];
-  readonly earlierVersions: readonly string[];
-  /** What the user has chosen for the conflicts of a version that is about to be deployed. */
-  readonly choice?: { readonly version: string; readonly resolution: ConflictResolution };
-  /** Set if `bases` come from a restored snapshot, and no task has started since that restore. */
-  readonly restored?: Pick<ArchivedState, 'hasUntracked'>;
-}
 
 export interface ProjectVolumesOptions {
   readonly engines: HostEngines;
@@ -113,7 +102,7 @@ export class ProjectVolumes {
       }
       const earlierVersions = [...new Set([next.version, ...state.earlierVersions])].slice(0, MAX_EARLIER_VERSIONS);
       await this.#save(volume.Name, { identity: state.identity, bases: [next], earlierVersions });
-      await rm(this.#fileOf(stagedKey(volume.Name, state.identity)), { force: true });
+      await projectStateFormat.remove(this.#fileOf(stagedKey(volume.Name, state.identity)));
       return { directory, entries: next.entries };
     });
   }
@@ -217,7 +206,7 @@ export class ProjectVolumes {
   removeUnless(name: string, isUsed: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     return this.#exclusively(name, signal, async () => {
       if (await isUsed()) return;
-      await rm(this.#fileOf(name), { force: true });
+      await projectStateFormat.remove(this.#fileOf(name));
       await disposeOf('project-files', () => this.#options.engines.volumes.remove(name));
     });
   }
@@ -263,8 +252,7 @@ export class ProjectVolumes {
 
   async #find(name: string, identity: string | undefined): Promise<VolumeState | undefined> {
     for (const key of [name, stagedKey(name, identity)]) {
-      const text = await readIfExists(this.#fileOf(key));
-      const stored = text === undefined ? undefined : (JSON.parse(text) as VolumeState); // Only `#save` writes these files.
+      const stored = await projectStateFormat.read(this.#fileOf(key));
       if (stored !== undefined && stored.identity === identity) return stored;
     }
     return undefined;
@@ -272,7 +260,7 @@ export class ProjectVolumes {
 
   async #save(name: string, state: VolumeState): Promise<void> {
     await mkdir(this.#options.stateDirectory, { recursive: true, mode: 0o700 });
-    await replaceFile(this.#fileOf(name), JSON.stringify(state));
+    await projectStateFormat.write(this.#fileOf(name), state);
   }
 
   #fileOf(name: string): string {

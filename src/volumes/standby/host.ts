@@ -4,13 +4,14 @@
  *
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
+
 import { addAbortListener } from 'node:events';
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, type Random, Semaphore, unreachable, wallTime } from '../../base/index.ts';
 import { STACK_LABEL, type StandbyDifference, type StandbyInventory, standbyHolder } from '../../model/index.ts';
-import { readIfExists, replaceFile } from '../../os/index.ts';
 import { refused } from '../errors.ts';
+import { ledgerFormat } from '../formats/formats.ts';
 import { SPACE_CHECK_MS } from '../host/space.ts';
 import type { VolumeHost } from '../host/volume-host.ts';
 import { quoteFileName } from '../pool/btrfs.ts';
@@ -55,13 +56,13 @@ export class StandbyHost {
     let state: LedgerState | undefined;
     const storage = {
       async read() {
-        const stored: LedgerState | undefined = state ?? JSON.parse((await readIfExists(file)) ?? 'null') ?? undefined;
+        const stored = state ?? (await ledgerFormat.read(file));
         state ??= stored;
         return state;
       },
       async write(next: LedgerState) {
         try {
-          await replaceFile(file, JSON.stringify(next));
+          await ledgerFormat.write(file, next);
           state = next;
         } catch (error) {
           // After a failed write, the file can have the old or the new content, so read it again.

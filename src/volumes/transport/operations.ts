@@ -274,6 +274,7 @@ const volumeCheck = Type.Object({
   problem: Type.Optional(Type.Enum(volumeProblems)),
   generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
   isPooled: Type.Optional(Type.Literal(true)),
+  isUnreadable: Type.Optional(Type.Literal(true)),
 });
 
 const receiptSchema = Type.String({ pattern: '^[0-9]{1,20}-[0-9]{1,30}(-[0-9a-f]{24})?$' });

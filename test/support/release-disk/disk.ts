@@ -31,38 +31,34 @@ await tearDown({ stateDirectory: process.argv[1] + '/state', runDirectory: proce
 
 /** A mounted disk, and the daemons that run on it. The nodes always have the same addresses. */
 export class ReleaseDisk implements AsyncDisposable {
+  /** The bundle of the `ruche` command, and of the daemons that start next. */
+  program = 'dist/ruche.mjs';
   readonly #directory: string;
   readonly #networks: readonly NetworkNamespace[];
-  readonly #program: string;
   readonly #daemons = new Map<NodeName, Daemon>();
   #isMounted = true;
 
-  private constructor(directory: string, networks: readonly NetworkNamespace[], program: string) {
+  private constructor(directory: string, networks: readonly NetworkNamespace[]) {
     this.#directory = directory;
     this.#networks = networks;
-    this.#program = program;
   }
 
-  /**
-   * Mounts a copy of the disk in an archive, or an empty disk.
-   *
-   * @param program The bundle of the daemons and of the `ruche` command.
-   */
-  static async mount(archive: string | undefined, program = 'dist/ruche.mjs'): Promise<ReleaseDisk> {
+  /** Mounts a copy of the disk in an archive, or an empty disk. */
+  static async mount(archive?: string): Promise<ReleaseDisk> {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-disk-'));
     const image = join(directory, 'disk.img');
     if (archive === undefined) await succeed('mkfs.ext4', [...MKFS_OPTIONS, image, IMAGE_SIZE]);
     else await succeed('tar', ['-xJf', archive, '-C', directory]);
     await mkdir(DISK, { recursive: true });
     await succeed('mount', ['-o', 'loop,noatime', image, DISK]);
-    return new ReleaseDisk(directory, await NetworkNamespace.createBridged(NODES.length), program);
+    return new ReleaseDisk(directory, await NetworkNamespace.createBridged(NODES.length));
   }
 
   async start(name: NodeName): Promise<Daemon> {
     const directory = join(DISK, name);
     await mkdir(directory, { recursive: true });
     const options = { directory, network: this.#networkOf(name), configuration: { hostname: name } };
-    const daemon = await Daemon.start({ ...options, engine: 'embedded', program: this.#program });
+    const daemon = await Daemon.start({ ...options, engine: 'embedded', program: this.program });
     this.#daemons.set(name, daemon);
     return daemon;
   }
@@ -72,7 +68,7 @@ export class ReleaseDisk implements AsyncDisposable {
     const directory = join(DISK, 'project');
     await mkdir(directory, { recursive: true });
     const socket = join(DISK, 'node1/ruche.sock');
-    return await shellOn({ directory, socket }, this.#networkOf('node1'), script, this.#program);
+    return await shellOn({ directory, socket }, this.#networkOf('node1'), script, this.program);
   }
 
   /** Stops the daemons, and removes their containers and mounts as a reboot would. */

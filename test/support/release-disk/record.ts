@@ -77,7 +77,7 @@ function inTask(service: string, script: string): string {
 }
 
 /** Returns a script that changes, adds and removes files with various types, owners and modes. */
-function writeFiles(service: string, stage: string): string {
+export function writeFiles(service: string, stage: string): string {
   const script = `for directory in /data /site/uploads; do
     test -d $directory || continue
     cd $directory; rm -rf only-*; mkdir -p only-${stage}/empty; seq 1 2000 | sed s/^/${stage}/ > rows
@@ -106,7 +106,7 @@ export async function readDiskContents(fixture: string): Promise<DiskContents> {
 }
 
 /** Waits until the standby has all that has been written so far. */
-async function waitForStandby(disk: ReleaseDisk): Promise<void> {
+export async function waitForStandby(disk: ReleaseDisk): Promise<void> {
   const lastWrite = Date.now();
   const hasEverything = async () => {
     const { Volumes }: ClusterVolumes = JSON.parse(await disk.shell('ruche volume ls --json --no-size'));
@@ -127,11 +127,8 @@ async function recordTrash(disk: ReleaseDisk): Promise<string> {
  * Runs a manager and a worker, and saves their disk and its contents in a directory. The stack `shop` runs on the
  * worker, and its standby is on the manager.
  */
-export async function recordDisk(
-  fixture: string,
-  { program, hasTrash } = { program: 'dist/ruche.mjs', hasTrash: true },
-) {
-  await using disk = await ReleaseDisk.mount(undefined, program);
+export async function recordDisk(fixture: string): Promise<void> {
+  await using disk = await ReleaseDisk.mount();
   const manager = await disk.start('node1');
   const worker = await disk.start('node2');
   await manager.dockerOk(['swarm', 'init', ...manager.addressFlags, '--cert-expiry', '170000h']);
@@ -152,10 +149,10 @@ export async function recordDisk(
   const backup = { files: await disk.shell(listFiles('shop_app')), dump: await disk.shell(listFiles('shop_db')) };
   await disk.shell('ruche backup now');
 
-  const trash = hasTrash ? { trash: await recordTrash(disk) } : {};
+  const trash = await recordTrash(disk);
   await disk.shell(`${writeFiles('shop_app', 'last')}\n${writeFiles('shop_db', 'last')}`);
   const last = await disk.shell(listFiles('shop_app'));
-  const contents: DiskContents = { last, project: await disk.shell(LIST_PROJECT_FILES), snapshot, backup, ...trash };
+  const contents: DiskContents = { last, project: await disk.shell(LIST_PROJECT_FILES), snapshot, backup, trash };
   await waitForStandby(disk);
   await disk.save(join(fixture, DISK_ARCHIVE));
   await writeFile(join(fixture, CONTENTS_FILE), `${JSON.stringify(contents, null, 2)}\n`);

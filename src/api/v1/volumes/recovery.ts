@@ -140,7 +140,7 @@ async function restoreCluster(
 /** A plan must not pass over a damaged snapshot without saying so. */
 async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal: AbortSignal) {
   const warnings: Warning[] = [];
-  const all = await requireVolumes(ports).listSnapshots(access, signal, ({ Path, Time }) => {
+  const listed = await requireVolumes(ports).listSnapshots(access, signal, ({ Path, Time }) => {
     warnings.push(
       warning(
         'backup-doubtful',
@@ -149,7 +149,9 @@ async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal
       ),
     );
   });
-  return { all, warnings };
+  for (const { Path, Problem } of listed)
+    if (Problem !== undefined) warnings.push(warning('backup-doubtful', Path.slice(1), Problem));
+  return { all: listed.filter(({ Problem }) => Problem === undefined), warnings };
 }
 
 /** A snapshot that a wrong clock has dated in the future is chosen although later ones may exist. */

@@ -74,6 +74,7 @@ async function candidatesFor(
 function authorizeReading(view: View, { identity }: Exchange, snapshot: BackupSnapshot): void {
   const authorize = snapshot.Local === undefined ? authorizeSnapshot : authorizeLocalSnapshot;
   authorize(view, identity?.permissions, snapshot);
+  if (snapshot.Problem !== undefined) throw invalid(snapshot.Problem);
 }
 
 async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<Exchange>) {

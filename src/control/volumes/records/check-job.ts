@@ -102,8 +102,9 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
       const checks = [...checkedRecords(view, id), ...foreignRecords(view, id)].flatMap((record, at) => {
         const writes = new RecordWrites(view, context);
         const check = outcome.result[at];
+        if (check === undefined || check.isUnreadable) return [];
         // A transaction changes a record only once. Marking the old copy starts another check.
-        if (check === undefined || superseded.includes(record)) return [];
+        if (superseded.includes(record)) return [];
         if (record.NodeID === id) recordCheck(writes, record, check);
         else recordForeignCheck(writes, record, id, check);
         return writes.transactions();
