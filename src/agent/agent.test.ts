@@ -57,6 +57,22 @@ describe('task lifecycle', () => {
     expect(world.manager.statusOf('t1')).toMatchObject({ State: 'shutdown', ContainerStatus: { ExitCode: 137 } });
   });
 
+  test.each([
+    ['ignores its stop signal', { ignoresStopSignal: true }, 2, 'killed'],
+    ['exits in time with the code of a kill', { stopMs: 100, stopExitCode: 137 }, 2, undefined],
+    ['has no grace period', { ignoresStopSignal: true }, 0, undefined],
+  ])('reports a kill only if the grace period has run out: the container %s', async (_name, behavior, seconds, reason) => {
+    const world = new AgentWorld({ behave: () => behavior });
+    const spec = template({ StopGracePeriod: seconds * 1e9 });
+    world.manager.assign(complete(1, [task('t1'), task('t2')], [spec]));
+    await world.start();
+    await world.advance(3000);
+    world.manager.assign(increment(1, 2, { tasks: [task('t1', 'shutdown'), task('t2', 'remove')] }));
+    await world.advance(3000);
+    const statuses = ['t1', 't2'].map((id) => world.manager.statusOf(id));
+    expect(statuses.map((status) => [status?.State, status?.Reason])).toEqual(Array(2).fill(['shutdown', reason]));
+  });
+
   test('does not delay other stops for containers that use their full grace period', async () => {
     const names = Array.from({ length: 20 }, (_, index) => `t${index}`);
     const options = { behave: () => ({ ignoresStopSignal: true }), engine: { startParallelism: 2 } };

@@ -74,9 +74,11 @@ export function formatExplanation(explanation: FullExplanation, showsAll = false
   ].join('\n\n');
 }
 
-function formatHeadline({ Service, Task, Image, UserNamespace }: Explanation): string {
-  if (Service === undefined)
-    return paint('bold', `Task ${Task?.ID}: ${Task?.State} (desired state: ${Task?.DesiredState})`);
+function formatHeadline({ Service, Task, Image, UserNamespace, LastKill }: Explanation): string {
+  if (Service === undefined) {
+    const cause = Task?.State === 'shutdown' && Task.Error !== undefined ? `\n${printable(Task.Error)}` : '';
+    return paint('bold', `Task ${Task?.ID}: ${Task?.State} (desired state: ${Task?.DesiredState})`) + cause;
+  }
   const { Name, Mode, RunningTasks, UnreadyTasks, DesiredTasks, CompletedTasks, Rollout } = Service;
   const counts = Mode.endsWith('job')
     ? `${plural(RunningTasks, 'task')} running, ${CompletedTasks} completed`
@@ -85,9 +87,10 @@ function formatHeadline({ Service, Task, Image, UserNamespace }: Explanation): s
     Rollout === undefined || Rollout.State === 'completed' ? '' : `\nRollout: ${printable(Rollout.Message)}`;
   const image = Image === undefined ? '' : `\nImage: ${printable(Image)}`;
   const users = UserNamespace === undefined ? '' : `\nUser namespace: ${printable(UserNamespace)}`;
+  const kill = LastKill === undefined ? '' : `\nLast stopped task: ${printable(LastKill)}`;
   const unready = UnreadyTasks === undefined ? '' : `, ${UnreadyTasks} not ready`;
   const skipped = Service.Skipped ? '\nA rollback or a recovery restored this job without running it again.' : '';
-  return paint('bold', `Service ${Name}: ${counts}${unready}`) + skipped + image + users + rollout;
+  return paint('bold', `Service ${Name}: ${counts}${unready}`) + skipped + image + users + rollout + kill;
 }
 
 function formatMembers({ Service, Members = [] }: Explanation): string[] {

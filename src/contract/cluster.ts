@@ -233,6 +233,7 @@ export const explanationSchema = named('Explanation', {
   Task: optional(taskSummary),
   Image: optional(text("The service's image, and what its tag is pinned to.")),
   UserNamespace: optional(text('Why tasks of the service run without user namespaces, or what those may break.')),
+  LastKill: optional(text('Why the task of the service that was stopped last had to be killed.')),
   Probes: optional(list(Type.Object({ Result: text(), Count: integer('The number of tasks with this result.') }))),
   Members: optional(
     list(

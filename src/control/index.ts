@@ -189,13 +189,15 @@ export {
   certificateRenewal,
   checkProxyPortsFree,
   checkZoneUnused,
+  currentOperationOf,
   type DesiredCertificate,
   describeOverruled,
   desiredCertificate,
   failureReports,
   findAuthService,
   findRouteSecret,
-  hasSubstitute,
+  finishLimits,
+  isLastOfVersion,
   workingTasks,
 } from './network/ingress/index.ts';
 export { affinityViolations } from './placement/affinity/index.ts';
@@ -267,8 +269,11 @@ export {
 } from './services/forecast/index.ts';
 export {
   describeResolutionFailure,
+  type FetchObstacle,
+  type FetchRequest,
   type ImageQuery,
   type ImageResolver,
+  templatesToPrepare,
   upcomingTemplates,
 } from './services/images/index.ts';
 export { taskCapacity } from './services/reaper/index.ts';

@@ -22,7 +22,13 @@ import {
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
-import { type ImageResolver, imageJobs, imagePrefetchJob } from './services/images/index.ts';
+import {
+  type FetchForTask,
+  type ImageResolver,
+  imageJobs,
+  imagePrefetchJob,
+  preparationJob,
+} from './services/images/index.ts';
 import {
   type ExamineNode,
   failureLogJob,
@@ -61,7 +67,7 @@ export interface VolumeIo {
   readonly takeSnapshots: TakeSnapshots;
   readonly sendHolders: SendHolders;
   readonly reviewCopies: ReviewCopies;
-  readonly standby: StandbyIo;
+  readonly standby: StandbyIo & { readonly fetch: FetchForTask };
   /** Any manager does this when a node asks for it. See `StandbyRunner.proveAncestry`. */
   readonly proveAncestry: (nodeId: NodeId, signal: AbortSignal) => Promise<boolean>;
   readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
@@ -113,6 +119,7 @@ function volumeJobs({
     standbyImageJob(standby),
     standbyComparisonJob(standby),
     imagePrefetchJob((...request) => standby.prepare(...request)),
+    preparationJob((...request) => standby.fetch(...request)),
     retirementJob(retire),
     previewRemovalJob(previews),
   ];

@@ -1,4 +1,10 @@
-import { activeOperations, templatesOfMove, templatesOfStandby, upcomingTemplates } from '../control/index.ts';
+import {
+  activeOperations,
+  templatesOfMove,
+  templatesOfStandby,
+  templatesToPrepare,
+  upcomingTemplates,
+} from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
 import type { NodeId, TaskTemplate } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -8,7 +14,7 @@ export type TaskSource = Pick<Manager, 'readBarrier'> & { view(): View };
 /**
  * Reports whether a node has a task with a matching template. A worker gets only what its own tasks need. They include
  * the tasks that are about to move there with their volumes, those for which it is the standby, and those with which a
- * rolling update is about to replace its tasks.
+ * rolling update or a drain is about to replace a task.
  *
  * It checks again after a read barrier, because a manager that is ahead of this one may have assigned the task.
  */
@@ -25,6 +31,7 @@ export async function hasTaskWith(
       if (template !== undefined && matches(template)) return true;
     }
     if (upcomingTemplates(view, nodeId).some(matches)) return true;
+    if (templatesToPrepare(view, nodeId).some(matches)) return true;
     if (templatesOfStandby(view, nodeId).some(matches)) return true;
     return activeOperations(view)
       .filter(({ Spec }) => Spec.Source.Kind === 'node')

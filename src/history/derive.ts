@@ -6,6 +6,7 @@ import { stackOf, stackOfTask, timeOfDay } from '../control/index.ts';
 import {
   conditionsOf,
   conditionTraits,
+  describeKill,
   describeVolumes,
   equalCanonical,
   errorReasonOf,
@@ -82,7 +83,7 @@ export function deriveRecords(commit: Commit, view: View): { changes: HistoryRec
       continue;
     }
     const { before, after: task } = changed;
-    const ending = before && task && endingOf(view, before, task);
+    const ending = task && endingOf(view, before, task);
     if (task === undefined || ending === undefined) continue;
     const failure = describeFailure(view, task, templateOf(commit, view, task), ending);
     if (failure === undefined) continue;
@@ -125,13 +126,16 @@ function describeFailover(view: View, before: VolumeOperation | undefined, after
   ];
 }
 
-type Ending = 'failed' | 'rejected' | 'exited' | 'lost';
+type Ending = 'failed' | 'rejected' | 'exited' | 'lost' | 'killed';
 
-/** Returns how a change ends a task, unless the cluster stopped the task on purpose. */
-function endingOf(view: View, before: Task, after: Task): Ending | undefined {
+/** Returns how a change ends a task, unless the cluster stopped the task on purpose, and it exited in time. */
+function endingOf(view: View, before: Task | undefined, after: Task): Ending | undefined {
+  // A replacement that could not be prepared is created as rejected.
+  if (before === undefined) return after.Status.State === 'rejected' ? 'rejected' : undefined;
   if (isTerminal(before.Status.State)) return undefined;
   const { State } = after.Status;
   if (State === 'failed' || State === 'rejected') return State;
+  if (after.Status.Reason === 'killed' && view.get('service', after.ServiceID) !== undefined) return 'killed';
   if (State === 'complete') return after.JobIteration === undefined ? 'exited' : undefined;
   const shouldRun = before.DesiredState === 'running' || before.DesiredState === 'complete';
   const isAbandoned = after.DesiredState === 'shutdown' || State === 'orphaned';
@@ -157,14 +161,14 @@ function describeFailure(view: View, task: Task, template: TaskTemplate | undefi
   const { Message: status, ContainerStatus } = task.Status;
   const node = view.get('node', task.NodeID ?? '');
   const nodeName = (node && nameOf('node', node)) || task.NodeID;
-  const error = describeEnding(task, node, ending);
+  const error = describeKill(task, template.Spec.ContainerSpec) ?? describeEnding(task, node, ending);
   const hasHealthReport = task.Status.Reason === 'health-check-failed' && status !== error;
   const ExitCode = processExitCode(task, ending);
   const Stack = stackOfTask(view, task, template);
   const details: Details = {
     Kind: 'failure',
     Action: ending,
-    Severity: 'error',
+    Severity: ending === 'killed' ? 'warning' : 'error',
     Message: hasHealthReport ? `${error}; ${status}` : error,
     ...(Stack && { Stack }),
     Service: template.ServiceName,

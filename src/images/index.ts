@@ -70,6 +70,7 @@ export {
   platformOf,
   readContents,
   totalSize,
+  verifiedChunks,
 } from './replicas/image-source.ts';
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';

@@ -18,7 +18,7 @@ const OLD_WORKER_BACKOFF = { initialMs: 1_000, maxMs: 10_000 };
 
 /** Clients control only earlier fields, and no line is long enough to be cut, so they cannot forge this end of a line. */
 const LINE_END =
-  / status=(-?\d+) bytes=\d+ duration_ms=(\d+) route=(\S+) task=(\S+) termination=\S+ response_ms=(-?\d+)$/;
+  / (repeated=true )?status=(-?\d+) bytes=\d+ duration_ms=(\d+) route=(\S+) task=(\S+) termination=\S+ response_ms=(-?\d+)$/;
 /** Version 3.0 ends this message with a further byte. */
 const DROPPED = /^\S+ \d+ events? dropped/;
 
@@ -31,20 +31,23 @@ export interface LoggedRequest {
   readonly status: number;
   /** The time until the task's response headers or the route's timeout. Undefined if there was neither. */
   readonly responseMs: number | undefined;
+  /** Whether this is the second attempt of a request for an asset. */
+  readonly isRepeated: boolean;
   /** Only printable ASCII. */
   readonly text: string;
 }
 
 /** Parses a line of the buffer, which starts with its time. Returns `undefined` unless it describes a request. */
 export function parseLoggedRequest(line: string): LoggedRequest | undefined {
-  const [, status, durationMs, backend, server = '', headersMs] = LINE_END.exec(line) ?? [];
+  const [, repeated, status, durationMs, backend, server = '', headersMs] = LINE_END.exec(line) ?? [];
   const timeEnd = line.indexOf(' ');
   // A time that ends with Z is converted several times faster.
   const time = fixedTimestamp(line.slice(0, timeEnd).replace('+00:00', 'Z'));
   if (backend === undefined || time === undefined) return undefined;
   const waitedMs = Number(status === '504' ? durationMs : headersMs);
   const text = line.slice(timeEnd + 1).replaceAll(/[^ -~]/g, '?');
-  return { time, backend, server, status: Number(status), responseMs: waitedMs < 0 ? undefined : waitedMs, text };
+  const responseMs = waitedMs < 0 ? undefined : waitedMs;
+  return { time, backend, server, status: Number(status), responseMs, isRepeated: repeated !== undefined, text };
 }
 
 interface AccessLogReaderOptions {

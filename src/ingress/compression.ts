@@ -1,7 +1,7 @@
 // The backend of a route cannot compress. With any filter, HAProxy never ends a stream to which `failed-requests.ts` has responded.
 // The requests whose responses may be compressed therefore pass through a compressing backend and a private frontend first.
 import { CANONICAL_HOST } from './canonical-request.ts';
-import { type Backend, CLOSED_BACKEND } from './plan.ts';
+import type { Backend } from './plan.ts';
 
 /** Only HAProxy can connect to this socket, so it can trust the headers. */
 const SOCKET = 'unix@sockets/compressed';
@@ -47,8 +47,9 @@ export const compressionLines = [
   '.if version_before(3.0)',
   'http-request unset-var(txn.compression) if { var(txn.compression) -m str assets } { fc_http_major ge 2 }',
   '.endif',
-  'use_backend compress-%[var(txn.compression)] if { var(txn.compression) -m found }',
 ];
+
+export const SELECT_COMPRESSION = 'use_backend compress-%[var(txn.compression)] if { var(txn.compression) -m found }';
 
 /** A script that later fetches the same URL must not get the weakened ETag from a cache. */
 const VARY_BY_DESTINATION = `http-response add-header Vary Sec-Fetch-Dest if { res.fhdr(etag) -m beg '"' }`;
@@ -62,17 +63,15 @@ export const privateBackendLines = [
   'http-reuse never',
 ];
 
-const typesByMode = { assets: ASSET_TYPES, all: `${ASSET_TYPES} ${DOCUMENT_TYPES}` };
+/** The lines that make a backend compress, for each value of `txn.compression`. */
+export const compressionOptions = {
+  assets: ['compression algo gzip', `compression type ${ASSET_TYPES}`, VARY_BY_DESTINATION],
+  all: ['compression algo gzip', `compression type ${ASSET_TYPES} ${DOCUMENT_TYPES}`],
+};
 
-export const compressingBackends = Object.entries(typesByMode).map(([mode, types]) => ({
+export const compressingBackends = Object.entries(compressionOptions).map(([mode, options]) => ({
   name: `compress-${mode}`,
-  lines: [
-    'compression algo gzip',
-    `compression type ${types}`,
-    ...(mode === 'assets' ? [VARY_BY_DESTINATION] : []),
-    ...privateBackendLines,
-    `server route ${SOCKET}`,
-  ],
+  lines: [...options, ...privateBackendLines, `server route ${SOCKET}`],
 }));
 
 /** Restores the variables of the public frontend, which has checked or replaced all of these headers. */
@@ -85,6 +84,4 @@ export const privateFrontendLines = [
   `http-request set-var(txn.host) ${CANONICAL_HOST}`,
   `http-request set-var(txn.route) req.fhdr(${BACKEND_HEADER})`,
   `http-request del-header ${BACKEND_HEADER}`,
-  'use_backend %[var(txn.route)]',
-  `default_backend ${CLOSED_BACKEND}`,
 ];

@@ -138,7 +138,7 @@ test.each<Partial<Record<keyof HttpRoute, unknown>>>([
   expect([...renderConfiguration(result, host).values()].join()).not.toContain('INJECTED');
 });
 
-test('every label of a route but the port, which belongs to the servers, changes the digest', () => {
+test('every label of a route changes the digest, except for the port and the wait, which need no reload', () => {
   const changes = {
     host: 'b.test',
     port: 81,
@@ -157,6 +157,7 @@ test('every label of a route but the port, which belongs to the servers, changes
     'max-body': '1m',
     'rate-limit': '1/s',
     'forward-auth': 'http://web',
+    wait: 'off',
   };
   const labels = Object.keys(labelRegistry).filter((name) => name.startsWith('ruche.http.'));
   expect(Object.keys(routeLabels(changes)).sort()).toEqual(labels.sort());
@@ -170,5 +171,5 @@ test('every label of a route but the port, which belongs to the servers, changes
   records.putTask('t1', 'web', '10.0.0.2');
   expect(digestWith({})).toBe(original);
   for (const [name, value] of Object.entries(changes))
-    expect(digestWith({ [name]: value }) === original, name).toBe(name === 'port');
+    expect(digestWith({ [name]: value }) === original, name).toBe(name === 'port' || name === 'wait');
 });

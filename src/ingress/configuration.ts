@@ -19,6 +19,7 @@ import {
   compressionLines,
   privateFrontendLines,
   renderCompressionMap,
+  SELECT_COMPRESSION,
 } from './compression.ts';
 import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages.ts';
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS, PASSIVE_CHECK_OPTIONS } from './failed-requests.ts';
@@ -33,7 +34,16 @@ import {
   type Routing,
   serversOfBackend,
 } from './plan.ts';
+import {
+  ATTEMPT_TABLE,
+  attemptLines,
+  otherVersionLines,
+  repeatingBackends,
+  repeatLines,
+  VERSIONS_MAP,
+} from './repeated-assets.ts';
 import { rateTables, routeOptionLines, userLine } from './route-options.ts';
+import { MARK_STREAMS } from './runtime-api.ts';
 import {
   LUA_UPLOAD_FILTER,
   UPLOAD_BACKEND,
@@ -42,6 +52,15 @@ import {
   uploadBackendLines,
   uploadLines,
 } from './uploads.ts';
+import {
+  LUA_AWAIT_TASK,
+  lateWaitingLines,
+  NOTICE_CLOSED_CLIENTS,
+  SELECT_EXPIRED_WAIT,
+  WAITING_MAP,
+  WAITING_TABLE,
+  waitingLines,
+} from './waiting-requests.ts';
 
 /** The paths in HAProxy's directory. They are relative, so the configuration needs no quoting for them. */
 export const paths = {
@@ -180,24 +199,23 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
   const sections = [
     section('global', globalLines(description)),
     section(`ring ${ACCESS_LOG_RING}`, ['format iso', `size ${ACCESS_LOG_RING_BYTES}`, `maxlen ${MAX_LOG_LINE_BYTES}`]),
-    section('defaults', defaultLines),
     ...[...users].map(([secret, ofSecret]) => section(`userlist ${secret}`, ofSecret.map(userLine))),
-    section('frontend ingress', [
-      ...listenerLines(settings, host),
+    section('defaults', [...defaultLines, NOTICE_CLOSED_CLIENTS]),
+    section('frontend ingress', publicFrontendLines(settings, host)),
+    ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
+    section('defaults', defaultLines),
+    section('frontend private', [
+      UPLOAD_BIND_LINE,
+      ...privateFrontendLines,
+      ...attemptLines,
+      'use_backend %[var(txn.route)]',
+      `default_backend ${CLOSED_BACKEND}`,
       ...accessLogLines(settings),
-      ...handoverLines,
-      ...clientLines(settings),
-      ...upgradeLines,
-      ...challengeLines(settings),
-      ...healthLines,
-      ...routingLines,
     ]),
-    section('frontend private', [UPLOAD_BIND_LINE, ...privateFrontendLines, ...accessLogLines(settings)]),
-    ...compressingBackends.map(({ name, lines }) => section(`backend ${name}`, lines)),
+    ...[...compressingBackends, ...repeatingBackends].map(({ name, lines }) => section(`backend ${name}`, lines)),
     section(`backend ${UPLOAD_BACKEND}`, uploadBackendLines),
     section('frontend auth', authFrontendLines),
-    ...rateTables.map(({ name, line }) => section(`backend ${name}`, [line])),
-    ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
+    ...[...rateTables, WAITING_TABLE, ATTEMPT_TABLE].map(({ name, line }) => section(`backend ${name}`, [line])),
     section('backend no-route', [respondWithPage('no-route')]),
     section(`backend ${CLOSED_BACKEND}`, [respondWithPage('unavailable')]),
     ...backends.map((backend) =>
@@ -206,12 +224,26 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
   ];
   return new Map([
     [paths.configuration, sections.join('\n')],
-    [paths.luaActions, LUA_ACTIONS + LUA_UPLOAD_FILTER + LUA_AUTHENTICATE],
+    [paths.luaActions, LUA_ACTIONS + LUA_UPLOAD_FILTER + LUA_AUTHENTICATE + LUA_AWAIT_TASK],
     // The filter keeps the names in the default certificate from hiding other certificates.
     [paths.defaultCertificateList, `${paths.defaultCertificate} ${FALLBACK_HOST}\n`],
     ...renderErrorPages(settings.ErrorPage),
     ...renderMaps(routing),
   ]);
+}
+
+function publicFrontendLines(settings: ProxySettings, host: HostOptions): readonly string[] {
+  return [
+    ...listenerLines(settings, host),
+    ...accessLogLines(settings),
+    ...handoverLines,
+    ...handOverIf('{ stopping }'),
+    ...clientLines(settings),
+    ...upgradeLines,
+    ...challengeLines(settings),
+    ...healthLines,
+    ...routingLines,
+  ];
 }
 
 function section(title: string, lines: readonly string[]): string {
@@ -308,7 +340,7 @@ function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: H
 const ACCESS_LOG_FORMAT = [
   'client=%[var(txn.client)] scheme=%[var(txn.scheme)] method=%{+Q,+E}HM host=%{+Q,+E}[var(txn.host),bytes(0,253)] path=%{+Q,+E}HPO',
   // Without the flag M, a missing value prints nothing instead of a dash.
-  '%{-M}[var(txn.auth_error)]status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts response_ms=%Tr',
+  '%{-M}[var(txn.auth_error)]%{-M}[var(txn.repeated)]status=%ST bytes=%B duration_ms=%Ta route=%b task=%s termination=%ts response_ms=%Tr',
 ].join(' ');
 
 function accessLogLines({ AccessLog = 'on' }: ProxySettings): readonly string[] {
@@ -332,13 +364,18 @@ const handoverLines = [
   `bind unix@${paths.sockets}/http mode 600 accept-proxy name handover-http`,
   `bind unix@${paths.sockets}/https mode 600 accept-proxy name handover-https`,
   'acl over_tls so_name -m str https handover-https',
-  // The variable keeps the decision stable if the reload happens between two rules.
-  'http-request set-var(txn.handover) bool(true) if { stopping }',
   'acl is_handover var(txn.handover) -m found',
-  // The current worker logs the request.
-  'http-request set-log-level silent if is_handover',
-  'http-request allow if is_handover',
 ];
+
+function handOverIf(condition: string): readonly string[] {
+  return [
+    // The variable keeps the decision stable if the reload happens between two rules.
+    `http-request set-var(txn.handover) bool(true) if ${condition}`,
+    // The current worker logs the request.
+    'http-request set-log-level silent if is_handover',
+    'http-request allow if is_handover',
+  ];
+}
 
 function handoverBackendLines(scheme: string): readonly string[] {
   return ['http-reuse never', `server current unix@${paths.sockets}/${scheme} send-proxy-v2 proto h2 ws h1`];
@@ -429,10 +466,14 @@ const routingLines = [
   ...AMBIGUOUS_PATH_CONDITIONS.map((condition) => `${INVALID_PATH} if has_restriction ${condition}`),
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
   `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
+  ...waitingLines(handOverIf),
   ...compressionLines,
-  ...uploadLines,
   'use_backend handover-https if is_handover over_tls',
   'use_backend handover-http if is_handover',
+  SELECT_EXPIRED_WAIT,
+  ...repeatLines,
+  SELECT_COMPRESSION,
+  ...uploadLines,
   'use_backend %[var(txn.route)]',
   'default_backend no-route',
 ];
@@ -471,6 +512,8 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
     [NODE_LIST, renderNodeList(routing)],
     [COMPRESSION_MAP, renderCompressionMap(backends)],
     [paths.health, 'state ok\n'],
+    [WAITING_MAP, ''],
+    [VERSIONS_MAP, ''],
     [paths.hosts, exact.join('')],
     [paths.wildcards, wildcards.join('')],
     [paths.prefixes, prefixes.join('')],
@@ -490,11 +533,12 @@ function backendLines(
     `source ${sourceAddress}`,
     `timeout server ${route.TimeoutMs}`,
     ...failedRequestLines(route),
+    MARK_STREAMS,
     ...(backend.isAuthService ? authServiceLines : []),
   ];
   const allowed = matchClients('is_allowed', 'var(txn.client)', route.Allow);
   if (route.Allow.length > 0) lines.push(...allowed.acls, `http-request deny unless ${allowed.condition()}`);
-  lines.push(...routeOptionLines(backend, routing));
+  lines.push(...routeOptionLines(backend, routing), ...lateWaitingLines, ...otherVersionLines(route.Sticky));
   if (route.Sticky) {
     // The value is a hash of the key and the task's address and port, so all nodes agree on it.
     const cookie = `ruche-${hash('sha256', cookieKey).slice(0, 8)}`;

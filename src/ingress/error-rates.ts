@@ -34,10 +34,11 @@ type Failures = Pick<ProxyReport, 'FailingRoutes' | 'FailingTasks'>;
 /** Finds the routes and tasks whose requests fail, from HAProxy's counters. An error is a status of 5xx, or no response. */
 export class ErrorRates {
   #workerPid: string | undefined;
-  /** The keys of these four are `BACKEND` for a route and `BACKEND/SERVER` for a task. */
+  /** The keys of these five are `BACKEND` for a route and `BACKEND/SERVER` for a task. */
   #totals = new Map<string, RequestCounts>();
   #recent = new Map<string, RecentCounts>();
   readonly #clientFaults = new Map<string, number>();
+  readonly #repeats = new Map<string, RequestCounts>();
   #failing = new Set<string>();
   #report: Failures = {};
 
@@ -45,11 +46,15 @@ export class ErrorRates {
     return this.#report;
   }
 
-  /** Call this for each line of the access log, because the counters do not distinguish the statuses of 5xx. */
-  noteRequest({ backend, server, status }: Pick<LoggedRequest, 'backend' | 'server' | 'status'>): void {
-    if (!isClientFault(status)) return;
+  /** Call this for each line of the access log, because the counters distinguish neither the statuses of 5xx nor repeated requests. */
+  noteRequest(request: Pick<LoggedRequest, 'backend' | 'server' | 'status'> & { readonly isRepeated?: boolean }): void {
+    const { backend, server, status, isRepeated } = request;
+    if (!isRepeated && !isClientFault(status)) return;
     const key = `${backend}/${server}`;
-    this.#clientFaults.set(key, (this.#clientFaults.get(key) ?? 0) + 1);
+    if (isRepeated) {
+      const outcome = status >= 500 ? { successes: 0, errors: 1 } : { successes: 1, errors: 0 };
+      this.#repeats.set(key, sum([this.#repeats.get(key) ?? NONE, outcome]));
+    } else this.#clientFaults.set(key, (this.#clientFaults.get(key) ?? 0) + 1);
   }
 
   /**
@@ -60,6 +65,7 @@ export class ErrorRates {
   record(workerPid: string, response: string, backends: readonly Backend[]): void {
     const servers = Map.groupBy(this.#newRequests(workerPid, response), ({ backend }) => backend);
     this.#clientFaults.clear();
+    this.#repeats.clear();
     const recent = new Map<string, RecentCounts>();
     const failing = new Set<string>();
     const failingTasks = new Set<TaskId>();
@@ -109,13 +115,15 @@ export class ErrorRates {
       const before = last === undefined || total.successes < last.successes ? NONE : last;
       const errors = Math.max(total.errors, before.errors);
       this.#totals.set(key, { ...total, errors });
-      const newErrors = errors - before.errors;
+      const repeats = this.#repeats.get(key) ?? NONE;
+      const newSuccesses = Math.max(0, total.successes - before.successes - repeats.successes);
+      const newErrors = Math.max(0, errors - before.errors - repeats.errors);
       const clientFaults = Math.min(newErrors, this.#clientFaults.get(key) ?? 0);
       return {
         backend,
         server,
         key,
-        added: { successes: total.successes - before.successes + clientFaults, errors: newErrors - clientFaults },
+        added: { successes: newSuccesses + clientFaults, errors: newErrors - clientFaults },
       };
     });
   }

@@ -5,6 +5,7 @@ import {
   claimsConflict,
   type EndpointRecord,
   endpointRecordKey,
+  equalCanonical,
   errorPageType,
   findAuthRoute,
   formatAddress,
@@ -51,6 +52,8 @@ export interface Server {
   readonly name: string;
   /** Its IPv4 address on the ingress network. */
   readonly address: string;
+  /** The version of its service that it runs. */
+  readonly version?: number | undefined;
   /** Absent if the task serves every route on the route's own port. */
   readonly targets?: readonly RouteTarget[];
   /** The ports that override those of the targets, by backend. See `withKeptPorts`. */
@@ -58,17 +61,17 @@ export interface Server {
 }
 
 /** A task in one backend. During a release, the tasks of a backend can differ in their port and protocol. */
-export interface BackendServer extends Pick<Server, 'name' | 'address'> {
+export interface BackendServer extends Pick<Server, 'name' | 'address' | 'version'> {
   readonly target: RouteTarget;
 }
 
 export function serversOfBackend(servers: ProxyPlan['servers'], backend: Backend): BackendServer[] {
   const { serviceId, route } = backend;
-  return (servers.get(serviceId) ?? []).flatMap(({ name, address, targets = [route], keptPorts }) => {
+  return (servers.get(serviceId) ?? []).flatMap(({ name, address, version, targets = [route], keptPorts }) => {
     const target = targets.find(({ Name }) => Name === route.Name);
     if (target === undefined) return [];
     const Port = keptPorts?.get(backend.name);
-    return { name, address, target: Port === undefined ? target : { ...target, Port } };
+    return { name, address, version, target: Port === undefined ? target : { ...target, Port } };
   });
 }
 
@@ -86,6 +89,10 @@ export interface Routing {
 export interface ProxyPlan {
   readonly routing: Routing;
   readonly servers: ReadonlyMap<ServiceId, readonly Server[]>;
+  /** The tasks that get no requests, but have not exited. */
+  readonly withdrawn: ReadonlySet<string>;
+  /** The services in which a planned change is replacing a task. */
+  readonly changing: ReadonlySet<ServiceId>;
   /** The services of which a route was left out, because it is invalid or another service has its host name. */
   readonly skipped: readonly ServiceId[];
   /** The records that `routing` was built from. */
@@ -124,26 +131,33 @@ export function planProxy(
   if (assignment === undefined) return undefined;
   const services: ServiceInNetwork[] = [];
   const tasks: TaskInNetwork[] = [];
+  const withdrawn = new Set<string>();
   const unusableNodes = new Set(silentNodes);
   for (const record of records.values()) {
     if (record.Network !== assignment.network) continue;
     if (record.Kind === 'service' && record.Routes !== undefined) services.push(record);
     else if (record.Kind === 'task' && record.IsServing) tasks.push(record);
+    else if (record.Kind === 'task') withdrawn.add(record.ID);
     else if (record.Kind === 'node' && record.OverlayUnsupported) unusableNodes.add(record.ID);
   }
   const servers = serversByService(tasks.filter(({ NodeID }) => !unusableNodes.has(NodeID)));
   const sources = { settings: assignment.settings, services };
-  if (previous !== undefined && areSameSources(previous.sources, sources)) return { ...previous, servers };
-  return { ...planRouting(sources), servers, sources };
+  const changing = new Set(services.filter(({ AwaitsReplacement }) => AwaitsReplacement).map(({ ID }) => ID));
+  const routing = previous !== undefined && areSameSources(previous.sources, sources) ? previous : planRouting(sources);
+  return { ...routing, servers, withdrawn, changing, sources };
 }
 
-/** Records are immutable, so their identity shows whether they have changed. */
+/** Records are immutable, so their identity shows that they have not changed. */
 function areSameSources(a: ProxyPlan['sources'], b: ProxyPlan['sources']): boolean {
   return (
     a.settings === b.settings &&
     a.services.length === b.services.length &&
-    a.services.every((service, index) => service === b.services[index])
+    a.services.every((service, index) => hasSameRoutes(service, b.services[index]))
   );
+}
+
+function hasSameRoutes(a: ServiceInNetwork, b: ServiceInNetwork | undefined): boolean {
+  return a === b || equalCanonical([a.ID, a.Names, a.Stack, a.Routes], [b?.ID, b?.Names, b?.Stack, b?.Routes]);
 }
 
 const serverOfRecord = new WeakMap<TaskInNetwork, Server>();
@@ -164,7 +178,7 @@ function serversByService(tasks: readonly TaskInNetwork[]): ProxyPlan['servers']
 function parseServer({ ID, Addresses, Http }: TaskInNetwork): Server | undefined {
   const ipv4 = Addresses.map((cidr) => parseAddress(cidr.split('/')[0] ?? '')).find((parsed) => parsed?.family === 4);
   if (ipv4 === undefined || !SAFE_ID.test(ID)) return undefined;
-  return { name: ID, address: formatAddress(ipv4), ...(Http && { targets: Http.Targets }) };
+  return { name: ID, address: formatAddress(ipv4), ...(Http && { targets: Http.Targets, version: Http.Version }) };
 }
 
 /**

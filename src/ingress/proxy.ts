@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { Backoff, type Clock, messageOf, RucheError, Semaphore, sanitizeLine } from '../base/index.ts';
+import { Backoff, type Clock, messageOf, RucheError, Semaphore, sanitizeLine, sleep } from '../base/index.ts';
 import {
   type CertificateUpdate,
   type DnsChallenge,
@@ -37,12 +37,15 @@ import { LastNodes } from './last-nodes.ts';
 import { type Omission, summarizeOmissions } from './omitted-routes.ts';
 import { PasswordFiles, savedUsers } from './password-files.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing, serversOfBackend } from './plan.ts';
+import { AssetVersions, VERSIONS_MAP } from './repeated-assets.ts';
 import { RequestDrains } from './request-drains.ts';
 import { RequestHistories } from './request-history.ts';
 import { RouteSelection } from './route-selection.ts';
 import { infoField } from './runtime-api.ts';
+import { type MapEntries, RuntimeMap, renderMap } from './runtime-map.ts';
 import { WorkerServers } from './servers.ts';
 import { type ServiceTraffic, TrafficCounters } from './traffic.ts';
+import { PlannedOutages, WAITING_MAP } from './waiting-requests.ts';
 import { planZone } from './zone/plan.ts';
 
 /** The interval at which an idle proxy is checked. */
@@ -56,6 +59,9 @@ const LOAD_BACKOFF = { initialMs: 1_000, maxMs: 8_000 };
 
 /** HAProxy is replaced after it has failed to take commands in this many consecutive passes. */
 const MAX_FAILED_PASSES = 3;
+
+/** The time for a request that has just passed the frontend to reach its server, before the last server is disabled. */
+const LAST_REQUESTS_MS = 10;
 
 const TOO_MANY_OMISSIONS = "it leaves out the routes of more stacks than it can report: see the daemon's log";
 
@@ -85,6 +91,8 @@ interface Worker {
   readonly pid: string;
   readonly configuration: ConfigurationId;
   readonly servers: WorkerServers;
+  readonly waiting: RuntimeMap;
+  readonly versions: RuntimeMap;
 }
 
 /** Runs HAProxy while the node's endpoint records call for it, and keeps it in line with them. */
@@ -123,6 +131,10 @@ export class IngressProxy {
   #pendingReload: PromiseWithResolvers<void> | undefined;
   readonly #errorRates = new ErrorRates();
   readonly #histories = new RequestHistories();
+  readonly #outages = new PlannedOutages();
+  readonly #assetVersions = new AssetVersions();
+  /** The entries that the maps of the worker should have. */
+  #entries: Readonly<Record<'waiting' | 'versions', MapEntries>> = { waiting: new Map(), versions: new Map() };
   #nextSampleAt = Number.NEGATIVE_INFINITY;
   #failedPasses = 0;
   #report: ProxyReport | undefined;
@@ -296,6 +308,8 @@ export class IngressProxy {
     let worker = await this.#findWorker();
     const plan = worker ? await withKeptPorts(requested, worker.servers, this.#host.sourceAddress) : requested;
     const desired = this.#configurationOf(plan.routing);
+    const now = this.#options.clock.now();
+    this.#entries = { waiting: this.#outages.update(plan, now), versions: this.#assetVersions.update(plan, now) };
     // Servers are changed first, so that new tasks never depend on a reload that is delayed or fails.
     if (worker !== undefined) await this.#applyServers(worker, plan);
     if (worker !== undefined && this.#isCurrent(worker, plan)) this.#loadProblem = undefined;
@@ -330,7 +344,8 @@ export class IngressProxy {
   /** Finishes drains and applies certificates, which needs no reload. Returns whether more certificates are waiting. */
   async #maintainWorker(worker: Worker, plan: ProxyPlan, desired: ConfigurationId): Promise<boolean> {
     await this.#drains.check(worker.servers);
-    if (!this.#drains.delaysAcknowledgment) await worker.servers.deleteDisabled();
+    if (!this.#drains.delaysAcknowledgment)
+      await worker.servers.deleteDisabled((name) => this.#assetVersions.needs(name));
     await this.#haproxy.clearLog();
     await this.#sampleErrors(worker, plan);
     const hasMoreCertificates = await this.#certificates.apply(plan.routing);
@@ -359,14 +374,26 @@ export class IngressProxy {
     if (!this.#isClosed) this.#accessLog.follow(pid);
     if (this.#worker?.pid !== pid) {
       const configuration = parseConfigurationId(infoField(info, 'description'));
-      this.#worker = { pid, configuration, servers: await WorkerServers.read(this.#haproxy) };
+      this.#worker = {
+        pid,
+        configuration,
+        servers: await WorkerServers.read(this.#haproxy),
+        waiting: await RuntimeMap.read(this.#haproxy, WAITING_MAP),
+        versions: await RuntimeMap.read(this.#haproxy, VERSIONS_MAP),
+      };
     }
     return this.#worker;
   }
 
   async #applyServers(worker: Worker, plan: ProxyPlan): Promise<void> {
+    const { waiting, versions } = this.#entries;
+    // A page of a new version must find its assets from its first request on.
+    await worker.versions.put(versions);
     // Additions come first, so that a backend is never empty in between.
     await worker.servers.enable(plan);
+    await worker.waiting.retain(waiting);
+    await worker.versions.retain(versions);
+    if (await worker.waiting.put(waiting)) await sleep(this.#options.clock, LAST_REQUESTS_MS);
     const awaitsReload = this.#awaitsReload(worker, plan);
     for (const surplus of worker.servers.surplus(plan)) {
       // The reload may give the requests of this backend to another one. Its tasks run until `applied` resolves.
@@ -420,6 +447,8 @@ export class IngressProxy {
   async #renderFiles(plan: ProxyPlan): Promise<ReadonlyMap<string, string>> {
     return new Map([
       ...renderConfiguration(plan, this.#host),
+      [WAITING_MAP, renderMap(this.#entries.waiting)],
+      [VERSIONS_MAP, renderMap(this.#entries.versions)],
       [paths.passwordFiles, savedUsers(plan.routing)],
       [paths.defaultCertificate, await this.#certificates.defaultPem(plan.routing.settings.DefaultCertificate)],
     ]);
@@ -448,7 +477,7 @@ export class IngressProxy {
     const stack = this.#stacks.get(serviceId);
     if (stack === undefined) return;
     this.#errorRates.noteRequest(request);
-    this.#histories.record(request, this.#options.clock.now());
+    if (!request.isRepeated) this.#histories.record(request, this.#options.clock.now());
     if (responseMs !== undefined) this.#traffic.recordResponseTime(serviceId, responseMs);
     if (this.#plan?.routing.settings.AccessLog !== 'off')
       this.#options.accessLogs?.append(serviceId, stack, time, text);
@@ -489,7 +518,7 @@ export class IngressProxy {
     const omitted = summarizeOmissions(this.#omissions);
     const OmittedRoutes = omitted.slice(0, MAX_OMISSIONS).map((each) => ({ ...each, Reason: toLine(each.Reason) }));
     const problem = failure ?? (omitted.length > MAX_OMISSIONS ? TOO_MANY_OMISSIONS : undefined);
-    const BusyTasks = this.#drains.busyTasks;
+    const { busyTasks: BusyTasks, streamingTasks: StreamingTasks } = this.#drains;
     const { healthProblem, floating, zone } = this.#failover.report;
     this.#setReport({
       Ports: this.#worker?.configuration.ports ?? [],
@@ -498,6 +527,7 @@ export class IngressProxy {
       ...(RejectedCertificates.length > 0 && { RejectedCertificates }),
       ...(OmittedRoutes.length > 0 && { OmittedRoutes }),
       ...(BusyTasks.length > 0 && { BusyTasks }),
+      ...(StreamingTasks.length > 0 && { StreamingTasks }),
       ...this.#errorRates.report,
       ...(healthProblem !== undefined && { HealthProblem: toLine(healthProblem) }),
       ...(floating && { Floating: { ...floating, ...(floating.Problem && { Problem: toLine(floating.Problem) }) } }),

@@ -23,6 +23,8 @@ interface Drain {
   readonly backend: string;
   readonly server: string;
   readonly startedAt: Instant;
+  /** Whether the last listing showed only responses that may never end. */
+  hasOnlyStreams?: boolean;
   /** Set while the drain delays the acknowledgment. */
   delay: PromiseWithResolvers<void> | undefined;
 }
@@ -49,6 +51,14 @@ export class RequestDrains {
     const long = [...this.#drains].filter(({ startedAt }) => now >= startedAt + REPORT_AFTER_MS);
     // The name of a server is the ID of its task.
     return [...new Set(long.map(({ server }) => server as TaskId))].slice(0, MAX_BUSY_TASKS);
+  }
+
+  /** See `ProxyReport.StreamingTasks`. */
+  get streamingTasks(): readonly TaskId[] {
+    const withRequests = new Set(
+      [...this.#drains].filter((drain) => !drain.hasOnlyStreams).map(({ server }) => server),
+    );
+    return this.busyTasks.filter((id) => !withRequests.has(id));
   }
 
   add(backend: string, server: string): void {
@@ -86,11 +96,15 @@ export class RequestDrains {
   async #disregardTunnels(oldWorkers: readonly number[]): Promise<void> {
     const startedAt = this.#clock.now();
     const responses = await this.#askWorkers(oldWorkers, 'show sess all');
-    const busy = responses && new Set(responses.flatMap(parseRequests));
+    const busy = responses && Map.groupBy(responses.flatMap(parseRequests), ({ server }) => server);
     const now = this.#clock.now();
     this.#nextListingAt = now + LISTING_PAUSE_FACTOR * (now - startedAt);
     if (busy === undefined) return;
-    for (const drain of this.#drains) if (!busy.has(`${drain.backend}/${drain.server}`)) this.#end(drain);
+    for (const drain of this.#drains) {
+      const requests = busy.get(`${drain.backend}/${drain.server}`);
+      if (requests === undefined) this.#end(drain);
+      else drain.hasOnlyStreams = requests.every(({ isStream }) => isStream);
+    }
   }
 
   /**

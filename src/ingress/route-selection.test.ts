@@ -94,7 +94,7 @@ test('every label of a route has a cost in ProxyLoad, or adds only a fixed numbe
   };
   for (const [name, value] of Object.entries(counted))
     expect(costOf({ [name]: value }), name).toBeGreaterThan(costOf({}));
-  const fixed = ['port', 'path', 'protocol', 'timeout', 'maintenance', 'compress'];
+  const fixed = ['port', 'path', 'protocol', 'timeout', 'wait', 'maintenance', 'compress'];
   const labels = Object.keys(labelRegistry).filter((name) => name.startsWith('ruche.http.'));
   expect(labels.sort()).toEqual([...Object.keys(counted), ...fixed].map((name) => `ruche.http.${name}`).sort());
 });

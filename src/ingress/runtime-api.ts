@@ -91,13 +91,24 @@ export function parseBusyServers(response: string): readonly string[] {
   });
 }
 
-/** Returns the servers that have requests in progress as `BACKEND/SERVER`, from the response to `show sess all`. */
-export function parseRequests(response: string): readonly string[] {
+/** Marks the responses that may never end. The priority is the only property of a stream that a rule can set and `show sess` prints. */
+export const MARK_STREAMS =
+  'http-response set-nice 1 if { res.fhdr(content-type) -i -m beg text/event-stream application/grpc }';
+
+export interface RequestInProgress {
+  /** As `BACKEND/SERVER`. */
+  readonly server: string;
+  readonly isStream: boolean;
+}
+
+/** Parses the response to `show sess all`. */
+export function parseRequests(response: string): readonly RequestInProgress[] {
   return response.split(/^0x/m).flatMap((stream) => {
     const backend = /^ +backend=(\S+)/m.exec(stream)?.[1];
     const server = /^ +server=(\S+)/m.exec(stream)?.[1];
     // Only the status identifies a WebSocket. HAProxy also tunnels a response that has neither a length nor chunks.
     const isUpgraded = /^ +txn=.* status=101 /m.test(stream);
-    return server === undefined || isUpgraded ? [] : `${backend}/${server}`;
+    const isStream = /^ +task=\S+ \(state=\S+ nice=1 /m.test(stream);
+    return server === undefined || isUpgraded ? [] : { server: `${backend}/${server}`, isStream };
   });
 }

@@ -110,10 +110,10 @@ export class WorkerServers {
   }
 
   /** Deletes the disabled servers. HAProxy refuses that while a server has connections, so call this repeatedly. */
-  async deleteDisabled(): Promise<void> {
+  async deleteDisabled(isNeeded: (server: string) => boolean): Promise<void> {
     for (const [backend, current] of this.#backends)
       for (const [server, { isEnabled }] of current) {
-        if (isEnabled) continue;
+        if (isEnabled || isNeeded(server)) continue;
         const response = await this.#haproxy.command(`del server ${backend}/${server}`);
         if (!response.includes('Server deleted')) continue;
         current.delete(server);

@@ -270,14 +270,17 @@ export {
 export {
   claimsConflict,
   claimsOfHost,
+  DEFAULT_ROUTE_WAIT_MS,
   type HostClaim,
   type HttpRoute,
   hasHttpRoutes,
   hostClaims,
   httpRoutes,
   isValidRoute,
+  LAST_TASK_ASSETS_MS,
   MAX_ROUTES_PER_SERVICE,
   passwordSecretNames,
+  REQUEST_FINISH_MS,
   routeSecretNames,
   routesOfHost,
 } from './ingress/routes.ts';
@@ -939,6 +942,7 @@ export {
 } from './stack/variables.ts';
 export { describeCaveat, MAX_CAVEAT_PATH, type UserNamespaceCaveat } from './task/caveats.ts';
 export { commandFailure, withoutCommandOutput } from './task/command-output.ts';
+export { describeKill } from './task/kill.ts';
 export {
   closedPortProblem,
   describeProbes,
@@ -966,6 +970,7 @@ export {
   endedOnItsOwn,
   exitCodeOf,
   interruptionMessages,
+  isAwaitedReplacement,
   isStopping,
   LOG_SIGNATURE_LABEL,
   MOVED_MESSAGE,
@@ -974,9 +979,11 @@ export {
   newVolumeNotice,
   observedAt,
   type PortCheckStatus,
+  type Preparation,
   type ProbeKind,
   type ProbeStatus,
   type ProbeStatuses,
+  preparationProblem,
   runningSince,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,

@@ -9,7 +9,10 @@ import type { ReclaimSpace } from '../os/index.ts';
 import { type HostState, PROBE_PORT, probeTasks } from '../rpc/index.ts';
 import {
   BackupRunner,
+  type Downloads,
   exportVolume,
+  FetchedLayers,
+  fetchForTask,
   hasArchivedState,
   isSnapshotRequest,
   isStandbyRequest,
@@ -101,16 +104,29 @@ export async function openNodeVolumes(
     if (swarm === undefined) throw nodeError('project-files-unavailable', { reason: 'this node is starting' });
     return await swarm.openImage(id, signal);
   };
+  const fetched = new FetchedLayers({
+    directory: join(stateDirectory, 'fetched-files'),
+    openImage,
+    limits,
+    clock,
+    log,
+  });
   const projects = new ProjectVolumes({
     engines,
     limits,
-    openImage,
+    openImage: fetched.openImage,
     log,
     stateDirectory: join(stateDirectory, 'project-files'),
   });
   const users = new TaskUsers(node.engine, node.volumes);
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
   const standby = new StandbyHost({ pool, snapshots, host, clock, random, stateDirectory });
+  const taskOperations = { prepare: prepareTask, fetch: fetchForTask };
+  const downloadsWith = (signal: AbortSignal): Downloads => ({
+    locatePath,
+    pull: (image) => requireSwarm().pullAhead(image, signal),
+    fetchFiles: (files) => fetched.fetch(files, signal),
+  });
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
     if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);
@@ -123,9 +139,8 @@ export async function openNodeVolumes(
       return await projects.noteSnapshot(request.volume.Name, input, (all) => resultOf(host.run(request, all, signal)));
     if (request.operation === 'swap' && request.isConversion)
       for (const { volume, receipt } of request.volumes) await projects.noteCopy(volume, receipt, signal);
-    if (request.operation !== 'prepare') return yield* host.run(request, input, signal);
-    const task = { ...request.task, bindSources: request.task.bindSources.map(locatePath) };
-    return await prepareTask(task, (image) => requireSwarm().pullAhead(image, signal));
+    if (!('task' in request)) return yield* host.run(request, input, signal);
+    return await taskOperations[request.operation](request.task, downloadsWith(signal));
   };
   const selfId = () => swarm?.report()?.nodeId;
   const findNode = (id: string) => swarm?.manager()?.view().get('node', id);
@@ -230,7 +245,10 @@ export async function openNodeVolumes(
       swarm = opened;
       attached.resolve();
     },
-    close: () => host.close(),
+    close() {
+      fetched.close();
+      return host.close();
+    },
   };
 }
 

@@ -16,6 +16,7 @@ import {
   clockOffsetMs,
   conditionsOf,
   conditionTraits,
+  describeKill,
   describeProbes,
   desiredReplicas,
   effectiveTaskSpec,
@@ -26,6 +27,7 @@ import {
   NO_SERVICE,
   type Node,
   nameOf,
+  preparationProblem,
   probeProblem,
   publishAddressesOf,
   reservations,
@@ -192,7 +194,9 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
   const { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes } = reservations(effectiveTaskSpec(template));
   const ExitCode = exitCodeOf(task);
   const Role = roleOf(view, task);
-  const error = Status.Err || probeProblem(Status);
+  const error =
+    Status.Err ||
+    (probeProblem(Status) ?? preparationProblem(task) ?? describeKill(task, template?.Spec.ContainerSpec));
   return {
     Kind: 'task',
     ID,

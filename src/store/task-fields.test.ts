@@ -54,6 +54,8 @@ const internalSamples: OptionalFields<TaskInternal> = {
   Hostname: '0123456789ab',
   LeaseGrant: 'grant1',
   HasStandby: true,
+  Preparation: { State: 'fetching', SpecVersion: 2, Since: 10, NodeID: nodeId },
+  IsPlanned: true,
   VolumeNotice: {
     Kind: 'moved',
     ServiceName: 'web',

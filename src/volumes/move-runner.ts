@@ -10,7 +10,7 @@ import { failed } from './errors.ts';
 import type { ManagerPort } from './manager-port.ts';
 import { requireRecordedData } from './recorded-data.ts';
 import { withStallTimeout } from './streams.ts';
-import { previewOf } from './task-preview.ts';
+import { previewOfMove } from './task-preview.ts';
 import type { SyncPass, SyncResponse } from './transport/operations.ts';
 import type { VolumeTransport } from './transport/transport.ts';
 
@@ -79,7 +79,7 @@ export function moveRunner({
     if (move.Spec.Source.Kind === 'conversion') return;
     const { NodeID, Hostname } = move.Spec.Target;
     const view = manager().view();
-    const tasks = templatesOfMove(view, move).map((template) => previewOf(view, template));
+    const tasks = templatesOfMove(view, move).map((template) => previewOfMove(view, template));
     const deadline = { timeoutMs: PREPARE_TIMEOUT_MS, what: `pulling the images on ${Hostname}`, signal };
     for (const task of tasks) await withTimeout(clock, deadline, (inner) => transport.prepare(NodeID, task, inner));
   }

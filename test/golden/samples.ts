@@ -193,6 +193,8 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       IsPrimary: true,
       LeaseGrant: 'grant1',
       HasStandby: true,
+      Preparation: { State: 'fetching', SpecVersion: 2, Since: 10, NodeID: nodeId },
+      IsPlanned: true,
       LastUnreadyAt: 8,
       StartAt: NOW,
       StartAfter: taskId,

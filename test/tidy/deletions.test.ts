@@ -29,6 +29,7 @@ const KNOWN_CALLS: Readonly<Record<string, number>> = {
 
   // These delete their own temporary files.
   'src/volumes/backups/restic.ts': 2,
+  'src/volumes/project/fetched-layers.ts': 1,
   'src/volumes/project/merge.ts': 3,
 };
 

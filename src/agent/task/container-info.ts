@@ -12,6 +12,8 @@ import { reportedPorts } from '../container/host-ports.ts';
 import type { ContainerSandbox } from '../dependencies.ts';
 import { type HealthInfo, toHealthInfo } from './health.ts';
 
+export const SIGKILL_EXIT_CODE = 137;
+
 /** The container state that the agent needs, taken from one inspect result. */
 export interface ContainerInfo extends HealthInfo {
   readonly id: ContainerId;
@@ -24,6 +26,8 @@ export interface ContainerInfo extends HealthInfo {
   /** The engine's error message for the exit, or an empty string if there is none. */
   readonly error: string;
   readonly oomKilled: boolean;
+  /** Set by the stop of a container that did not exit within its grace period. */
+  readonly wasKilled?: true;
   /** Host ports published for the container. Absent if there are none. */
   readonly ports?: readonly PortConfig[];
   /** The TCP ports that the image or the service exposes. Absent if there are none. */
@@ -77,7 +81,7 @@ export function mergeContainerInfo(cached: ContainerInfo | undefined, observed: 
   if (cached.phase === 'exited' && observed.phase === 'running' && cached.startedAt === observed.startedAt)
     return cached;
   if (cached.phase !== 'created' && observed.phase === 'created') return cached;
-  return observed;
+  return cached.wasKilled && observed.phase === 'exited' ? { ...observed, wasKilled: true } : observed;
 }
 
 /** Builds the `ContainerStatus` of a task for the Docker API. A task without a container has an empty ID. */

@@ -17,7 +17,7 @@ import {
 import { UNCHECKED_PORTS } from '../probes/port-tracker.ts';
 import { applicableCheck } from '../probes/release-check.ts';
 import { PENDING } from '../probes/tracker.ts';
-import { type ContainerInfo, containerStatus } from './container-info.ts';
+import { type ContainerInfo, containerStatus, SIGKILL_EXIT_CODE } from './container-info.ts';
 import type { HookKind, TaskError, TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
@@ -26,6 +26,7 @@ const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
 const PORTS_PENDING = 'starting: the port of a route does not accept connections yet';
 const RELEASE_PENDING = 'starting: the task does not behave like the previous release yet';
 const POST_START_PENDING = 'starting: the post_start hook has not finished yet';
+const KILLED = 'killed after the grace period';
 const STARTED_AGAIN = 'started again after the host restarted';
 
 const unhealthy = (text = UNHEALTHY): TaskError => ({ reason: 'unhealthy', text });
@@ -133,8 +134,12 @@ function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | unde
   // Until the pending step finishes, it is unknown whether there is a container to stop.
   if (machine.needsInspect || (machine.step !== undefined && machine.step.kind !== 'stop')) return undefined;
   if (machine.container?.phase === 'running' || mayStillStart(machine)) return undefined;
+  // The engine's event can come before the result of the stop, which says whether the exit was a kill.
+  if (machine.step !== undefined && machine.container?.exitCode === SIGKILL_EXIT_CODE) return undefined;
   const text = machine.hookResults?.pre_stop?.error;
   const error: TaskError | undefined = text === undefined ? undefined : { reason: 'other', text };
+  if (machine.container?.wasKilled)
+    return transition(machine, 'shutdown', { message: KILLED, reason: 'killed', error, at: now });
   return transition(machine, 'shutdown', { message: 'shutdown', error, at: now });
 }
 
@@ -349,8 +354,6 @@ function exitMessage(
 function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerInfo): TaskError | undefined {
   return stopCause ?? (health === 'unhealthy' ? unhealthy() : undefined);
 }
-
-const SIGKILL_EXIT_CODE = 137;
 
 /** Formats Swarm's exit error, which clients match: `task: non-zero exit (N)`, followed by any cause. */
 function exitError(machine: TaskMachine, container: ContainerInfo): TaskError {

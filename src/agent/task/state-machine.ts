@@ -11,6 +11,7 @@ import {
   labelValue,
   preStopTimeoutMs,
   probesOf,
+  REQUEST_FINISH_MS,
   restartPolicy,
   type TaskErrorReason,
   type TaskStatus,
@@ -336,7 +337,9 @@ export function taskPolicy(
     ...(isUnpinned && { reportsImage: true }),
     ...(probes.length > 0 && { probes }),
     ...(ReleaseCheck && { releaseCheck: ReleaseCheck }),
-    ...(hasHttpRoutes(template?.ServiceLabels) && { requestWaitMs: stopGraceMs(template) }),
+    ...(hasHttpRoutes(template?.ServiceLabels) && {
+      requestWaitMs: Math.max(stopGraceMs(template), REQUEST_FINISH_MS),
+    }),
     ...(ExtraDrainMs !== undefined && { extraDrainMs: ExtraDrainMs }),
     // A standby may have taken over while this node was away.
     restartsOffline:

@@ -56,7 +56,13 @@ import type {
 } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { ImagePuller, PullObserver } from '../images/image-puller.ts';
-import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
+import {
+  type ContainerInfo,
+  createdContainerInfo,
+  SIGKILL_EXIT_CODE,
+  stoppedContainerInfo,
+  toContainerInfo,
+} from './container-info.ts';
 import type { StepKind } from './events.ts';
 import { withUnlimitedStart } from './health.ts';
 import type { WorkQueue } from './work-queue.ts';
@@ -78,6 +84,9 @@ const INSPECT_TIMEOUT_MS = 30_000;
 const NETWORK_TIMEOUT_MS = 30_000;
 /** Extra time after the stop grace period for the engine to kill the container and respond, in milliseconds. */
 const STOP_TIMEOUT_MARGIN_MS = 30_000;
+
+/** The timer of an engine can fire this much earlier than the agent's clock says. */
+const TIMER_TOLERANCE_MS = 10;
 
 export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly engine: Engine;
@@ -434,8 +443,13 @@ export class StepRunner {
     const graceMs = isUrgent ? 0 : stopGraceMs(template);
     const deadline = { what: `stopping container ${id}`, timeoutMs: graceMs + STOP_TIMEOUT_MARGIN_MS, signal };
     const stop = async () => {
+      const killAt = clock.now() + graceMs;
       await withDeadline(clock, deadline, (inner) => engine.stopContainer(id, graceMs, inner));
-      return isToBeRemoved ? stoppedContainerInfo(cached) : this.#inspectInfo(id, signal);
+      const hasUsedGracePeriod = graceMs > 0 && clock.now() >= killAt - TIMER_TOLERANCE_MS;
+      if (isToBeRemoved && !hasUsedGracePeriod) return stoppedContainerInfo(cached);
+      const stopped = await this.#inspectInfo(id, signal);
+      const wasKilled = hasUsedGracePeriod && stopped?.exitCode === SIGKILL_EXIT_CODE;
+      return wasKilled ? { ...stopped, wasKilled } : stopped;
     };
     return isUrgent ? stop() : queue.run('stop', signal, stop);
   }

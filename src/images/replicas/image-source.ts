@@ -73,7 +73,10 @@ export async function readContents(source: ImageSource, id: Digest, signal: Abor
 }
 
 /** Yields the chunks of a blob. Throws as soon as there are too many bytes, or after the last chunk if they differ. */
-async function* verifiedChunks(chunks: AsyncIterable<Buffer>, { digest, sizeBytes }: BlobInfo): AsyncGenerator<Buffer> {
+export async function* verifiedChunks(
+  chunks: AsyncIterable<Buffer>,
+  { digest, sizeBytes }: BlobInfo,
+): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
   let receivedBytes = 0;
   for await (const chunk of chunks) {

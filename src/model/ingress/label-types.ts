@@ -145,6 +145,18 @@ export const routeTimeoutType: LabelType<number> = {
   },
 };
 
+const MAX_ROUTE_WAIT_MS = 600_000;
+
+/** The parsed value is in whole milliseconds. `off` is 0. */
+export const routeWaitType: LabelType<number> = {
+  name: 'duration or off',
+  expected: 'a duration of at most 10m, or off',
+  parse: (text) => {
+    const ms = text === 'off' ? 0 : durationType.parse(text);
+    return ms !== undefined && ms <= MAX_ROUTE_WAIT_MS ? Math.round(ms) : undefined;
+  },
+};
+
 /** Where the certificate of a host name comes from. */
 export type CertificateSource = 'acme' | 'internal' | `secret:${string}`;
 

@@ -1,3 +1,4 @@
+import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { sizeType } from '../labels/option-types.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
@@ -17,6 +18,7 @@ import {
   pathPrefixType,
   portType,
   routeTimeoutType,
+  routeWaitType,
   secretType,
   tlsType,
 } from './label-types.ts';
@@ -76,6 +78,14 @@ export const ingressLabels = {
     type: routeTimeoutType,
     default: '1m',
     description: 'Sets how long a task may stay silent before or during its response.',
+  },
+  'ruche.http.wait': {
+    ...routeOption,
+    level: LEVEL_0_7,
+    type: routeWaitType,
+    defaultText: '30s',
+    description:
+      'Sets how long a request waits while a release, a restart, a move or a drain leaves the route without a task. With off, it gets status 503 immediately.',
   },
   'ruche.http.allow': {
     ...routeOption,

@@ -12,6 +12,8 @@ export interface ProxyReport {
   readonly OmittedRoutes?: readonly OmittedRoutes[];
   /** The tasks that get no new requests, but are still working on a long one. Managers delay their stop. */
   readonly BusyTasks?: readonly TaskId[];
+  /** The busy tasks that are only sending responses which may never end, such as event streams. */
+  readonly StreamingTasks?: readonly TaskId[];
   /** The routes whose recent responses are mostly errors. */
   readonly FailingRoutes?: ReadonlyArray<{ readonly ServiceID: ServiceId; readonly Name: string }>;
   /** The tasks that cause clearly more errors than the other tasks of a route. */

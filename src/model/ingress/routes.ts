@@ -11,6 +11,7 @@ import {
   pathPrefixType,
   portType,
   routeTimeoutType,
+  routeWaitType,
   secretNameOf,
 } from './label-types.ts';
 import { routeProtocols } from './labels.ts';
@@ -25,6 +26,14 @@ import {
 import { ACME_CHALLENGE_PATH } from './settings.ts';
 
 export const MAX_ROUTES_PER_SERVICE = 20;
+
+export const DEFAULT_ROUTE_WAIT_MS = 30_000;
+
+/** How long an old task gets for its requests in progress once its replacement serves, unless its grace period is longer. */
+export const REQUEST_FINISH_MS = 60_000;
+
+/** How long the proxies ask the last task of a version for the assets that the other version lacks, after it has left. */
+export const LAST_TASK_ASSETS_MS = 3_000;
 
 /** The parsed `ruche.http` labels of one group. */
 export interface HttpRoute {
@@ -55,6 +64,8 @@ export interface HttpRoute {
   readonly MaxBodyBytes?: number;
   readonly RateLimit?: RateLimit;
   readonly ForwardAuth?: ForwardAuth;
+  /** How long a request waits for a task during a planned change. If it is absent, `DEFAULT_ROUTE_WAIT_MS` applies. */
+  readonly WaitMs?: number;
 }
 
 const NO_ROUTES: readonly HttpRoute[] = [];
@@ -111,6 +122,7 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
   const MaxBodyBytes = labelValue(spec, 'ruche.http.max-body', group);
   const RateLimit = labelValue(spec, 'ruche.http.rate-limit', group);
   const ForwardAuth = labelValue(spec, 'ruche.http.forward-auth', group);
+  const WaitMs = labelValue(spec, 'ruche.http.wait', group);
   return {
     Name: group ?? '',
     Hosts: [...Hosts, ...redirected],
@@ -130,13 +142,14 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
     ...(MaxBodyBytes !== undefined && { MaxBodyBytes }),
     ...(RateLimit !== undefined && { RateLimit }),
     ...(ForwardAuth !== undefined && { ForwardAuth }),
+    ...(WaitMs !== undefined && { WaitMs }),
   };
 }
 
 /** Whether labels could have produced this route. A node checks this before it writes a route into a configuration. */
 export function isValidRoute(route: HttpRoute): boolean {
   const { Name, Hosts, Path, Port, Protocol, TimeoutMs, Allow, Redirect, StripPrefix, BasicAuth } = route;
-  const { Headers = [], MaxBodyBytes, RateLimit, ForwardAuth } = route;
+  const { Headers = [], MaxBodyBytes, RateLimit, ForwardAuth, WaitMs } = route;
   const redirectHosts = Redirect === undefined ? [] : [...Redirect.From, Redirect.To];
   return (
     (Name === '' || isDnsLabel(Name)) &&
@@ -149,6 +162,7 @@ export function isValidRoute(route: HttpRoute): boolean {
     (MaxBodyBytes === undefined || Number.isSafeInteger(MaxBodyBytes)) &&
     (RateLimit === undefined || isValidRateLimit(RateLimit)) &&
     (ForwardAuth === undefined || isValidForwardAuth(ForwardAuth)) &&
+    (WaitMs === undefined || routeWaitType.parse(`${WaitMs}ms`) === WaitMs) &&
     portType.parse(String(Port)) === Port &&
     routeProtocols.includes(Protocol) &&
     routeTimeoutType.parse(`${TimeoutMs}ms`) === TimeoutMs &&

@@ -125,6 +125,8 @@ export interface TaskHttpRecord {
   readonly Targets: readonly RouteTarget[];
   /** The ports that the task's node checks. */
   readonly Ports: readonly CheckedPort[];
+  /** The task's `SpecVersion`. */
+  readonly Version?: number;
   /** Set if the task may start only when all these ports accept connections. */
   readonly NeedsAllPorts?: true;
   /** Set if the task has an HTTP probe on the port of a route. */
@@ -148,6 +150,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly YieldsPorts?: true;
   /** The service's HTTP routes, if it has any. Only set in the ingress network. */
   readonly Routes?: readonly HttpRoute[];
+  /** Set beside `Routes` while a task with `Internal.IsPlanned` is not ready yet. */
+  readonly AwaitsReplacement?: true;
 }
 
 export interface PublishedPortRecord {

@@ -37,7 +37,7 @@ export const previewLabels: Classification = {
     ...labels('hook.post-start'),
     ...labels('http.allow http.basic-auth http.compress http.forward-auth http.headers http.host http.maintenance'),
     ...labels('http.max-body http.path http.port http.protocol http.rate-limit http.redirect-from http.sticky'),
-    ...labels('http.strip-path http.timeout http.tls'),
+    ...labels('http.strip-path http.timeout http.tls http.wait'),
     ...labels('placement.apart placement.node placement.with'),
     ...labels('probe.liveness probe.liveness.failure-threshold probe.liveness.interval'),
     ...labels('probe.liveness.start-period probe.liveness.timeout'),

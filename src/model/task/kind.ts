@@ -11,14 +11,27 @@ import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/serv
 import type { TaskTemplate } from '../task-template/task-template.ts';
 import { taskFeatures } from './fields.ts';
 import { probeProblem } from './probes.ts';
-import { isStopping, NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
+import {
+  isAwaitedReplacement,
+  isStopping,
+  NO_SERVICE,
+  preparationProblem,
+  type Task,
+  type TaskAttachment,
+} from './task.ts';
 
 /** The store's `TaskIndex` also indexes tasks by service, slot and node, because those are hot paths. */
-export const taskKind: Kind<Task, 'startAfter' | 'is'> = {
+export const taskKind: Kind<Task, 'startAfter' | 'is' | 'awaitedIn'> = {
   features: taskFeatures,
   indexes: {
     startAfter: (task) => task.Internal.StartAfter,
-    is: (task) => (task.Internal.StoppingSince !== undefined && isStopping(task) ? 'slowToStop' : undefined),
+    is: (task) => {
+      if (isStopping(task)) return task.Internal.StoppingSince === undefined ? undefined : 'slowToStop';
+      return task.Internal.Preparation?.State === 'fetching' && task.DesiredState === 'running'
+        ? 'awaitingFetch'
+        : undefined;
+    },
+    awaitedIn: (task) => (isAwaitedReplacement(task) ? task.ServiceID : undefined),
   },
   requiredFields: Type.Union(
     [
@@ -49,14 +62,18 @@ export const taskKind: Kind<Task, 'startAfter' | 'is'> = {
 };
 
 /**
- * Reports a failing probe, a move away from a local volume, and an image that may be outdated, as errors.
+ * Reports a failing probe or preparation, a move away from a local volume, and an image that may be outdated, as errors.
  * `docker service ps` prints no other message.
  */
-function statusView({ Status, Internal: { VolumeNotice } }: Task, template: TaskTemplate | undefined): Task['Status'] {
+function statusView(task: Task, template: TaskTemplate | undefined): Task['Status'] {
+  const {
+    Status,
+    Internal: { VolumeNotice },
+  } = task;
   const move = VolumeNotice?.Kind === 'moved' ? VolumeNotice.Message : undefined;
   const imageWarning =
     template?.Image?.State === 'pinned' ? template.Image.Warning : Status.ContainerStatus?.ImageWarning;
-  const probe = probeProblem(Status);
+  const probe = probeProblem(Status) ?? preparationProblem(task);
   if (probe === undefined && move === undefined && imageWarning === undefined) return Status;
   const messages = [Status.Err, probe, move, imageWarning].filter((message) => message !== undefined && message !== '');
   return { ...Status, Err: messages.join('; ') };

@@ -18,6 +18,8 @@ export type TaskReason =
   | 'pre-stop-ended'
   /** The container exited with code 0 by itself, and it had never passed a check. */
   | 'completed'
+  /** The container did not exit within the grace period after its stop signal. */
+  | 'killed'
   /** The leader rejected the task, because its node is no longer suitable. */
   | 'evicted'
   /** The leader replaced the task, because a condition kept its node from starting it. */

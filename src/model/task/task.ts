@@ -8,7 +8,7 @@ import { parseInstant } from '../timestamp.ts';
 import type { ExpectedVolume } from '../volume/volume-record.ts';
 import type { UserNamespaceCaveat } from './caveats.ts';
 import type { TaskErrorReason, TaskReason } from './reasons.ts';
-import { type DesiredState, isTerminal, type TaskState } from './states.ts';
+import { compareStates, type DesiredState, isTerminal, type TaskState } from './states.ts';
 
 export interface ContainerStatus {
   readonly ContainerID: ContainerId;
@@ -102,6 +102,33 @@ export interface VolumeNotice {
   readonly Message: string;
 }
 
+/** How far the node of a task's replacement is with its downloads. The task keeps running meanwhile. */
+export type Preparation = {
+  /** The version that the replacement will run. */
+  readonly SpecVersion: number;
+  /** The store time of the request. */
+  readonly Since: Instant;
+} & (
+  | { readonly State: 'requested' }
+  /** `Err` is the error of the last attempt, which is repeated. */
+  | { readonly State: 'fetching'; readonly NodeID: NodeId; readonly Err?: string }
+  /** `NodeID` is absent if no node can take the replacement. */
+  | { readonly State: 'done'; readonly NodeID?: NodeId }
+  | { readonly State: 'failed'; readonly NodeID: NodeId; readonly Err: string; readonly At: Instant }
+);
+
+/** Returns what keeps the replacement of a running task from being prepared. */
+export function preparationProblem({ DesiredState, Internal: { Preparation } }: Task): string | undefined {
+  const error = DesiredState === 'running' && Preparation !== undefined && 'Err' in Preparation && Preparation.Err;
+  return error ? `the task keeps running, because its replacement cannot be prepared: ${error}` : undefined;
+}
+
+/** Reports whether the proxies let requests wait for a task, if its routes have no other. */
+export function isAwaitedReplacement({ Internal, DesiredState, Status }: Task): boolean {
+  if (Internal.IsPlanned === undefined) return false;
+  return compareStates(DesiredState, 'running') <= 0 && compareStates(Status.State, 'running') < 0;
+}
+
 export interface TaskInternal extends InternalMeta {
   /** Together with `ServiceID`, this is the key of the task's template. */
   readonly SpecVersion: number;
@@ -132,7 +159,7 @@ export interface TaskInternal extends InternalMeta {
   readonly LeaveBy?: Instant;
   /** The store time at which the task was asked to stop. It is set only once the stop has taken `SLOW_STOP_MS`. */
   readonly StoppingSince?: Instant;
-  /** For a replacement that a rebalancing or the move of a volume created: the node that the scheduler tries first. */
+  /** The node that the scheduler tries first, because a rebalancing has chosen it, or because it is prepared for this task. */
   readonly MoveTo?: NodeId;
   /** Set if the task attaches a standalone container to one network. Such a task belongs to no service. */
   readonly Attachment?: TaskAttachment;
@@ -158,6 +185,10 @@ export interface TaskInternal extends InternalMeta {
   readonly LeaseGrant?: string;
   /** The task's service has a standby, although its template is older than that label. */
   readonly HasStandby?: true;
+  /** Set on a running task that is to stop before its replacement starts. Read it with `currentPreparation`. */
+  readonly Preparation?: Preparation;
+  /** Set on a task with routes that replaces another in a release, a restart, a move or a drain, and not after a failure. */
+  readonly IsPlanned?: true;
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

@@ -238,6 +238,7 @@ const proxyReport = object(
     RejectedCertificates: list(object({ Host: proxyMessage, Reason: proxyMessage }), MAX_REJECTED_CERTIFICATES),
     OmittedRoutes: list(omittedRoutes, MAX_OMISSIONS),
     BusyTasks: list(taskId, MAX_BUSY_TASKS),
+    StreamingTasks: list(taskId, MAX_BUSY_TASKS),
     FailingRoutes: list(routeReference, MAX_FAILING),
     FailingTasks: list(taskId, MAX_FAILING),
     HealthProblem: proxyMessage,
@@ -384,6 +385,7 @@ const httpRoute = object(
     Compress: bool,
     Headers: list(object({ Name: text, Value: text })),
     MaxBodyBytes: count,
+    WaitMs: count,
     RateLimit: object({ Requests: count, Period: string<RateLimit['Period']>() }),
     ForwardAuth: object({ Service: text, Port: count, Path: text }),
   },
@@ -450,7 +452,7 @@ export const endpointRecord = typed<EndpointRecord>(
       {
         Http: object(
           { Targets: list(routeTarget), Ports: routePorts },
-          { NeedsAllPorts: oneOf(true), ProbeOrigins: list(probeOrigin) },
+          { Version: count, NeedsAllPorts: oneOf(true), ProbeOrigins: list(probeOrigin) },
         ),
         IsPublishedEarly: oneOf(true),
         Role: oneOf('primary', 'standby', 'stopping'),
@@ -473,7 +475,13 @@ export const endpointRecord = typed<EndpointRecord>(
         Balance: oneOf(...balancingAlgorithms),
         Ports: list(publishedPort),
       },
-      { Stack: text, Hostname: text, YieldsPorts: oneOf(true), Routes: list(httpRoute) },
+      {
+        Stack: text,
+        Hostname: text,
+        YieldsPorts: oneOf(true),
+        Routes: list(httpRoute),
+        AwaitsReplacement: oneOf(true),
+      },
     ),
   ),
 );

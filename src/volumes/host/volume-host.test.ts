@@ -302,7 +302,8 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       clock: source.clock,
       selfId: () => end.NodeID,
       runLocally(request, input, signal) {
-        if (request.operation === 'prepare' || request.operation === 'compare-files') return expect.unreachable();
+        if (request.operation === 'prepare' || request.operation === 'fetch' || request.operation === 'compare-files')
+          return expect.unreachable();
         if (isSnapshotRequest(request) || isStandbyRequest(request) || request.operation === 'ulimits')
           return expect.unreachable();
         if (request.operation === 'send') passes.push(request.pass);

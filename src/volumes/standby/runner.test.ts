@@ -125,6 +125,7 @@ function start() {
     cloneSnapshot: () => expect.unreachable(),
     retire: () => expect.unreachable(),
     prepare: () => expect.unreachable(),
+    fetch: () => expect.unreachable(),
   };
   const view = { cluster: () => ({ Internal: { FeatureLevel: LEVEL_0_6 } }) } as unknown as View;
   const manager = () => ({ view: () => view, storeNow: () => clock.now() });

@@ -4,8 +4,9 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
+
 import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
-import type { ComparisonPlan, StandbyIo, SyncPlan } from '../../control/index.ts';
+import type { ComparisonPlan, FetchObstacle, FetchRequest, StandbyIo, SyncPlan } from '../../control/index.ts';
 import {
   copyHolderOf,
   findCompleteCopy,
@@ -19,7 +20,7 @@ import {
 import { failed, volumeDataError } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { withStallTimeout } from '../streams.ts';
-import { previewOf } from '../task-preview.ts';
+import { previewOf, previewOfMove, upcomingFiles } from '../task-preview.ts';
 import type { CommitRequest, StreamRequest, SyncSnapshot } from '../transport/operations.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 
@@ -59,6 +60,7 @@ export type StandbyTransport = Pick<
   | 'measureSnapshot'
   | 'cloneSnapshot'
   | 'prepare'
+  | 'fetch'
   | 'retire'
 >;
 
@@ -154,6 +156,20 @@ export class StandbyRunner implements StandbyIo {
   async prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
     const { manager, transport } = this.#options;
     for (const template of templates) await transport.prepare(nodeId, previewOf(manager().view(), template), signal);
+  }
+
+  /** Like `prepare`, but the node also fetches the files, because the tasks are about to move there. */
+  async prepareMove(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void> {
+    const { manager, transport } = this.#options;
+    for (const template of templates)
+      await transport.prepare(nodeId, previewOfMove(manager().view(), template), signal);
+  }
+
+  /** Has a node fetch everything that a task needs there. */
+  fetch({ nodeId, template, running }: FetchRequest, signal: AbortSignal): Promise<FetchObstacle | undefined> {
+    const { manager, transport } = this.#options;
+    const task = { ...previewOf(manager().view(), template), files: upcomingFiles(template, running) };
+    return transport.fetch(nodeId, task, signal);
   }
 
   /**

@@ -125,7 +125,7 @@ export function standbySteps({
       const { NodeID, Hostname } = move.Spec.Target;
       const deadline = { timeoutMs: PREPARE_TIMEOUT_MS, what: `pulling the images on ${Hostname}`, signal };
       await withTimeout(clock, deadline, (inner) =>
-        runner.prepare(NodeID, templatesOfMove(manager().view(), move), inner),
+        runner.prepareMove(NodeID, templatesOfMove(manager().view(), move), inner),
       );
       const plan = requireSync(move);
       await runner.sync(plan, signal);

@@ -227,15 +227,25 @@ export interface TaskPreview {
   readonly image: TaskImage;
   /** The paths that must exist on the node. */
   readonly bindSources: readonly string[];
+  readonly files?: readonly UpcomingFiles[];
 }
 
-/** `prepareTask` serves `prepare`, `ProjectVolumes` serves `compare-files`, and the `VolumeHost` each `VolumeRequest`. */
+/** A project directory that a node is about to need. */
+export interface UpcomingFiles {
+  /** The ID of the image with its files. */
+  readonly image: string;
+  /** The image whose files the directory's volume has already. */
+  readonly present?: string | undefined;
+}
+
+/** `prepareTask` serves `prepare`, `fetchForTask` serves `fetch`, `ProjectVolumes` serves `compare-files`, and the `VolumeHost` each `VolumeRequest`. */
 export type NodeRequest =
   | VolumeRequest
   | SnapshotRequest
   | StandbyRequest
   | { readonly operation: 'ulimits' }
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
+  | { readonly operation: 'fetch'; readonly task: TaskPreview }
   | ({ readonly operation: 'compare-files' } & FileComparisonRequest);
 
 /** An operation yields bytes, and then returns a JSON value. The bytes are complete only if it returns. */

@@ -17,11 +17,12 @@
  * that data is moved or replaced. A mark is a small file in which a node notes the record and the generation of one of
  * its volumes.
  */
+
 import { once } from 'node:events';
 import { type Duplex, PassThrough, Readable } from 'node:stream';
 import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../base/index.ts';
 import { volumeTransfer } from '../../contract/index.ts';
-import type { Retirement } from '../../control/index.ts';
+import type { FetchObstacle, Retirement } from '../../control/index.ts';
 import {
   type CopyReview,
   type ExpectedVolume,
@@ -415,6 +416,12 @@ export class VolumeTransport {
   /** Has a node get the image of a future task. It throws if the node could not start that task. */
   async prepare(nodeId: NodeId, task: TaskPreview, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'prepare', task }, signal));
+  }
+
+  /** Like `prepare`, but it returns what keeps the task from starting, so that the caller can tell whether to retry. */
+  async fetch(nodeId: NodeId, task: TaskPreview, signal: AbortSignal): Promise<FetchObstacle | undefined> {
+    const { message, isTemporary } = Object(await resultOf(this.#call(nodeId, { operation: 'fetch', task }, signal)));
+    return typeof message === 'string' ? { message, isTemporary: isTemporary === true } : undefined;
   }
 
   /**

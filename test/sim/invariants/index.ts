@@ -47,6 +47,7 @@ import { standbysAreSound } from './standbys-are-sound.ts';
 import { startDelaysHonored } from './start-delays-honored.ts';
 import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
+import { stopsArePrepared } from './stops-are-prepared.ts';
 import { tasksStayWithVolumes } from './tasks-stay-with-volumes.ts';
 import { uniqueAllocations } from './unique-allocations.ts';
 import { unreadyTasksGetNoTraffic } from './unready-tasks-get-no-traffic.ts';
@@ -80,6 +81,7 @@ export const invariants: readonly Invariant[] = [
   jobsMatchSpec,
   runningMeansHealthy,
   stoppedAfterDraining,
+  stopsArePrepared,
   dnsResolvesToRunningTasks,
   unreadyTasksGetNoTraffic,
   noInternalRejection,

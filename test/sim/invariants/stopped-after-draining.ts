@@ -1,10 +1,12 @@
-import { compareStates } from '../../../src/model/index.ts';
+import { compareStates, hasHttpRoutes } from '../../../src/model/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
 import { isQuiescentSince } from './quiescence.ts';
 
 /** How long a stop may wait for responsive nodes to update their load balancers. A kernel update takes 0.15 s. */
 const MAX_DRAIN_TIME: Micros = ms(3_000);
+/** The last task of a version with routes stays this much longer, to serve its assets. */
+const MAX_ASSET_TIME: Micros = ms(5_250);
 
 /**
  * Checks that a task is only stopped after its endpoint is drained, and that draining is fast when all nodes respond.
@@ -14,10 +16,14 @@ export const stoppedAfterDraining: Invariant = {
   description: 'a running task gets its stop signal only after all load balancers have removed it, and soon afterward',
   observe: (world) => {
     const stopRequestedAt = new Map<string, Micros>();
+    const routed = new Set<string>();
     return {
-      onCommit: ({ changes }) => {
+      onCommit: ({ changes }, view) => {
         for (const { table, id, before, after } of changes) {
           if (table !== 'task') continue;
+          const template = after && view.template(after.ServiceID, after.Internal.SpecVersion);
+          if (hasHttpRoutes(template?.ServiceLabels)) routed.add(id);
+          else routed.delete(id);
           if (after === undefined) stopRequestedAt.delete(id);
           else if (
             isStopRequested(after.DesiredState) &&
@@ -38,7 +44,7 @@ export const stoppedAfterDraining: Invariant = {
             `task ${taskId} was stopped on ${host.name} while ${routingHost.name} still routed connections to it`,
           );
         const waited = world.timeline.now - since;
-        if (waited > MAX_DRAIN_TIME)
+        if (waited > MAX_DRAIN_TIME + (routed.has(taskId) ? MAX_ASSET_TIME : 0))
           world.fail('stopped-after-draining', `task ${taskId} waited ${waited / 1000} ms for its stop signal`);
       },
     };

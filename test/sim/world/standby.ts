@@ -3,8 +3,10 @@ import { type NodeId, standbyHolder } from '../../../src/model/index.ts';
 import { type StandbyTransport, type VolumeMark, volumeDataError } from '../../../src/volumes/index.ts';
 import { withProbability } from '../virtual/index.ts';
 import type { HostVolumes } from './host-volumes.ts';
+import { imageKindOf } from './images.ts';
 
 const MAX_STREAM_MS = { full: 12_000, incremental: 1_500 };
+const MAX_FETCH_MS = 1_000;
 const REJECTION_PROBABILITY = 0.1;
 const DIFFERENCE_PROBABILITY = 0.2;
 
@@ -92,5 +94,10 @@ export function simulatedStandbyTransport(
     commitStandby: (nodeId, request, signal) => call(nodeId, signal, (data) => data.standby.commit(request, signal)),
     measureSnapshot: (nodeId, _id, signal) => call(nodeId, signal, () => 1),
     prepare: (nodeId, _task, signal) => call(nodeId, signal, () => undefined),
+    async fetch(nodeId, { image }, signal) {
+      await sleep(clock, random.below(MAX_FETCH_MS), signal);
+      const obstacle = { message: `No such image: ${image.reference}`, isTemporary: false };
+      return await call(nodeId, signal, () => (imageKindOf(image.reference) === 'missing' ? obstacle : undefined));
+    },
   };
 }

@@ -29,12 +29,16 @@ const STANDBY: ProbeStatus = { State: 'failing', Message: 'HTTP status 503' };
 
 /** Describes how the containers of an image behave. */
 export interface ImageBehavior {
+  /** The time that the download takes, while the old task of a stop-first update still runs. */
+  readonly fetchMs?: number;
   readonly prepareMs?: number;
   /** The time from the start request until the task is running. */
   readonly startMs?: number;
   /** The time from the shutdown request until the task has stopped. */
   readonly stopMs?: number;
-  /** The image cannot be pulled, so the task is rejected during preparation. */
+  /** That download fails. */
+  readonly failsToFetch?: boolean;
+  /** The node rejects the task once it has been assigned. */
   readonly missing?: boolean;
   /** The container exits after running for this long. With 0, it exits without reaching the running state. */
   readonly exitsAfterMs?: number;
@@ -60,6 +64,7 @@ export class FakeAgents {
   readonly #behaviors = new Map<string, ImageBehavior>();
   readonly #next = new Map<TaskId, { readonly state: TaskState; readonly cancel: Cancel }>();
   readonly #startedAt = new Map<TaskId, number>();
+  readonly #instantFetches: Array<() => void> = [];
   readonly #poweredOff = new Set<NodeId>();
 
   constructor(world: World) {
@@ -89,6 +94,7 @@ export class FakeAgents {
       if (changed.table !== 'task') continue;
       if (changed.after === undefined) this.#cancelStep(changed.id as TaskId);
       else this.#scheduleStep(changed.after);
+      if (changed.after?.Internal.Preparation !== changed.before?.Internal.Preparation) this.#fetch(changed.after);
     }
   }
 
@@ -192,6 +198,32 @@ export class FakeAgents {
       this.#report(task.ID, step.state);
     });
     this.#next.set(task.ID, { state: step.state, cancel });
+  }
+
+  /** Stands in for the leader job that prepares the replacement of a task. */
+  #fetch(requested: Task | undefined): void {
+    const { clock, view } = this.#world;
+    const Preparation = requested?.Internal.Preparation;
+    if (requested === undefined || Preparation?.State !== 'fetching') return;
+    const { ID, ServiceID } = requested;
+    const image = view.template(ServiceID, Preparation.SpecVersion)?.Spec.ContainerSpec?.Image ?? '';
+    const { failsToFetch, fetchMs } = this.#behaviors.get(image) ?? {};
+    const finish = () => {
+      const task = view.get('task', ID);
+      if (task === undefined || !equalCanonical(task.Internal.Preparation, Preparation)) return;
+      const outcome = failsToFetch
+        ? ({ ...Preparation, State: 'failed', Err: `No such image: ${image}`, At: clock.now() } as const)
+        : ({ ...Preparation, State: 'done' } as const);
+      const object = { ...task, Internal: { ...task.Internal, Preparation: outcome } };
+      this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
+    };
+    if (fetchMs === undefined) this.#instantFetches.push(finish);
+    else clock.after(fetchMs, finish);
+  }
+
+  /** Ends the downloads that take no time. */
+  finishFetches(): void {
+    for (const finish of this.#instantFetches.splice(0)) finish();
   }
 
   #nextStep(task: Task): { readonly state: TaskState; readonly afterMs: number } | undefined {

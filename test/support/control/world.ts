@@ -308,6 +308,7 @@ export class World {
     );
     this.entries++;
     this.apply(transactions);
+    this.agents.finishFetches();
     return true;
   }
 

@@ -1,3 +1,4 @@
+import assert from 'node:assert';
 import {
   type EndpointRecord,
   endpointRecordKey,
@@ -81,6 +82,22 @@ export class IngressRecords {
       IsServing,
       ...http,
     });
+  }
+
+  /** Sets whether a planned change is replacing a task of the service. */
+  setChanging(service: string, isChanging: boolean): void {
+    const record = this.map.get(endpointRecordKey({ Kind: 'service', Network, ID: service as ServiceId }));
+    assert(record?.Kind === 'service');
+    const { AwaitsReplacement: _before, ...others } = record;
+    this.#put({ ...others, ...(isChanging && { AwaitsReplacement: true }) });
+  }
+
+  /** Adds or changes a task of one version, which serves the route without a name. */
+  putVersion(id: string, service: string, Port: number, Version: number, IsServing = true): void {
+    this.putTask(id, service, '127.0.0.1', IsServing);
+    const record = this.map.get(endpointRecordKey({ Kind: 'task', Network, ID: id as TaskId }));
+    assert(record?.Kind === 'task');
+    this.#put({ ...record, Http: { Targets: [{ Name: '', Port, Protocol: 'http' }], Ports: [], Version } });
   }
 
   #put(record: EndpointRecord): void {

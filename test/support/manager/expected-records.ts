@@ -47,7 +47,7 @@ function* workloadRecords(view: View, network: Network): Iterable<EndpointRecord
     services.add(ServiceID);
   for (const id of services) {
     const service = view.get('service', id);
-    if (service !== undefined) yield* serviceRecords(service, ingress).filter(isOnNetwork);
+    if (service !== undefined) yield* serviceRecords(view, service, ingress).filter(isOnNetwork);
     for (const task of view.tasksOfService(id)) yield* taskRecords(view, task).filter(isOnNetwork);
   }
   for (const task of standaloneAttachments(view, network.ID)) yield* taskRecords(view, task);

@@ -1,5 +1,6 @@
 import { messageOf, withTimeout } from '../../../base/index.ts';
 import type { Explanation, Problem } from '../../../contract/index.ts';
+import { findLastKill } from '../../../control/replicas/state/index.ts';
 import { isLive, needsPrimary } from '../../../control/replicas/tasks/index.ts';
 import { describeProbes, type Task, userNamespaceHint } from '../../../model/index.ts';
 import {
@@ -41,8 +42,10 @@ export function explainHandlers(ports: ApiPorts) {
       ];
       const tasks = [...view.tasksOfService(service.ID)].filter(isLive);
       const UserNamespace = explainUserNamespace(view, service, tasks);
+      const kill = findLastKill(view, service);
       return json({
         Service,
+        ...(kill && { LastKill: kill.description }),
         ...(UserNamespace && { UserNamespace }),
         ...(needsPrimary(service) && { Members: describeMembers(view, tasks) }),
         ...(service.Internal.Image && { Image: describeImage(service, service.Internal.Image) }),

@@ -13,6 +13,7 @@ export {
   routeSecretPreconditions,
 } from './certificate-sources.ts';
 export { certificateRenewal } from './certificate-writes.ts';
+export { currentOperationOf, finishLimits, isLastOfVersion } from './finishing.ts';
 export { checkAuthServices, findAuthService } from './forward-auth.ts';
 export { displacedPreviewServices, displacementWarnings, findHostConflict, hostPreconditions } from './hosts.ts';
 export {
@@ -22,6 +23,5 @@ export {
   proxyPortPreconditions,
   routeWarnings,
 } from './proxy-checks.ts';
-export { hasSubstitute } from './substitute.ts';
 export { failureReports, workingTasks } from './task-routes.ts';
 export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';

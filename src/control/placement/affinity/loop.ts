@@ -11,9 +11,11 @@ import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { stopByChoice } from '../../replicas/budget/index.ts';
 import {
   createTask,
+  isKnownToRun,
   isLive,
   isNewer,
   isPrimary,
+  letsRequestsWait,
   mayStillRun,
   placementChanged,
   put,
@@ -166,11 +168,14 @@ function isSteady(view: View, relations: Relations): boolean {
 
 function replace(view: View, { service, task }: Violation, context: LoopContext): Transaction {
   const startDelay = startDelayFor(view, task, context.now, 0);
+  const isPlanned = isKnownToRun(view, task) && letsRequestsWait(view, service);
   const hasSibling = [...view.tasksOfSlot(service.ID, task.Slot)].some(
     (other) => other.ID !== task.ID && isLive(other),
   );
   // During a start-first update, the slot already has the task that takes over.
-  const replacement = hasSibling ? [] : [createTask(service, { slotRef: slotRefOf(task), startDelay }, context)];
+  const replacement = hasSibling
+    ? []
+    : [createTask(service, { slotRef: slotRefOf(task), startDelay, isPlanned }, context)];
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [put(withDesiredState(task, 'shutdown')), ...replacement],

@@ -23,7 +23,14 @@ import { Dependents } from '../../runtime/dependents.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../../runtime/loop.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { eachInSteps, type Steps } from '../../runtime/steps.ts';
-import { type Decision, earliest, QUARANTINE_MS, settled } from '../../runtime/worklist.ts';
+import {
+  type Decision,
+  earliest,
+  MAX_CHANGES_PER_PASS,
+  QUARANTINE_MS,
+  settled,
+  Worklist,
+} from '../../runtime/worklist.ts';
 import { findHold } from '../../volumes/holds/index.ts';
 import { changedOperation, hostnameOfData } from '../../volumes/records/index.ts';
 import { hasAffinityRules, RuleGraph, relatedServices } from '../groups/index.ts';
@@ -33,6 +40,7 @@ import { GroupQueue } from './group-queue.ts';
 import { entryMatches, mayOverlapPredecessor, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
 import { PendingReleases } from './pending-releases.ts';
 import { confirmPreassigned, needsVolumeRecords, placeGroup, type SchedulingPass } from './place.ts';
+import { placeAhead } from './place-ahead.ts';
 import { placeWithVolumes } from './place-with-volumes.ts';
 import { Group, type Request } from './request.ts';
 import { awaitedLocations } from './volume-affinity.ts';
@@ -62,6 +70,9 @@ class Scheduler implements Loop {
   readonly #volumeQueue = new GroupQueue('schedule');
   /** Pending tasks that are in no group, because their slots are held. */
   readonly #held = new Set<TaskId>();
+  /** Running tasks that have asked for the node of their replacement. They are decided together, under one key. */
+  readonly #requests = new Set<TaskId>();
+  readonly #unprepared = new Worklist<'requested'>('schedule');
   /** Whether this leader has seen a hold. Until then, no task needs the lookup. */
   #mayHaveHolds = false;
   /** Groups that could not be scheduled and may go to any node. */
@@ -94,6 +105,8 @@ class Scheduler implements Loop {
     this.#withVolumes.clear();
     this.#volumeQueue.clear();
     this.#held.clear();
+    this.#requests.clear();
+    this.#unprepared.clear();
     this.#mayHaveHolds = view.count('volumeHold') > 0;
     this.#blocked.clear();
     this.#waiting.clear();
@@ -171,7 +184,24 @@ class Scheduler implements Loop {
     if (this.#volumeQueue.nextDeadline() !== Number.NEGATIVE_INFINITY)
       this.#queue.decide(context, out, assignments, (group) => this.#scheduleGroup(pass, group));
     out.push(...assignments.transactions(context.now));
+    this.#unprepared.decide(context, out, () => this.#placeAhead(pass));
     return out;
+  }
+
+  #placeAhead(pass: SchedulingPass): Decision {
+    const ids = [...this.#requests].slice(0, MAX_CHANGES_PER_PASS);
+    const transactions = placeAhead(
+      pass,
+      ids.flatMap((id) => pass.view.get('task', id) ?? []),
+    );
+    for (const id of ids) this.#requests.delete(id);
+    return { transactions, more: this.#requests.size > 0 };
+  }
+
+  #markRequest(task: Task | undefined): void {
+    if (task?.Internal.Preparation?.State !== 'requested') return;
+    this.#requests.add(task.ID);
+    this.#unprepared.mark('requested');
   }
 
   nextDeadline() {
@@ -181,6 +211,7 @@ class Scheduler implements Loop {
       syncDeadline,
       this.#queue.nextDeadline(),
       this.#volumeQueue.nextDeadline(),
+      this.#unprepared.nextDeadline(),
       this.#quarantinedNodes.next(),
       this.#quarantinedTasks.next(),
     );
@@ -216,6 +247,7 @@ class Scheduler implements Loop {
 
   /** Most changes to assigned or running tasks do not affect the scheduler. */
   #markTask(id: TaskId, task: Task | undefined): void {
+    this.#markRequest(task);
     if (task !== undefined && this.#nodeSet.isUpToDate(task) && !this.#dirtyTasks.has(id)) return;
     this.#dirtyTasks.add(id);
     this.#nodeSet.taskGeneration++;
@@ -225,6 +257,7 @@ class Scheduler implements Loop {
   *#rebuild(view: View) {
     yield* eachInSteps(view.list('node'), (node) => this.#nodeSet.addNode(node));
     yield* eachInSteps(view.list('task'), (task) => {
+      this.#markRequest(task);
       // Check the size first, because hashing the ID reads the string and likely causes a cache miss.
       if (this.#dirtyTasks.size > 0 && this.#dirtyTasks.has(task.ID)) return;
       try {

@@ -165,6 +165,13 @@ export class NodeSet {
     return before;
   }
 
+  /** Records a running task as if it were stopping, and had a pending replacement with the same ID. `syncTask` undoes that. */
+  syncAsStopping(view: View, task: Task, now: Instant): void {
+    this.syncTask(view, { ...task, DesiredState: 'shutdown' }, task.ID, now, { nodes: false, capacity: false });
+    if (task.NetworksAttachments !== undefined)
+      this.#setPreviousNode(task.ID, task.NodeID && this.#candidates.get(task.NodeID));
+  }
+
   /**
    * Returns a task's actual reservation if the node set records less or none. This happens when a shutdown was dropped
    * and then decided again before the node set was notified.

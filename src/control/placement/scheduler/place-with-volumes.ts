@@ -2,14 +2,29 @@ import { formatList, unreachable } from '../../../base/index.ts';
 import { rebuildsVolumes, type Service, type Task, type VolumeNotice } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
 import { jobsToRepeat } from '../../replicas/state/index.ts';
-import { PENDING_MESSAGE, put, specUnchanged, taskUnchanged, withDesiredState } from '../../replicas/tasks/index.ts';
+import {
+  asUnprepared,
+  isDirty,
+  letsRequestsWait,
+  newestOf,
+  PENDING_MESSAGE,
+  prepareReplacement,
+  put,
+  replaceTask,
+  specUnchanged,
+  taskUnchanged,
+  withDesiredState,
+  withPreparation,
+} from '../../replicas/tasks/index.ts';
+import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, settled } from '../../runtime/worklist.ts';
-import { unchanged } from '../../runtime/writes.ts';
+import { allOf, unchanged } from '../../runtime/writes.ts';
 import { areClaimsOutdated, effectiveSpec, hasOtherMember, hostnameOfData } from '../../volumes/records/index.ts';
 import type { Candidate } from './candidate.ts';
 import {
   assignWithVolumes,
   chargedFor,
+  chosenCandidate,
   explainBlocked,
   noSuitableNode,
   PLACED_MESSAGE,
@@ -20,7 +35,7 @@ import {
 import { type Group, withTolerated } from './request.ts';
 import { describeVolumePlan, MEMBER_POLL_MS, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
 
-const CLAIMS_POLL_MS = 100;
+const POLL_MS = 100;
 
 /** Schedules a task whose slot may have local volumes on some node, or records what the task waits for. */
 export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task): Decision {
@@ -28,7 +43,7 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
   const view = pass.boundView();
   const service = view.get('service', task.ServiceID);
   if (service === undefined) return settled;
-  if (areClaimsOutdated(view, task, context)) return { transactions: [], recheckAt: context.now + CLAIMS_POLL_MS };
+  if (areClaimsOutdated(view, task, context)) return { transactions: [], recheckAt: context.now + POLL_MS };
   const plan = planVolumeAffinity(view, {
     service,
     task,
@@ -44,17 +59,7 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
       // Every stop-first update passes through this state, so it is not reported as an error.
       return { transactions: stayPending(task, { Message: describeVolumePlan(view, plan) }, context) };
     case 'stop-first':
-      return {
-        transactions: [
-          {
-            preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)],
-            changes: [
-              put(withNotice(task, noticeOf('stop-first', view, service, plan))),
-              ...plan.tasks.map((old) => put(withDesiredState(old, 'shutdown'))),
-            ],
-          },
-        ],
-      };
+      return stopPredecessors(view, service, task, plan, context);
     case 'await-node': {
       const notice = noticeOf('waiting', view, service, plan);
       const status = { Message: PENDING_MESSAGE, Err: notice.Message };
@@ -75,6 +80,31 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
   }
 }
 
+/** Stops the old tasks of a start-first update to make room, once their node has what the new task needs. */
+function stopPredecessors(
+  view: View,
+  service: Service,
+  task: Task,
+  plan: Extract<VolumePlan, { kind: 'stop-first' }>,
+  context: LoopContext,
+): Decision {
+  const old = newestOf(plan.tasks.filter((each) => isDirty(view, service, each)));
+  const preparation = prepareReplacement(view, service, old, context.now);
+  if (preparation.state === 'waiting') return { transactions: preparation.writes, recheckAt: context.now + POLL_MS };
+  if (preparation.state === 'failed' && old !== undefined) {
+    const rejection = replaceTask(task, asUnprepared(task, preparation, context));
+    return { transactions: [allOf([rejection, replaceTask(old, withPreparation(old, undefined))])] };
+  }
+  const noted = withNotice(task, noticeOf('stop-first', view, service, plan));
+  const replacement = letsRequestsWait(view, service) ? asPlanned(noted) : noted;
+  const changes = [put(replacement), ...plan.tasks.map((each) => put(withDesiredState(each, 'shutdown')))];
+  return { transactions: [{ preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)], changes }] };
+}
+
+function asPlanned(task: Task): Task {
+  return { ...task, Internal: { ...task.Internal, IsPlanned: true } };
+}
+
 function placeAnywhere(
   pass: SchedulingPass,
   group: Group,
@@ -83,7 +113,8 @@ function placeAnywhere(
   moved?: VolumeNotice,
 ): Decision {
   const { context } = pass;
-  const { candidate, chooser } = withChooser(pass, group, (chooser) => ({ candidate: chooser.best(), chooser }));
+  const { best, chooser } = withChooser(pass, group, (chooser) => ({ best: chooser.best(), chooser }));
+  const candidate = chosenCandidate(pass, task, group.request) ?? best;
   const view = pass.boundView();
   if (
     candidate !== undefined &&

@@ -49,7 +49,7 @@ export function placeGroup(pass: SchedulingPass, group: Group): Decision {
 }
 
 /**
- * Assigns the first tasks of a group to the nodes that a rebalancing has chosen for them. Returns `undefined` if the
+ * Assigns the first tasks of a group to the nodes that were chosen for them earlier. Returns `undefined` if the
  * first task has no such node, or if that node cannot take it.
  */
 function placeMoves(pass: SchedulingPass, group: Group): Transaction[] | undefined {
@@ -58,16 +58,23 @@ function placeMoves(pass: SchedulingPass, group: Group): Transaction[] | undefin
   let transactions: Transaction[] | undefined;
   for (;;) {
     const task = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
-    const candidate = task?.Internal.MoveTo && nodeSet.candidate(task.Internal.MoveTo);
-    if (!task || !candidate || !isEligible(candidate, request) || !hasCapacity(candidate, request)) return transactions;
-    const relations = pass.relationsOf(request.service.id);
-    const affinity = relations && new AffinityCheck(view, relations, locateInServiceStates(nodeSet.services));
-    if (affinity?.blocking(candidate.node) !== undefined) return transactions;
+    const candidate = task && chosenCandidate(pass, task, request);
+    if (!task || !candidate) return transactions;
     const conditions = pass.pendingReleases.preconditions(candidate, request);
     transactions ??= [];
     transactions.push(assignIndividually(pass, task, candidate, request, PLACED_MESSAGE, conditions));
     group.dequeue();
   }
+}
+
+/** Returns the node that was chosen for a task earlier, if that node can take it now. */
+export function chosenCandidate(pass: SchedulingPass, { Internal }: Task, request: Request): Candidate | undefined {
+  const { view, nodeSet } = pass;
+  const candidate = Internal.MoveTo && nodeSet.candidate(Internal.MoveTo);
+  if (!candidate || !isEligible(candidate, request) || !hasCapacity(candidate, request)) return undefined;
+  const relations = pass.relationsOf(request.service.id);
+  const affinity = relations && new AffinityCheck(view, relations, locateInServiceStates(nodeSet.services));
+  return affinity?.blocking(candidate.node) === undefined ? candidate : undefined;
 }
 
 function placeByRank(pass: SchedulingPass, group: Group): Decision {

@@ -1,5 +1,7 @@
 import {
   endedOnItsOwn,
+  hasRequiredData,
+  isAwaitedReplacement,
   isJob,
   isTerminal,
   maxUnavailable,
@@ -23,14 +25,18 @@ import {
   canMigrateStartFirst,
   checkStartDelay,
   createTask,
+  currentPreparation,
   desiredStateAfterStart,
   findCompletion,
   findUnfencedTasks,
   hasStaleVolume,
+  isBesideMove,
   isInCurrentIteration,
+  isKnownToRun,
   isLive,
   isMigrating,
   keptCompletion,
+  letsRequestsWait,
   mayRunGlobal,
   needsStopReport,
   newestOf,
@@ -48,8 +54,10 @@ import {
   withDesiredState,
   withObservedStatus,
   withPrecondition,
+  withPreparation,
 } from '../tasks/index.ts';
 import { drainObstacle, hasDrainError, withDrainError } from './blocked-drain.ts';
+import { awaitDrainPreparation, PREPARATION_POLL_MS } from './drain-preparation.ts';
 import { decideMigration, decideOptionalMigration, hasSuccessor } from './migration.ts';
 import { awaitsPreReleaseSnapshot } from './pre-release-snapshot.ts';
 
@@ -76,13 +84,14 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   const budget = isDraining ? AvailabilityBudget.of(view, service, context.now) : undefined;
   if (budget !== undefined) return drainWithinBudget(view, service, task, budget, context);
   if (hasDrainError(task)) return { transactions: [replaceTask(task, withDrainError(task, undefined))], more: true };
-  if (!isTerminated && !lostNode && isMigrating(task)) return decideOptionalMigration(view, service, task, context);
-  if (!isTerminated && !lostNode) return startDelayedTask(view, service, task, context);
+  if (!isTerminated && !lostNode) return decideStayingTask(view, service, task, context);
   const isDown = node?.Status.State === 'down';
   const evictAt = node === undefined ? 0 : evictionTime(view, service, node, task);
   if (context.now < evictAt) return { transactions: [], recheckAt: evictAt };
   if (!isDown && canMigrateStartFirst(service, task, node))
     return decideMigration(view, service, task, context) ?? decideReplacement(view, service, task, context);
+  const preparing = isDraining ? awaitDrainPreparation(view, service, task, context.now) : undefined;
+  if (preparing !== undefined) return preparing;
   const decision = decideReplacement(view, service, task, context);
   if (!isDown || isTerminated) return decision;
   const hasBudget = maxUnavailable(service.Spec) !== undefined;
@@ -92,6 +101,19 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
     withPrecondition(transaction, unchanged('node', node)),
   );
   return { ...decision, transactions };
+}
+
+/** Reconciles a task that has not terminated, on a node that it may stay on. */
+function decideStayingTask(view: View, service: Service, task: Task, context: LoopContext): Decision {
+  if (isMigrating(task)) return decideOptionalMigration(view, service, task, context);
+  if (task.Internal.Preparation !== undefined) return reviewPreparation(view, task, context);
+  return startDelayedTask(view, service, task, context);
+}
+
+/** Removes the preparation of a task whose update or drain has been canceled. */
+function reviewPreparation(view: View, task: Task, { now }: LoopContext): Decision {
+  if (currentPreparation(view, task) !== undefined) return { transactions: [], recheckAt: now + PREPARATION_POLL_MS };
+  return { transactions: [replaceTask(task, withPreparation(task, undefined))], more: true };
 }
 
 function drainWithinBudget(
@@ -108,6 +130,8 @@ function drainWithinBudget(
   const recheckAt = context.now + BUDGET_POLL_MS;
   if (obstacle !== undefined)
     return { transactions: explained === task ? [] : [replaceTask(task, explained)], recheckAt };
+  const preparing = awaitDrainPreparation(view, service, task, context.now);
+  if (preparing !== undefined) return preparing;
   const transaction = allOf(decideReplacement(view, service, explained, context).transactions);
   const stop = stopByChoice(view, { service, slots: isMember ? [task.Slot] : [], transaction }, context.now);
   return { transactions: 'obstacle' in stop ? [] : [stop], recheckAt };
@@ -157,13 +181,22 @@ function replace(
   // The first task of a new spec starts with all of its attempts.
   const hasSameSpec = task.Internal.SpecVersion === specVersionOfSlot(service, task.Slot);
   const isRestart = endedOnItsOwn(task) && hasSameSpec && !isExcused;
+  const preparation = currentPreparation(view, task);
+  const moveTo = preparation?.State === 'done' ? preparation.NodeID : undefined;
+  const isPlanned = drained && isPlannedDeparture(view, service, task);
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [
       put(withDesiredState(task, 'shutdown')),
-      createTask(service, { slotRef: slotRefOf(task), startDelay: delay, isRestart }, context),
+      createTask(service, { slotRef: slotRefOf(task), startDelay: delay, isRestart, moveTo, isPlanned }, context),
     ],
   };
+}
+
+/** Requests do not wait for a task that can only start when its node is active again. */
+function isPlannedDeparture(view: View, service: Service, task: Task): boolean {
+  if (!letsRequestsWait(view, service) || !(isKnownToRun(view, task) || isAwaitedReplacement(task))) return false;
+  return !hasRequiredData(service.Spec) || isBesideMove(view, service);
 }
 
 /**

@@ -79,6 +79,7 @@ export function restartLoop(awaitsMove: AwaitsMove): Loop {
   const markTask = (task: Task) => {
     if (isLive(task) && (task.DesiredState === 'ready' || isTerminal(task.Status.State) || hasDrainError(task)))
       tasks.mark(task.ID);
+    if (isLive(task) && task.Internal.Preparation !== undefined) tasks.mark(task.ID);
     if (!isLive(task) && task.Status.State === 'running') stopping.mark(task.ID);
     if (isFinished(task)) stopped.mark(task.ID);
   };

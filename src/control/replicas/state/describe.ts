@@ -1,6 +1,14 @@
-import { endedOnItsOwn, isHealthReason, probeProblem, type Task, type TaskId } from '../../../model/index.ts';
+import {
+  endedOnItsOwn,
+  isHealthReason,
+  nameOf,
+  probeProblem,
+  type Service,
+  type Task,
+  type TaskId,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { describeLostTask } from '../tasks/index.ts';
+import { currentPreparation, describeLostTask } from '../tasks/index.ts';
 import { isSettled, isUp, type ReplicaState } from './state.ts';
 
 export interface Explanation {
@@ -30,6 +38,16 @@ export function describeWait(view: View, replicas: readonly ReplicaState[]): Exp
     behind.find((replica) => replica.state === 'waiting' && replica.reason === 'unready') ??
     behind[0];
   return subject && describeReplica(view, subject);
+}
+
+/** Says that a node is downloading what the replacement of one of a service's tasks needs, if one is. */
+export function describePreparation(view: View, { ID }: Service): Explanation | undefined {
+  const task = [...view.find('task', 'is', 'awaitingFetch')].find(({ ServiceID }) => ServiceID === ID);
+  const preparation = task && currentPreparation(view, task);
+  if (preparation?.State !== 'fetching') return undefined;
+  const node = view.get('node', preparation.NodeID);
+  const activity = `${node === undefined ? 'a node' : nameOf('node', node)} is fetching the new version while the old one runs`;
+  return { message: preparation.Err === undefined ? activity : `${activity}: ${preparation.Err} (will try again)` };
 }
 
 /** Until the container of a new attempt runs, the end of the previous one is the better explanation. */

@@ -3,7 +3,7 @@
  * has a rule of its own. See docs/design/replica-state.md.
  */
 export { dependentsOf, dependsOnOf, hasCheck, RETRY_PERIOD_MS, ranWithoutDependency } from './dependencies.ts';
-export { describeReplica, describeTask, describeWait, type Explanation } from './describe.ts';
+export { describePreparation, describeReplica, describeTask, describeWait, type Explanation } from './describe.ts';
 export { findDisconnection, findDisconnections } from './disconnected.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';
 export {
@@ -17,5 +17,6 @@ export {
   jobWarnings,
   staysCompleted,
 } from './jobs.ts';
+export { findLastKill } from './kills.ts';
 export { replicasOf, slotsOf } from './service.ts';
 export { isSettled, isUp, MAX_FAILED_STARTS, type Observation, type ReplicaState, replicaState } from './state.ts';

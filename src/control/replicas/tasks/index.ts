@@ -26,6 +26,17 @@ export { canMigrateStartFirst, isMigrating } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, isEligibleForGlobal, mayRunGlobal, placementChanged } from './placement.ts';
 export { awaitsPreStop } from './pre-stop.ts';
+export {
+  asUnprepared,
+  currentPreparation,
+  isBesideMove,
+  lacksDownloads,
+  letsRequestsWait,
+  type PreparationFailure,
+  prepareReplacement,
+  staysOnItsNode,
+  withPreparation,
+} from './preparation.ts';
 export { claimsPrimary, describeMissingPrimary, findPrimary, isPrimary, needsPrimary, roleOf } from './primary.ts';
 export { releaseCheckOf } from './release-check.ts';
 export {

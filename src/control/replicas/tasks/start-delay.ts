@@ -6,6 +6,7 @@ import {
   isTerminal,
   type Node,
   preStopTimeoutMs,
+  REQUEST_FINISH_MS,
   stopGraceMs,
   type Task,
 } from '../../../model/index.ts';
@@ -25,9 +26,10 @@ const STOP_MARGIN_MS = 10_000;
 export function allowedStopMs(view: View, { ServiceID, Internal }: Task): number {
   const template = view.template(ServiceID, Internal.SpecVersion);
   const container = effectiveTaskSpec(template).ContainerSpec ?? {};
-  // Requests in progress get a grace period of their own before the stop signal.
-  const periods = hasHttpRoutes(template?.ServiceLabels) ? 2 : 1;
-  return preStopTimeoutMs(container) + periods * stopGraceMs(container);
+  const graceMs = stopGraceMs(container);
+  // Requests in progress get a period of their own before the stop signal.
+  const requestsMs = hasHttpRoutes(template?.ServiceLabels) ? Math.max(graceMs, REQUEST_FINISH_MS) : 0;
+  return preStopTimeoutMs(container) + requestsMs + graceMs;
 }
 
 /** Returns how long others wait for a task after its shutdown request, in milliseconds. */

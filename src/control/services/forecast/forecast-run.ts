@@ -6,7 +6,7 @@ import { allocateLoop } from '../../network/allocator/index.ts';
 import { affinityLoop } from '../../placement/affinity/index.ts';
 import { scheduleLoop } from '../../placement/scheduler/index.ts';
 import { restartLoop } from '../../replicas/restart/index.ts';
-import { isAssigned, isLive, replaceTask, withObservedStatus } from '../../replicas/tasks/index.ts';
+import { isAssigned, isLive, replaceTask, withObservedStatus, withPreparation } from '../../replicas/tasks/index.ts';
 import type { LoopContext, QuarantineReport } from '../../runtime/loop.ts';
 import { pipeline } from '../../runtime/pipeline.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
@@ -74,7 +74,7 @@ export class ForecastRun {
   /** Lets the nodes finish what the store has already asked of them. */
   *includeUnfinishedTasks(): Generator<undefined> {
     yield* eachInSteps(this.#store.list('task'), (task) => {
-      if (this.#nextState(task) !== undefined) this.#unreported.add(task.ID);
+      if (this.#nextState(task) !== undefined || task.Internal.Preparation !== undefined) this.#unreported.add(task.ID);
     });
   }
 
@@ -112,6 +112,9 @@ export class ForecastRun {
       this.#unreported.delete(id);
       const task = this.#store.get('task', id);
       const State = task && this.#nextState(task);
+      const preparation = task?.Internal.Preparation;
+      if (task !== undefined && State === undefined && preparation?.State === 'fetching')
+        reports.push(replaceTask(task, withPreparation(task, { ...preparation, State: 'done' })));
       if (task !== undefined && State !== undefined)
         reports.push(replaceTask(task, withObservedStatus(task, { State, Message: State }, context)));
     }

@@ -13,7 +13,7 @@ import {
   stopTask,
 } from '../../replicas/tasks/index.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
-import { isDirty, isUpdateUnfinished, replaceSlot } from '../update/index.ts';
+import { isDirty, isUpdateUnfinished, nextReplacementStep } from '../update/index.ts';
 import { perNodeLoop } from './per-node-loop.ts';
 
 /** Creates the loop that keeps one task of each global service on every eligible node. */
@@ -42,7 +42,8 @@ function decideOnChangedNode(
   if (occupants.length === 0 || !occupants.every((task) => isDirty(view, service, task))) return [];
   // Start-first is not possible here, because it needs a rolling update to stop the old task.
   const slot: SlotRef = { kind: 'node', nodeId: node.ID };
-  return [replaceSlot(view, { service, slotRef: slot, tasks, order: 'stop-first' }, context)];
+  const step = nextReplacementStep(view, { service, slotRef: slot, tasks, order: 'stop-first' }, context);
+  return step.kind === 'prepare' ? step.transactions : [step.transaction];
 }
 
 /** Ensures one task of a global service on an eligible node. A paused node keeps its task but gets no new one. */

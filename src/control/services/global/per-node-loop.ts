@@ -57,7 +57,9 @@ export function perNodeLoop({ name, handles, onNode, onChangedNode }: PerNodeMod
       const task = after ?? before;
       if (task === undefined || !tracked.has(task.ServiceID)) return;
       const wasDeleted = after === undefined && before !== undefined && isLive(before);
-      if (wasDeleted || isShutdownReverted(before, after)) slots.mark(slotKeyOf(task));
+      const preparation = after?.Internal.Preparation?.State;
+      const isPrepared = preparation === 'done' || preparation === 'failed';
+      if (wasDeleted || isPrepared || isShutdownReverted(before, after)) slots.mark(slotKeyOf(task));
     }
   };
 

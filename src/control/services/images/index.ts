@@ -11,3 +11,10 @@ export { describeFailure as describeResolutionFailure, type ImageQuery, type Ima
 export function imageJobs(resolver: Pick<ImageResolver, 'resolve'>): readonly LeaderJob[] {
   return [imageResolutionJob(resolver), imageWatchJob(resolver), imageRecheckJob(resolver)];
 }
+export {
+  type FetchForTask,
+  type FetchObstacle,
+  type FetchRequest,
+  preparationJob,
+  templatesToPrepare,
+} from './preparation-job.ts';

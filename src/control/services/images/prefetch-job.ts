@@ -15,9 +15,9 @@ import { constraintsOf, isRolling } from '../../replicas/tasks/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 
 /** It is longer than the node's own limit, so that the node's more detailed error is the one logged. */
-const PREFETCH_TIMEOUT_MS = 70 * 60_000;
+export const PREFETCH_TIMEOUT_MS = 70 * 60_000;
 /** Limits the load on the managers and on a registry. It is the number of blobs that one manager sends at a time. */
-const MAX_CONCURRENT_PREFETCHES = 32;
+export const MAX_CONCURRENT_PREFETCHES = 32;
 
 /** Resolves when a node has the images of these templates. */
 export type PrefetchImages = (nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal) => Promise<void>;

@@ -11,6 +11,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import {
   classifyRetry,
+  describePreparation,
   describeReplica,
   describeWait,
   isCleanExit,
@@ -87,7 +88,7 @@ function outcomeOf(
   now: Instant,
 ): Outcome {
   const replacesTasks = kind !== 'scale';
-  const wait = describeWait(view, replicas)?.message;
+  const wait = (describePreparation(view, service) ?? describeWait(view, replicas))?.message;
   // The update decides how many failures it tolerates, and whether it rolls back.
   if (replacesTasks && isRolling(service)) return { state: 'waiting', message: updateObstacle(service) ?? wait };
   // With the failure action `continue`, an update completes although its tasks fail.

@@ -2,7 +2,7 @@ import type { Instant } from '../../../base/index.ts';
 import type { Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from '../../replicas/budget/index.ts';
-import { isDirty, isLive, isRolling, parseSlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
+import { isDirty, isLive, isRolling, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
 import { chooseNextSlot, isForced, recordObstacle } from './budget.ts';
@@ -15,7 +15,7 @@ import {
   isFailureRecorded,
   toleratesAllFailures,
 } from './failure.ts';
-import { finishSlot, replaceSlot, rolloutPolicy } from './replace-slot.ts';
+import { finishSlot, nextReplacementStep, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { completeRollout, isSpecProcessed, skipRollout, startRollout } from './status.ts';
 import { hasStartingTasks, mayPassSurplus } from './surplus.ts';
@@ -94,7 +94,10 @@ function continueUpdate(
   ];
   const unfinished = rollout.waiting.size + (toleratesAllFailures(service) ? 0 : rollout.unmonitored.size);
   if (transactions.length > 0 || unfinished > 0)
-    return { transactions, recheckAt: earliest(nextReleaseAt, progress.nextDeadline, pollAt) };
+    return {
+      transactions,
+      recheckAt: earliest(nextReleaseAt, progress.nextDeadline, rollout.preparationDeadline, pollAt),
+    };
   const completeAt = monitorEndTime(service, rollout);
   if (completeAt === undefined || context.now < completeAt)
     return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
@@ -133,31 +136,53 @@ function replaceSlots(
   context: LoopContext,
 ): Transaction[] {
   if (awaitsStableReplica(view, service)) return [];
-  const { parallelism, order } = rolloutPolicy(service);
+  const { parallelism } = rolloutPolicy(service);
   // An update with unlimited parallelism is never slowed, because its versions may be unable to run side by side.
   const slowed = parallelism >= slots ? parallelism : Math.ceil(parallelism / (context.rolloutSlowdown ?? 1));
   const allowed = parallelism === 0 ? Math.max(slots, rollout.waiting.size) : slowed;
   const transactions: Transaction[] = [];
   let changes = 0;
-  const keys = budget === undefined ? rollout.waiting : [chooseNextSlot(view, service, rollout, budget).key];
+  const keys =
+    budget === undefined
+      ? rollout.nextSlots(context.now, allowed >= slots)
+      : [chooseNextSlot(view, service, rollout, budget).key];
   for (const key of keys) {
     if (key === undefined || changes >= MAX_CHANGES_PER_PASS) break;
-    if (rollout.progress.active >= allowed && !mayPassSurplus(view, service, rollout, key, allowed)) break;
-    const { slotRef } = parseSlotKey(key);
-    const tasks = tasksInSlot(view, service.ID, slotRef);
-    // An old task without a node serves no traffic, and it would compete with its replacement for a place.
-    const slotOrder = rollout.unassigned.has(key) ? 'stop-first' : order;
-    const transaction = replaceSlot(view, { service, slotRef, tasks, order: slotOrder }, context);
-    const request = { service, slots: slotRef.kind === 'slot' ? [slotRef.slot] : [], transaction };
-    const stop = stopByChoice(view, { ...request, isForced: isForced(service) }, context.now);
-    if ('obstacle' in stop) break;
-    transactions.push(stop);
-    changes += transaction.changes.length;
-    // The slot counts against the parallelism until the next pass sees the new task and reads the slot again.
-    rollout.progress.activate(key);
-    rollout.markDirty(key);
+    const available = budget !== undefined || rollout.hasBegun(key) ? allowed : allowed - rollout.preparing.size;
+    if (rollout.progress.active >= available && !mayPassSurplus(view, service, rollout, key, available)) break;
+    const writes = advanceSlot(view, service, rollout, key, context);
+    if (writes === undefined) break;
+    transactions.push(...writes);
+    changes += writes.reduce((sum, write) => sum + write.changes.length, 0);
+    // The slot counts against the parallelism until the next pass sees these writes, and reads the slot again.
+    if (writes.length > 0) rollout.markDirty(key);
   }
   return transactions;
+}
+
+/** Takes the next step in a waiting slot. Returns `undefined` if the availability budget does not allow that. */
+function advanceSlot(
+  view: View,
+  service: Service,
+  rollout: Rollout,
+  key: SlotKey,
+  context: LoopContext,
+): readonly Transaction[] | undefined {
+  const { slotRef } = parseSlotKey(key);
+  const tasks = tasksInSlot(view, service.ID, slotRef);
+  // An old task without a node serves no traffic, and it would compete with its replacement for a place.
+  const order = rollout.unassigned.has(key) ? 'stop-first' : rolloutPolicy(service).order;
+  const step = nextReplacementStep(view, { service, slotRef, tasks, order }, context);
+  if (step.kind === 'prepare') {
+    if (!rollout.preparing.has(key)) rollout.preparing.set(key, Number.POSITIVE_INFINITY);
+    return step.transactions;
+  }
+  const slots = slotRef.kind === 'slot' && step.kind === 'replace' ? [slotRef.slot] : [];
+  const request = { service, slots, transaction: step.transaction, isForced: isForced(service) };
+  const stop = stopByChoice(view, request, context.now);
+  if ('obstacle' in stop) return undefined;
+  rollout.progress.activate(key);
+  return [stop];
 }
 
 /** Returns the time at which the update can complete, or `undefined` while a new task has not started yet. */

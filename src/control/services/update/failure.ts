@@ -38,7 +38,9 @@ import { pauseRollout, recordFailures, rollBack, withFailures } from './status.t
 export function failedTaskIn(changed: Changed): Task | undefined {
   if (changed.table !== 'task') return undefined;
   const { before, after } = changed;
-  if (before === undefined || after === undefined || !isLive(after)) return undefined;
+  // A replacement that could not be prepared is created as rejected.
+  if (before === undefined) return after?.Status.State === 'rejected' ? after : undefined;
+  if (after === undefined || !isLive(after)) return undefined;
   const hasTerminated = isTerminal(after.Status.State) && !isTerminal(before.Status.State);
   const hasLostReadiness = after.Internal.FirstUnreadyAt !== before.Internal.FirstUnreadyAt;
   return hasTerminated || hasLostReadiness ? after : undefined;

@@ -12,13 +12,17 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { freesAddressForTask, networkExhaustedReason } from '../../network/allocator/index.ts';
 import { fitsOnNode } from '../../placement/scheduler/index.ts';
 import {
+  asUnprepared,
   createTask,
   extraDrainMs,
   isDirty,
   isLive,
   isRolling,
+  letsRequestsWait,
   parseSlotKey,
+  prepareReplacement,
   put,
+  replaceTask,
   type SlotKey,
   STOP_WAIT_MS,
   slotRefOf,
@@ -28,9 +32,11 @@ import {
   taskUnchanged,
   withDesiredState,
   withObservedStatus,
+  withPreparation,
 } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, MAX_CHANGES_PER_PASS } from '../../runtime/worklist.ts';
+import { allOf } from '../../runtime/writes.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import { isBlocked, type Rollout } from './rollout.ts';
 import { recordFallback } from './status.ts';
@@ -51,14 +57,14 @@ const MAX_SLOTS_PER_PASS = Math.floor(MAX_CHANGES_PER_PASS / 3);
 export function decideFallback(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
   const { now } = context;
   const transactions: Transaction[] = [];
+  const preparations: Transaction[] = [];
   let releaseTime: Instant | undefined;
   for (const [index, key] of [...rollout.blocked.takeDue(now)].entries()) {
     rollout.blocked.set(key, index < MAX_SLOTS_PER_PASS ? now + RECHECK_INTERVAL_MS : now);
     if (index >= MAX_SLOTS_PER_PASS) continue;
-    const live = tasksInSlot(view, service.ID, parseSlotKey(key).slotRef).filter(isLive);
-    const blocked = live.find((task) => isBlocked(task) && !isDirty(view, service, task));
-    const old = live.filter((task) => isDirty(view, service, task));
-    if (blocked === undefined || old.length !== live.length - 1 || !isBlockedBy(view, blocked, old)) continue;
+    const conflict = findConflict(view, service, key);
+    if (conflict === undefined) continue;
+    const { blocked, old } = conflict;
     const needsAddress = blocked.Status.State === 'new';
     // The capacity of other nodes is of no use to a global task.
     if (needsAddress || !rollout.isGlobal) {
@@ -67,11 +73,36 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
       if (now < Math.min(usableAt, waitLimit(view, service, blocked))) continue;
     }
     if (needsAddress && !rollout.isGlobal && !freesAddress(view, blocked, old, now)) continue;
-    if (!admit(service, rollout, key)) continue;
-    transactions.push(stopFirst(view, service, blocked, old, context));
+    const unprepared = awaitPreparation(view, service, blocked, old, context);
+    if (unprepared !== undefined) preparations.push(...unprepared);
+    else if (admit(service, rollout, key)) transactions.push(stopFirst(view, service, blocked, old, context));
   }
   if (transactions.length > 0 || rollout.hasVolumeFallback) transactions.push(...recordFallback(service));
-  return { transactions };
+  return { transactions: [...transactions, ...preparations] };
+}
+
+/** Returns the tasks of a slot, if only the old ones keep the new one from starting. */
+function findConflict(view: View, service: Service, key: SlotKey): { blocked: Task; old: Task[] } | undefined {
+  const live = tasksInSlot(view, service.ID, parseSlotKey(key).slotRef).filter(isLive);
+  const blocked = live.find((task) => isBlocked(task) && !isDirty(view, service, task));
+  const old = live.filter((task) => isDirty(view, service, task));
+  if (blocked === undefined || old.length !== live.length - 1) return undefined;
+  return isBlockedBy(view, blocked, old) ? { blocked, old } : undefined;
+}
+
+/** Returns the writes that come before the old tasks may stop, or `undefined` once they may. */
+function awaitPreparation(
+  view: View,
+  service: Service,
+  blocked: Task,
+  [old]: readonly Task[],
+  context: LoopContext,
+): readonly Transaction[] | undefined {
+  const preparation = prepareReplacement(view, service, old, context.now);
+  if (old === undefined || preparation.state === 'done') return undefined;
+  if (preparation.state === 'waiting') return preparation.writes;
+  const rejection = replaceTask(blocked, asUnprepared(blocked, preparation, context));
+  return [allOf([rejection, replaceTask(old, withPreparation(old, undefined))])];
 }
 
 /**
@@ -135,13 +166,14 @@ function stopFirst(
     Message: 'replaced by a task that starts after the old task has stopped',
     Err: `fell back to stop-first, because the old task blocked this one: ${blocked.Status.Err}`,
   } as const;
+  const isPlanned = letsRequestsWait(view, service);
   const startDelay = startDelayForSlot(view, old, context.now);
   return {
     preconditions: [specUnchanged(service), taskUnchanged(blocked), ...old.map(taskUnchanged)],
     changes: [
       ...old.map((task) => put(withDesiredState(task, 'shutdown'))),
       put(withDesiredState(withObservedStatus(blocked, status, context), byUpdate ? 'shutdown' : 'remove')),
-      createTask(service, { slotRef: slotRefOf(blocked), startDelay, byUpdate, isRestart }, context),
+      createTask(service, { slotRef: slotRefOf(blocked), startDelay, byUpdate, isRestart, isPlanned }, context),
     ],
   };
 }

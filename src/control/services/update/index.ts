@@ -14,7 +14,7 @@ export { type AwaitedChange, changeProgress } from './change-progress.ts';
 export { describeFailedUpdate } from './failure.ts';
 export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
-export { replaceSlot } from './replace-slot.ts';
+export { nextReplacementStep } from './replace-slot.ts';
 export { withRolledBackImage } from './rolled-back-images.ts';
 export { mayKeepPreviousSpec, rollBackSpec, specToRestore, updateSpec } from './spec-change.ts';
 export { hasFallenBack, isUpdateUnfinished } from './status.ts';

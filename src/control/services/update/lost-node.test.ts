@@ -11,9 +11,9 @@ test.each([
   const { ID } = world.createService(globalWeb());
   world.run(10);
   world.updateService(ID, toImage('web:2'));
-  world.reconcile();
-  if (how === 'seen') world.settle();
   const updateTasks = () => world.live(ID).filter(({ Internal }) => Internal.ByUpdate === true);
+  while (updateTasks().length === 0 && world.reconcile());
+  if (how === 'seen') world.settle();
   const { ID: task, NodeID: node = expect.unreachable('the task has no node') } =
     updateTasks()[0] ?? expect.unreachable('the update created no task');
   world.setState(node, 'down');

@@ -1,10 +1,22 @@
-import { isReady, isTerminal, rollbackPolicy, type Service, type Task, updatePolicy } from '../../../model/index.ts';
+import { assert, unreachable } from '../../../base/index.ts';
+import {
+  isReady,
+  isTerminal,
+  type NodeId,
+  rollbackPolicy,
+  type Service,
+  type Task,
+  updatePolicy,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import {
+  asUnprepared,
   createTask,
   isLive,
   keptCompletion,
+  letsRequestsWait,
   newestOf,
+  prepareReplacement,
   put,
   type SlotRef,
   specUnchanged,
@@ -13,9 +25,11 @@ import {
   taskUnchanged,
   withDesiredState,
   withPrecondition,
+  withPreparation,
 } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { allOf } from '../../runtime/writes.ts';
+import { rolloutDeadlineMs } from './deployment.ts';
 
 /**
  * Returns the policy of the service's current update. Once a rollback has started, the rollback policy applies,
@@ -33,6 +47,40 @@ export interface Replacement {
   /** All tasks of the slot, including historical ones. */
   readonly tasks: readonly Task[];
   readonly order: 'stop-first' | 'start-first';
+  /** The node that is prepared for the new task. */
+  readonly moveTo?: NodeId | undefined;
+}
+
+/** The next write of a slot's replacement. Only with `replace` does the slot get its new task. */
+export type ReplacementStep =
+  | { readonly kind: 'prepare'; readonly transactions: readonly Transaction[] }
+  | { readonly kind: 'reject' | 'replace'; readonly transaction: Transaction };
+
+/** Like `replaceSlot`, but a running task stops first only when its replacement is prepared. If that fails, it keeps running. */
+export function nextReplacementStep(view: View, replacement: Replacement, context: LoopContext): ReplacementStep {
+  const { service, slotRef, tasks, order } = replacement;
+  const old = order === 'stop-first' ? tasks.find((task) => isLive(task) && isRunning(task)) : undefined;
+  const preparation = prepareReplacement(view, service, old, context.now, rolloutDeadlineMs(view, service));
+  switch (preparation.state) {
+    case 'waiting':
+      return { kind: 'prepare', transactions: preparation.writes };
+    case 'done':
+      return {
+        kind: 'replace',
+        transaction: replaceSlot(view, { ...replacement, moveTo: preparation.nodeId }, context),
+      };
+    case 'failed': {
+      assert(old !== undefined, 'only the replacement of a running task is prepared');
+      const { object } = createTask(service, { slotRef, byUpdate: true }, context);
+      // A live task would be restarted beside the old one.
+      const rejected = withDesiredState(asUnprepared(object, preparation, context), 'shutdown');
+      const preconditions = [specUnchanged(service), taskUnchanged(old)];
+      const changes = [put(withPreparation(old, undefined)), put(rejected)];
+      return { kind: 'reject', transaction: { preconditions, changes } };
+    }
+    default:
+      return unreachable(preparation);
+  }
 }
 
 /**
@@ -44,7 +92,7 @@ export interface Replacement {
  */
 export function replaceSlot(
   view: View,
-  { service, slotRef, tasks, order }: Replacement,
+  { service, slotRef, tasks, order, moveTo }: Replacement,
   context: LoopContext,
 ): Transaction {
   const live = tasks.filter(isLive);
@@ -63,12 +111,13 @@ export function replaceSlot(
       ],
     };
   }
+  const isPlanned = letsRequestsWait(view, service);
   const startDelay = startDelayForSlot(view, live.length > 0 ? live : tasks, context.now);
   return {
     preconditions: [specUnchanged(service), ...live.map(taskUnchanged)],
     changes: [
       ...live.map((task) => put(withDesiredState(task, 'shutdown'))),
-      createTask(service, { slotRef, startDelay, byUpdate: true }, context),
+      createTask(service, { slotRef, startDelay, byUpdate: true, moveTo, isPlanned }, context),
     ],
   };
 }

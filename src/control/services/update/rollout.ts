@@ -1,13 +1,15 @@
-import { compareText } from '../../../base/index.ts';
+import { compareText, type Instant } from '../../../base/index.ts';
 import { isTerminal, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { mayUpdateGlobal } from '../../replicas/restart/index.ts';
 import {
+  currentPreparation,
   finalTask,
   isAssigned,
   isCreatedForCurrentSpec,
   isDirty,
   isFinalTask,
+  isKnownToRun,
   isLive,
   isMigrating,
   isRolling,
@@ -44,6 +46,12 @@ export class Rollout {
   failed: Task[] = [];
   /** Slots that are waiting to be replaced, lowest first. */
   readonly waiting = new Set<SlotKey>();
+  /** Waiting slots whose replacement is being prepared, and when that times out. They count against the parallelism. */
+  readonly preparing = new Map<SlotKey, Instant>();
+  /** Waiting slots whose preparation has succeeded. */
+  readonly prepared = new Set<SlotKey>();
+  /** Waiting slots whose preparation has failed or timed out. */
+  readonly unprepared = new Set<SlotKey>();
   /** Slots that keep an older spec, because their node accepts no new tasks or their new task failed. */
   readonly outdated = new Set<SlotKey>();
   /** Slots with more than one live task. */
@@ -149,6 +157,7 @@ export class Rollout {
     for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
       slots.delete(key);
     for (const slots of [this.blocked, this.unavailable, this.unassigned, this.unplaced]) slots.delete(key);
+    for (const slots of [this.preparing, this.prepared, this.unprepared]) slots.delete(key);
     // Ignore a task that is migrating off a drained node. It stops separately, and its replacement has the slot.
     const live = tasks.filter((task) => isLive(task) && !isMigrating(task));
     const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
@@ -186,7 +195,45 @@ export class Rollout {
       const needsTask = !wasAttempted(updateTask, service) || needsRestart(view, service, tasks.filter(isUpToDate));
       const isReplaceable = needsTask && mayReplace(view, service, key);
       (isReplaceable ? this.waiting : this.outdated).add(key);
+      if (isReplaceable) this.#recordPreparation(view, service, key, live);
     }
+  }
+
+  #recordPreparation(view: View, service: Service, key: SlotKey, [task]: readonly Task[]): void {
+    const preparation = task && isKnownToRun(view, task) ? currentPreparation(view, task) : undefined;
+    if (preparation === undefined) return;
+    if (preparation.State === 'done') this.prepared.add(key);
+    else if (preparation.State === 'failed') this.unprepared.add(key);
+    else this.preparing.set(key, preparation.Since + (rolloutDeadlineMs(view, service) ?? Number.POSITIVE_INFINITY));
+  }
+
+  /** Reports whether a waiting slot has asked for the preparation of its replacement. */
+  hasBegun(key: SlotKey): boolean {
+    return this.preparing.has(key) || this.prepared.has(key) || this.unprepared.has(key);
+  }
+
+  /**
+   * Yields the waiting slots that can take a step now.
+   *
+   * @param stopsTogether Whether no slot may stop before all are prepared, because the versions may be unable to run side by side.
+   */
+  *nextSlots(now: Instant, stopsTogether: boolean): Iterable<SlotKey> {
+    for (const [key, deadline] of this.preparing) {
+      if (now < deadline) continue;
+      this.preparing.delete(key);
+      this.unprepared.add(key);
+    }
+    // A failure can end the update, so no other slot stops before it has been counted.
+    if (this.unprepared.size > 0) return yield* this.unprepared;
+    if (!stopsTogether) yield* this.prepared;
+    for (const key of this.waiting) if (!this.hasBegun(key)) yield key;
+    if (stopsTogether && this.preparing.size === 0) yield* this.prepared;
+  }
+
+  /** The time at which the next preparation times out. */
+  get preparationDeadline(): Instant | undefined {
+    const first = [...this.preparing.values()].reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY);
+    return Number.isFinite(first) ? first : undefined;
   }
 
   /** Records a slot that has live tasks, of which none is running. */

@@ -8,6 +8,7 @@ import {
   isInCurrentIteration,
   isKnownToRun,
   isLive,
+  letsRequestsWait,
   newestOf,
   PENDING_MESSAGE,
   parseSlotKey,
@@ -126,7 +127,10 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
     isInCurrentIteration(service, newest) && (!isAssigned(newest) || shouldRestart(view, service, newest));
   const isFinal = isJob(service.Spec) && !mayRepeatJob();
   const startDelay = startDelayFor(view, newest, context.now, 0);
-  const replacements = hasReplacement || isFinal ? [] : [createTask(service, { slotRef, startDelay }, context)];
+  // Of all holds, only that of a move stops tasks in order.
+  const isPlanned = hold.Spec.StopsInOrder === true && letsRequestsWait(view, service);
+  const replacement = { slotRef, startDelay, isPlanned };
+  const replacements = hasReplacement || isFinal ? [] : [createTask(service, replacement, context)];
   const shutdowns = active.map((task) => put(withDesiredState(task, 'shutdown')));
   const preconditions = [specUnchanged(service), ...live.map(taskUnchanged)];
   return { transactions: [{ preconditions, changes: [...shutdowns, ...replacements] }] };

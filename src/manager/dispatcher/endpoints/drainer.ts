@@ -1,5 +1,5 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
-import { awaitsPreStop } from '../../../control/index.ts';
+import { awaitsPreStop, currentOperationOf } from '../../../control/index.ts';
 import { compareStates, isTerminal, type NetworkId, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -117,7 +117,8 @@ export class EndpointDrainer {
     const key = networks.join(' ');
     const group = this.#waiting.get(key) ?? { networks, index: 0, tasks: [] };
     group.index = this.#options.view.index;
-    group.tasks.push({ taskId: ID, nodeId: NodeID, since: this.#options.clock.now() });
+    const operation = currentOperationOf(this.#options.view, task);
+    group.tasks.push({ taskId: ID, nodeId: NodeID, since: this.#options.clock.now(), operation });
     // Defer to a microtask, so that all entries applied in this turn share their rounds.
     if (!this.#waiting.has(key)) void Promise.resolve().then(() => this.#startRounds());
     this.#waiting.set(key, group);

@@ -266,6 +266,7 @@ function httpOf(view: View, task: Task): TaskInNetwork['Http'] {
   return {
     Targets: routing.targets,
     Ports: checkedPorts(view, service, task),
+    Version: task.Internal.SpecVersion,
     ...(isNewVersion && { NeedsAllPorts: true }),
     ...(routing.origins.length > 0 && { ProbeOrigins: routing.origins }),
   };
@@ -321,7 +322,11 @@ function nameServersOf(
 }
 
 /** Returns one record for each network on which the service has a VIP or routes, or that its spec references. */
-export function serviceRecords(service: Service, ingress: NetworkId | undefined): readonly EndpointRecord[] {
+export function serviceRecords(
+  view: View,
+  service: Service,
+  ingress: NetworkId | undefined,
+): readonly EndpointRecord[] {
   const { ID, Spec, Endpoint } = service;
   const addresses = new Map<NetworkId, string[]>();
   const aliases = new Map<string, readonly string[]>();
@@ -345,10 +350,15 @@ export function serviceRecords(service: Service, ingress: NetworkId | undefined)
       ...(Stack && { Stack }),
       ...(Hostname !== undefined && { Hostname }),
       ...(Ports.length > 0 && yieldsPorts(Spec.Labels) && { YieldsPorts: true as const }),
-      ...(Network === ingress && Routes.length > 0 && { Routes }),
+      ...(Network === ingress && Routes.length > 0 && { Routes, ...replacementOf(view, service) }),
     };
     return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports, ...optionalFields };
   });
+}
+
+function replacementOf(view: View, { ID }: Service): { readonly AwaitsReplacement?: true } {
+  for (const _task of view.find('task', 'awaitedIn', ID)) return { AwaitsReplacement: true };
+  return {};
 }
 
 /**
@@ -416,7 +426,7 @@ export function* allRecords(view: View): Iterable<EndpointRecord> {
     const record = networkRecord(view, network);
     if (record !== undefined) yield record;
   }
-  for (const service of view.list('service')) yield* serviceRecords(service, ingress);
+  for (const service of view.list('service')) yield* serviceRecords(view, service, ingress);
   for (const stack of view.list('stack')) yield* reservedNameRecords(view, stack);
   for (const task of view.list('task')) yield* taskRecords(view, task);
   for (const node of view.list('node')) yield* nodeRecords(view, node);

@@ -7,12 +7,14 @@ import {
   equalCanonical,
   forwardsPackets,
   hasComposeStartup,
+  isAwaitedReplacement,
   type NetworkId,
   type Node,
   proxySettings,
   publishesUnhealthyTasks,
   type Service,
   servedRoutes,
+  type Task,
   type TaskInNetwork,
   type VolumeOperation,
 } from '../../../model/index.ts';
@@ -83,6 +85,15 @@ export class EndpointUpdates {
     if (before.length !== after.length)
       for (const host of this.#hosts.update([...before, ...after])) this.#onHostChanged(host);
     if (changed.table === 'node' && changed.before?.Spec !== changed.after?.Spec) this.#checkCandidates();
+    if (changed.table === 'task') this.#checkReplacement(changed.before, changed.after);
+  }
+
+  /** Resends the records of a service when requests begin or cease to wait for one of its tasks. */
+  #checkReplacement(before: Task | undefined, after: Task | undefined): void {
+    const [task, ...others] = [before, after].filter((each) => each !== undefined && isAwaitedReplacement(each));
+    const service = task === undefined || others.length > 0 ? undefined : this.#view.get('service', task.ServiceID);
+    if (service === undefined) return;
+    for (const record of serviceRecords(this.#view, service, findIngressId(this.#view))) this.#put(record);
   }
 
   /**
@@ -347,7 +358,7 @@ export class EndpointUpdates {
         return beforeAndAfter(changed, (network) => optional(networkRecord(this.#view, network)));
       case 'service': {
         const ingress = findIngressId(this.#view);
-        return beforeAndAfter(changed, (service) => serviceRecords(service, ingress));
+        return beforeAndAfter(changed, (service) => serviceRecords(this.#view, service, ingress));
       }
       default:
         return [[], []];

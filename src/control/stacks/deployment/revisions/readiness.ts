@@ -14,6 +14,7 @@ import type { View } from '../../../../store/index.ts';
 import { affinityViolations } from '../../../placement/affinity/index.ts';
 import {
   crashesAmong,
+  describePreparation,
   describeReplica,
   describeTask,
   describeWait,
@@ -123,7 +124,8 @@ function commonStage(
   const missingPrimary = hasReached(stage, 'ready') ? describeMissingPrimary(view, service) : undefined;
   if (missingPrimary !== undefined) return { state: 'started', message: missingPrimary };
   if (isJob(service.Spec)) return { state: stage, ...(describeWait(view, replicas) ?? describeRunningJob(replicas)) };
-  if (!hasReached(stage, 'ready')) return { state: stage, ...describeWait(view, replicas) };
+  if (!hasReached(stage, 'ready'))
+    return { state: stage, ...(describePreparation(view, service) ?? describeWait(view, replicas)) };
   // Surplus replicas have yet to stop, and an update can still fail while it monitors its last task.
   const isChanging = replicas.length > desired || isRolling(service);
   if (stage !== 'settled' || isChanging) return { state: 'ready', message: describeMonitoring(service) };

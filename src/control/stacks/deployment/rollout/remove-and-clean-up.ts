@@ -28,6 +28,7 @@ import { matchesDuringDeployment, specFor } from '../revisions/compare.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
 import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import { withNote, withResult } from './fail-deployment.ts';
+import { withKillNotes } from './kill-notes.ts';
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
 import { monitorRemaining } from './removal-monitor.ts';
 import { saveToTrash } from './save-to-trash.ts';
@@ -121,9 +122,12 @@ export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Insta
   }
   if (!batch.isEmpty) return stack;
 
-  const ended = withDeployment(withLatestRecord(stack, { State: Result, EndedAt: timeOfDay(view, now) }), {
-    Phase: 'ended',
-  });
+  const ended = withDeployment(
+    withLatestRecord(withKillNotes(view, stack), { State: Result, EndedAt: timeOfDay(view, now) }),
+    {
+      Phase: 'ended',
+    },
+  );
   if (!isRemoved) {
     recordPins(view, stack, batch);
     return running === undefined ? ended : { ...ended, Current: running };

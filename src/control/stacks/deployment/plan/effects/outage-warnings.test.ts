@@ -10,6 +10,7 @@ const Networks = ['one', 'two'].map((key) => ({ Name: `shop_${key}`, Driver: 'ov
 const web = (version: number, spec: ServiceSpec = {}) => routed('web', `app:${version}`, [A], spec);
 const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
 const stopFirst = (Parallelism = 1) => ({ UpdateConfig: { Order: 'stop-first', Parallelism } }) as const;
+const noWait = { Labels: { 'ruche.http.r0.wait': 'off' } };
 const port = (TargetPort = 80) => ({ EndpointSpec: { Ports: [{ TargetPort, PublishedPort: 8080 }] } });
 const withDb = (version: number) => [
   service('db', `db:${version}`),
@@ -51,10 +52,14 @@ function warningsOf(before: RequestedService[], after: RequestedService[]): stri
 }
 
 test.each([
-  ['a.test/, because a stop-first update stops its only ready task', [web(1)], [web(2, stopFirst())]],
-  ['stops all its tasks before', [web(1, replicas(2))], [web(2, { ...replicas(2), ...stopFirst(0) })]],
+  ['a.test/, because a stop-first update stops its only ready task', [web(1, noWait)], [web(2, stopFirst())]],
+  [
+    'stops all its tasks before',
+    [web(1, { ...replicas(2), ...noWait })],
+    [web(2, { ...replicas(2), ...stopFirst(0) })],
+  ],
   ['shop_db: expect an outage for shop_app', withDb(1), withDb(2)],
-  ['if the release is rolled back, expect an outage for a.test/', [web(1, stopFirst())], [web(2)]],
+  ['if the release is rolled back, expect an outage for a.test/', [web(1, { ...stopFirst(), ...noWait })], [web(2)]],
   ['a change of the mode', [web(1)], [web(1, { Mode: { Global: {} } })]],
   ['it will have no replicas', [web(1)], [web(1, replicas(0))]],
   ['will no longer serve a.test/', [web(1)], [routed('web', 'app:1', ['b.test/'])]],
@@ -74,6 +79,7 @@ test.each([
 test.each([
   ['a start-first update', [web(1, port())], [web(2, port())]],
   ['a stop-first update of two replicas', [web(1, replicas(2))], [web(2, { ...replicas(2), ...stopFirst() })]],
+  ['a stop-first update during which requests wait', [web(1, stopFirst())], [web(2, stopFirst())]],
   ['a new port of new tasks', [web(1)], [routed('web', 'app:2', [`${A}:81`])]],
   ['a published port with a probe', published(1), published(2, { 'ruche.probe.readiness': 'tcp://:80' })],
   ['a dependency that must be healthy', backend(1, 'healthy'), backend(2, 'healthy')],

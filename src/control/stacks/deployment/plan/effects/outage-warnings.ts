@@ -12,6 +12,7 @@ import {
   type ReleaseBaseline,
   type RouteAddress,
   routeAddresses,
+  routeAddressKey,
   type Service,
   type ServiceSpec,
   servedRoutes,
@@ -21,7 +22,7 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { type RouteOwners, routeHolder, routeOwners, workingTasks } from '../../../../network/ingress/index.ts';
 import { hasCheck } from '../../../../replicas/state/index.ts';
-import { isKnownReady, isLive } from '../../../../replicas/tasks/index.ts';
+import { isKnownReady, isLive, letsRequestsWait } from '../../../../replicas/tasks/index.ts';
 import { type Warning, warningsAbout } from '../../../../runtime/write-context.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { handoverWarnings, removedFirst } from '../../revisions/volume-handover.ts';
@@ -98,15 +99,22 @@ function stopWarnings(view: View, change: ServingChange, changes: readonly Servi
   const { name, live } = change;
   const cause = causeOfStop(view, change);
   if (cause === undefined) return [];
+  const routes = cause.isReplacement ? withoutWait(view, live, servedRoutes(live)) : servedRoutes(live);
   const affected = [
-    ...routeAddresses(servedRoutes(live)).map(formatAddress),
+    ...routeAddresses(routes).map(formatAddress),
     ...((live.Spec.EndpointSpec?.Ports ?? []).length > 0 ? ['its published ports'] : []),
     ...dependentsOf(name, changes),
   ];
   // If no service declares a dependency, warn about its neighbors anyway. Many files omit `depends_on`, because Swarm
   // ignores it.
-  if (affected.length === 0 && hasNeighbors(change, changes)) affected.push('any service that uses it');
-  return affected.length === 0 ? [] : [`${name}: expect an outage for ${formatList(affected)}, because ${cause}`];
+  const mayBeBackend = affected.length === 0 && servedRoutes(live).length === 0;
+  if (mayBeBackend && hasNeighbors(change, changes)) affected.push('any service that uses it');
+  return affected.length === 0 ? [] : [`${name}: expect an outage for ${formatList(affected)}, because ${cause.text}`];
+}
+
+/** Returns those of some routes of a service whose requests do not wait at the proxy while its last task is replaced. */
+function withoutWait(view: View, service: Service, routes: readonly HttpRoute[]): readonly HttpRoute[] {
+  return letsRequestsWait(view, service) ? routes.filter(({ WaitMs }) => WaitMs === 0) : routes;
 }
 
 /** Returns the names of the existing services that list a service in `depends_on`, except for jobs. */
@@ -124,19 +132,27 @@ function hasNeighbors({ name, live }: ServingChange, changes: readonly ServiceCh
   return others.some(({ Spec }) => !isJob(Spec) && !networksOf(Spec).isDisjointFrom(networks));
 }
 
+interface CauseOfStop {
+  readonly text: string;
+  /** Whether each task that stops has a replacement, for which requests can wait. */
+  readonly isReplacement?: true;
+}
+
 /** Explains why a service will be without a ready task, if it will. */
-function causeOfStop(view: View, change: ServingChange): string | undefined {
+function causeOfStop(view: View, change: ServingChange): CauseOfStop | undefined {
   const { action, live, desired, readyTasks, move } = change;
   if (desired === undefined) return undefined;
-  if (action === 'replace') return 'a change of the mode stops all its tasks first';
+  if (action === 'replace') return { text: 'a change of the mode stops all its tasks first' };
   const remaining = Math.min(readyTasks, replicasAfter(view, live, desired));
-  if (remaining === 0) return 'it will have no replicas';
-  if (move !== undefined && move.tasks >= remaining) return `it moves to ${move.to ?? 'the node of its group'}`;
+  if (remaining === 0) return { text: 'it will have no replicas' };
+  if (move !== undefined && move.tasks >= remaining)
+    return { text: `it moves to ${move.to ?? 'the node of its group'}`, isReplacement: true };
   const { order, parallelism } = updatePolicy(desired.Spec);
   const budget = maxUnavailable(desired.Spec) ?? Number.POSITIVE_INFINITY;
   const stoppedTogether = Math.min(taskEffects(view, change).replaced, parallelism || Number.POSITIVE_INFINITY, budget);
   if (order === 'start-first' || stoppedTogether < remaining) return undefined;
-  return `a stop-first update stops ${remaining === 1 ? 'its only ready task' : 'all its tasks'} before a new one is ready`;
+  const stopped = remaining === 1 ? 'its only ready task' : 'all its tasks';
+  return { text: `a stop-first update stops ${stopped} before a new one is ready`, isReplacement: true };
 }
 
 /**
@@ -148,9 +164,11 @@ function rollbackWarnings(view: View, change: ServingChange): string[] {
   const { order, parallelism } = updatePolicy(live.Spec);
   if (!startsTasks || order === 'start-first' || (parallelism > 0 && parallelism < readyTasks)) return [];
   const hasOwnWarning = causeOfStop(view, change) !== undefined;
+  const interrupted = routeAddresses(withoutWait(view, live, servedRoutes(live)));
   const addresses = routeAddresses([...servedRoutes(live), ...httpRoutes(desired?.Spec.Labels)]).filter((address) => {
     const holder = routeHolder(view, address)?.service;
-    return holder !== undefined && !(hasOwnWarning && holder.ID === live.ID);
+    if (holder?.ID !== live.ID) return holder !== undefined;
+    return !hasOwnWarning && interrupted.some((other) => routeAddressKey(other) === routeAddressKey(address));
   });
   if (addresses.length === 0) return [];
   const list = formatList([...new Set(addresses.map(formatAddress))]);

@@ -1,0 +1,105 @@
+import { messageOf, sanitizeLine } from '../../../base/index.ts';
+import type { NodeId, Preparation, Task, TaskTemplate } from '../../../model/index.ts';
+import type { Commit, View } from '../../../store/index.ts';
+import { currentPreparation, replaceTask, withPreparation } from '../../replicas/tasks/index.ts';
+import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
+import { MAX_CONCURRENT_PREFETCHES, PREFETCH_TIMEOUT_MS } from './prefetch-job.ts';
+
+const MAX_ERROR_LENGTH = 1_000;
+
+export interface FetchRequest {
+  readonly nodeId: NodeId;
+  readonly template: TaskTemplate;
+  /** The template that runs on that node now. The node needs none of its files again. */
+  readonly running: TaskTemplate | undefined;
+}
+
+/** Why a node cannot run a task. */
+export interface FetchObstacle {
+  readonly message: string;
+  readonly isTemporary: boolean;
+}
+
+/** Has a node fetch the image and the files of a template. It rejects if the node cannot be reached. */
+export type FetchForTask = (request: FetchRequest, signal: AbortSignal) => Promise<FetchObstacle | undefined>;
+
+/** The request is absent if the node is down or has been removed. */
+type Input = { readonly request?: FetchRequest; readonly since: number };
+
+/** Has nodes fetch what the replacements of running tasks need. See `prepareReplacement`. A key is the ID of a running task. */
+export function preparationJob(fetch: FetchForTask): LeaderJob<Input, FetchObstacle | undefined> {
+  return {
+    name: 'preparation',
+    timeoutMs: PREFETCH_TIMEOUT_MS,
+    backoff: { initialMs: 1_000, maxMs: 30_000 },
+    concurrency: MAX_CONCURRENT_PREFETCHES,
+    keys: (view) => fetchingTasks(view).map(({ ID }) => ID),
+    changedKeys,
+    input,
+    dueAt: () => 0,
+    async perform({ request }, signal) {
+      const obstacle = request && (await fetch(request, signal));
+      if (obstacle?.isTemporary) throw new Error(obstacle.message);
+      return obstacle;
+    },
+    record(view, key, outcome, { now }) {
+      const task = view.get('task', key);
+      const preparation = task && currentPreparation(view, task);
+      if (task === undefined || preparation?.State !== 'fetching') return undefined;
+      const next = afterAttempt(view, preparation, outcome, now);
+      return next === preparation ? undefined : replaceTask(task, withPreparation(task, next));
+    },
+  };
+}
+
+/** Returns the templates that a node has been asked to fetch. */
+export function templatesToPrepare(view: View, nodeId: NodeId): TaskTemplate[] {
+  return fetchingTasks(view).flatMap(({ ID }) => {
+    const request = input(view, ID)?.request;
+    return request?.nodeId === nodeId ? request.template : [];
+  });
+}
+
+function fetchingTasks(view: View): Task[] {
+  return [...view.find('task', 'is', 'awaitingFetch')];
+}
+
+function isLost(view: View, nodeId: NodeId): boolean {
+  return (view.get('node', nodeId)?.Status.State ?? 'down') === 'down';
+}
+
+function input(view: View, key: string): Input | undefined {
+  const task = view.get('task', key);
+  const preparation = task && currentPreparation(view, task);
+  if (task === undefined || preparation?.State !== 'fetching') return undefined;
+  const { NodeID: nodeId, SpecVersion, Since: since } = preparation;
+  if (isLost(view, nodeId)) return { since };
+  const template = view.template(task.ServiceID, SpecVersion);
+  if (template === undefined || template.Image?.State === 'resolving') return undefined;
+  const running = nodeId === task.NodeID ? view.template(task.ServiceID, task.Internal.SpecVersion) : undefined;
+  return { request: { nodeId, template, running }, since };
+}
+
+function afterAttempt(
+  view: View,
+  preparation: Extract<Preparation, { State: 'fetching' }>,
+  outcome: JobOutcome<FetchObstacle | undefined>,
+  now: number,
+): Preparation {
+  const { SpecVersion, Since, NodeID } = preparation;
+  const toLine = (text: string) => sanitizeLine(text).slice(0, MAX_ERROR_LENGTH);
+  if (isLost(view, NodeID)) return { State: 'requested', SpecVersion, Since };
+  if (outcome.kind === 'failed') {
+    const Err = toLine(messageOf(outcome.error));
+    return Err === preparation.Err ? preparation : { ...preparation, Err };
+  }
+  if (outcome.result === undefined) return { State: 'done', SpecVersion, Since, NodeID };
+  return { State: 'failed', SpecVersion, Since, NodeID, Err: toLine(outcome.result.message), At: now };
+}
+
+function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
+  for (const { table, id, before, after } of changes)
+    if (table === 'task' && (before?.Internal.Preparation ?? after?.Internal.Preparation) !== undefined) yield id;
+  const mayAffectOthers = changes.some(({ table }) => table === 'node' || table === 'service' || table === 'template');
+  if (mayAffectOthers) yield* fetchingTasks(view).map(({ ID }) => ID);
+}
