@@ -54,7 +54,8 @@ export const markFormat = new StoredFormat<VolumeMark>({
     DivergedFrom: Optional(count),
     Trash: Optional(trashEntry),
   },
-  remedy: 'Move it away, and accept the volume as it is with "ruche volume reset"',
+  remedy:
+    'Move it away. Within a minute, "ruche status" reports the volume, and "ruche volume reset" accepts it as it is',
 });
 
 export const snapshotFormat = new StoredFormat<LocalSnapshot>({

@@ -43,7 +43,9 @@ describe.each(readdirSync(RELEASES))('the data of version %s', requiresBtrfs, as
     const snapshots = contents.snapshot.ids.map((id) => `--snapshot ${id}`).join(' ');
     await disk.shell(`ruche volume restore shop_app --yes ${snapshots}`);
     expect(await disk.shell(listFiles('shop_app'))).toBe(contents.snapshot.files);
-    // The snapshot has the project's files of the first release, so the node has to apply the second one again.
+    // The snapshot has the project's files of the first release, so the node has to apply the second one again. It keeps the
+    // file that the second one has removed, because Git did not track it.
+    await disk.shell('ruche exec -n shop_app /busybox rm /site/first.html');
     expect(await disk.shell(LIST_PROJECT_FILES)).toBe(contents.project);
 
     await disk.shell('ruche volume restore shop_app --yes --snapshot latest');

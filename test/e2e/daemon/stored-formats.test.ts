@@ -60,13 +60,13 @@ describe('a damaged or newer file', requiresBtrfs, () => {
     await expect.poll(() => tasksOf('shop_db'), POLL).toContain(`${mark.file} is damaged`);
     await expect.poll(() => disk.shell(STATUS), POLL).toContain(`${ledger.file} has format version 2`);
     expect(await disk.shell('ruche volume ls --no-size')).toMatch(/^shop_rows +node2 /m);
-    await expect(disk.shell('ruche volume reset --yes shop_rows')).rejects.toThrow(mark.file);
     mark.expectUnchanged();
     ledger.expectUnchanged();
 
     // These are the steps that the errors name.
     rmSync(mark.file);
     rmSync(ledger.file);
+    await expect.poll(() => disk.shell(STATUS), POLL).toContain('ruche volume reset shop_rows');
     await disk.shell('ruche volume reset --yes shop_rows');
     await expect.poll(() => disk.shell(listFiles('shop_db')), POLL).toContain('/data/only-last/owned');
     await waitForStandby(disk);

@@ -3,6 +3,8 @@
  *
  * An archive of the files would not do, because a node identifies a volume by the inode and the birth time of its directory.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, rmdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -29,16 +31,28 @@ import { systemClock } from '${resolve('src/os/index.ts')}';
 import { tearDown } from '${resolve('src/provision/teardown.ts')}';
 await tearDown({ stateDirectory: process.argv[1] + '/state', runDirectory: process.argv[1] + '/run' }, systemClock());`;
 
+/**
+ * Waits until no other test on this machine uses a disk, and returns a function that releases the lock. The mount point is
+ * fixed, and so are the names of the cgroups that the daemons derive from it.
+ */
+async function lockDisk(): Promise<() => void> {
+  const holder = spawn('flock', ['/run/ruche-fixture.lock', 'sh', '-c', 'echo; exec cat']);
+  await once(holder.stdout, 'data');
+  return () => holder.stdin.end();
+}
+
 /** A mounted disk, and the daemons that run on it. The nodes always have the same addresses. */
 export class ReleaseDisk implements AsyncDisposable {
   /** The bundle of the `ruche` command, and of the daemons that start next. */
   program = 'dist/ruche.mjs';
   readonly #directory: string;
   readonly #networks: readonly NetworkNamespace[];
+  readonly #unlock: () => void;
   readonly #daemons = new Map<NodeName, Daemon>();
   #isMounted = true;
 
-  private constructor(directory: string, networks: readonly NetworkNamespace[]) {
+  private constructor(directory: string, networks: readonly NetworkNamespace[], unlock: () => void) {
+    this.#unlock = unlock;
     this.#directory = directory;
     this.#networks = networks;
   }
@@ -49,9 +63,15 @@ export class ReleaseDisk implements AsyncDisposable {
     const image = join(directory, 'disk.img');
     if (archive === undefined) await succeed('mkfs.ext4', [...MKFS_OPTIONS, image, IMAGE_SIZE]);
     else await succeed('tar', ['-xJf', archive, '-C', directory]);
-    await mkdir(DISK, { recursive: true });
-    await succeed('mount', ['-o', 'loop,noatime', image, DISK]);
-    return new ReleaseDisk(directory, await NetworkNamespace.createBridged(NODES.length));
+    const unlock = await lockDisk();
+    try {
+      await mkdir(DISK, { recursive: true });
+      await succeed('mount', ['-o', 'loop,noatime', image, DISK]);
+      return new ReleaseDisk(directory, await NetworkNamespace.createBridged(NODES.length), unlock);
+    } catch (error) {
+      unlock();
+      throw error;
+    }
   }
 
   async start(name: NodeName): Promise<Daemon> {
@@ -96,6 +116,7 @@ export class ReleaseDisk implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    using _lock = { [Symbol.dispose]: this.#unlock };
     await this.powerOff();
     if (this.#isMounted) await succeed('umount', ['--lazy', DISK]);
     // Removing the mount point also detaches the copies of the mount that the namespaces of other tests may have.
