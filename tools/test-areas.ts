@@ -73,7 +73,7 @@ export const AREAS: readonly Area[] = [
   { folders: ['src/ingress/', 'src/control/network/ingress/'], tests: ['ingress/'] },
   {
     folders: ['src/network/', 'src/control/network/'],
-    tests: ['network/', 'chaos/random-networks', 'security/stack-isolation'],
+    tests: ['network/', 'chaos/random-networks', 'security/stack-isolation', 'security/network-defaults'],
   },
   {
     folders: ['src/api/access/', 'src/api/audit/', 'src/cli/access/'],

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { Client } from '../lifecycle/client.ts';
 import type { Bench } from '../runner/bench.ts';
 import { type Result, summarize } from '../runner/statistics.ts';
+import { UNENCRYPTED } from '../unencrypted.ts';
 
 const REPLICAS = 10_000;
 const QUICK_REPLICAS = 2_000;
@@ -61,7 +62,11 @@ class ScaleTarget {
   }
 
   async start(): Promise<void> {
-    await this.#client.call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377', AdvertiseAddr: '127.0.0.1' });
+    await this.#client.call('POST', '/swarm/init', {
+      ListenAddr: '127.0.0.1:2377',
+      AdvertiseAddr: '127.0.0.1',
+      Spec: UNENCRYPTED,
+    });
     const { ID } = await this.#client.call<{ readonly ID: string }>('POST', '/services/create', spec(0));
     this.#id = ID;
   }

@@ -1,5 +1,6 @@
 import { FrameParser } from '../../src/base/index.ts';
 import { Client, type Json } from '../lifecycle/client.ts';
+import { UNENCRYPTED } from '../unencrypted.ts';
 import type { StartDaemon } from './daemons.ts';
 import type { Host } from './hosts.ts';
 import { type Cluster, type ClusterOptions, IMAGE, PUBLISHED_PORT, type Service, type Stack } from './system.ts';
@@ -114,7 +115,7 @@ export class SwarmCluster implements Cluster {
 
   async #init(host: Host): Promise<void> {
     const client = await this.#connect(host);
-    await client.call('POST', '/swarm/init', addresses(host));
+    await client.call('POST', '/swarm/init', { ...addresses(host), Spec: UNENCRYPTED });
     await this.#waitForNode(host);
   }
 

@@ -7,6 +7,7 @@ import { NetworkNamespace } from '../../test/support/network-namespace.ts';
 import { Client } from '../lifecycle/client.ts';
 import { Daemon } from '../lifecycle/daemon.ts';
 import { image } from '../lifecycle/workload.ts';
+import { UNENCRYPTED } from '../unencrypted.ts';
 import { CpuMeter } from './cpu-meter.ts';
 
 /** The docker CLI polls at this interval too. Polling faster would add to the measured CPU time. */
@@ -56,6 +57,7 @@ export class SweepNode {
     const node = new SweepNode(daemon, meter, signal);
     cleanup.defer(() => node.client.close());
     await node.client.call('POST', '/swarm/init', {
+      Spec: UNENCRYPTED,
       ListenAddr: '0.0.0.0:2377',
       AdvertiseAddr: network.host,
       DefaultAddrPool: ['10.0.0.0/8'],

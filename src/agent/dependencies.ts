@@ -102,8 +102,8 @@ export interface TaskNetwork {
 
 /** Programs the cluster's networks and load balancers into this node's kernel. */
 export interface DataPlane {
-  /** Sets the desired state, for the first assignments and after every change. The map is live, not a copy. */
-  update(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void;
+  /** Sets the desired state, for the first assignments and after every change. The maps are live, not copies. */
+  update(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId, tasks?: ReadonlyMap<TaskId, AssignedTask>): void;
   /** Resolves when the kernel reflects every earlier call to `update`. */
   applied(): Promise<void>;
   /** Removes all networks when the node leaves the cluster. The node's tasks must already be removed. */

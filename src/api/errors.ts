@@ -248,6 +248,11 @@ export const apiError = defineErrors({
     message: ({ problems }: { problems: readonly string[] }) =>
       `the check of the network between the nodes failed, so no setting was changed:\n  ${problems.join('\n  ')}`,
   },
+  'encryption-unavailable': {
+    kind: 'conflict',
+    message: ({ reason }: { reason: string }) =>
+      `this node cannot encrypt the traffic between nodes, because ${reason}\nTo create a cluster that sends it in plain text, run: ruche init --no-encryption`,
+  },
   'port-probe-failed': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'swarm-not-locked': { kind: 'conflict', message: () => 'swarm is not locked' },
   'leave-locked': {

@@ -25,7 +25,7 @@ import { registerSettings } from './cluster-settings.ts';
 import { type ConnectionOptions, DEFAULT_CONTEXT, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { registerFeatureLevel } from './feature-level.ts';
-import { warnAboutFormerManager } from './former-manager.ts';
+import { requireInformedWorkers, warnAboutFormerManager } from './former-manager.ts';
 import { enableIngress } from './ingress.ts';
 import { listNodes } from './node-list.ts';
 import { registerNodeUpdate } from './node-update.ts';
@@ -37,6 +37,7 @@ import { printProtection } from './protection.ts';
 import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
 import { NodeReplacement, type ReplaceFlags } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
+import { printRefusedStacks } from './refused-stacks.ts';
 import { usageError } from './volume/errors.ts';
 import { moveReplica } from './volume/move.ts';
 import { confirmSnapshotLoss } from './volume/node-snapshots.ts';
@@ -138,6 +139,7 @@ export function registerCluster(
       const packages = await openPackages(flags);
       const daemon = await resolveDaemon(flags);
       await requireUpgradePath(daemon, packages.version);
+      await printRefusedStacks(daemon);
       await withSession((session) => upgradeCluster(session, daemon, names, packages));
     });
   withConnection(cluster.command('reboot [nodes...]'))
@@ -256,6 +258,7 @@ async function remove(name: string, { force, moveTo, yes, ...flags }: RemoveFlag
     moveReplica(daemon, { Service: ServiceID, Slot, Node: target }, { yes });
   await withSession(async (session) => {
     const node = await getNode(daemon, name);
+    if (!force) await requireInformedWorkers(daemon, node);
     const confirmRemoval = async () => {
       await warnAboutTwoManagers(daemon, node);
       await warnAboutFormerManager(daemon, node);

@@ -18,6 +18,7 @@ import {
 import type { DeployedCheckout } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
 import { Checkout, type CheckoutFlags, NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { recordProjectFiles, refuseIgnoredOverride } from './checkout/compose-files.ts';
 import { checkInheritedDirectories } from './checkout/directory.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
 import {
@@ -81,13 +82,15 @@ export async function readStack(
   keys: readonly string[] = [],
   cluster = emptyCluster,
 ): Promise<LoadedStack> {
-  const { request, checkout, filesRead, sandbox, isNamedByDirectory } = await openCheckout(flags, cluster.readDeployed);
+  const { request, checkout, filesRead, sandbox, location } = await openCheckout(flags, cluster.readDeployed);
+  await refuseIgnoredOverride(location);
   // This warning cannot wait for the plan, because it may explain why the project does not load.
   const hiddenVariables = sandbox?.describeHiddenVariables(request);
   if (hiddenVariables !== undefined) printNote(printable(hiddenVariables));
   const loaded = loadProject(request);
   const project =
     flags.preview === undefined ? loaded : asPreview(loaded, flags.preview, checkout.deployed.PreviewDomain);
+  recordProjectFiles(checkout, project);
   compareVariables(checkout, project.variableUsage, request.variables);
   warnOfShadowedVariables(checkout, project);
   const files = checkoutFiles(checkout, request.files);
@@ -111,7 +114,7 @@ export async function readStack(
   for (const path of namedFiles(flags)) filesRead.delete(path);
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
-  return { ...packed, existingVolumes, outsideFiles, checkout, isNamedByDirectory };
+  return { ...packed, existingVolumes, outsideFiles, checkout, isNamedByDirectory: location.isNamedByDirectory };
 }
 
 /**
@@ -154,7 +157,7 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     skipsBuilds: flags.build === false,
     sendsRegistryLogins: flags.withRegistryAuth === true,
   };
-  return { request, checkout, filesRead, sandbox, isNamedByDirectory: location.isNamedByDirectory };
+  return { request, checkout, filesRead, sandbox, location };
 }
 
 /** Returns the absolute paths of the files that the user has named in options. The Compose files come first. */

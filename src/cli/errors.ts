@@ -442,6 +442,11 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ obstacle }: { obstacle: string }) => `nothing was changed, because ${obstacle}`,
   },
+  'override-file-ignored': {
+    kind: 'invalid',
+    message: ({ reason, main, override }: { reason: string; main: string; override: string }) =>
+      `nothing was changed, because ${reason}. To deploy without that file, add: -f ${main}\nTo deploy with it, add: -f ${main} -f ${override}`,
+  },
   'stack-plan-unconfirmed': {
     kind: 'invalid',
     message: ({ risks }: { risks: string }) =>

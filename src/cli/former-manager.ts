@@ -1,6 +1,6 @@
 import { formatList } from '../base/index.ts';
 import type { DaemonAddress } from '../client/index.ts';
-import { type Node, nameOf } from '../model/index.ts';
+import { modelError, type Node, nameOf } from '../model/index.ts';
 import { listNodes } from '../provision/index.ts';
 import { readInventory } from './inventory.ts';
 import { printNote } from './output.ts';
@@ -22,6 +22,18 @@ export async function warnAboutFormerManager(daemon: DaemonAddress, node: Node):
   printNote(
     `Warning: these nodes are down, and still take ${name} for a manager: ${names}. It could take control of them, so keep it off or erase it until they are ready again.`,
   );
+}
+
+/** Refuses, before the demotion, what the managers would refuse at the end of a removal that is not forced. */
+export async function requireInformedWorkers(daemon: DaemonAddress, node: Node): Promise<void> {
+  // A node that is not down is made to leave, which deletes its keys.
+  if (node.Status.State !== 'down' || node.Spec.Role !== 'manager') return;
+  const absent = (await listNodes(daemon)).filter(
+    ({ Spec, Status }) => Spec.Role === 'worker' && Status.State !== 'ready',
+  );
+  if (absent.length === 0) return;
+  const workers = formatList(absent.map((worker) => nameOf('node', worker)).sort());
+  throw modelError('node-may-control-workers', { node: nameOf('node', node), workers });
 }
 
 async function wasManager(daemon: DaemonAddress, { ID }: Node): Promise<boolean> {

@@ -2,6 +2,7 @@ import { Argument, type Command, Option } from 'commander';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.ts';
+import { ENCRYPTION_LABEL } from '../model/index.ts';
 import { type JoinTokens, readJoinTokens } from '../provision/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -25,6 +26,7 @@ interface InitFlags extends NodeFlags {
   readonly defaultAddrPool?: readonly string[];
   readonly defaultAddrPoolMaskLength?: number;
   readonly forceNewCluster?: true;
+  readonly encryption: boolean;
 }
 
 /** Registers the commands that put a node into a swarm and take it out. Their options match `docker swarm`. */
@@ -36,6 +38,11 @@ export function registerMembership(program: Command): void {
     .option('--default-addr-pool <cidr>', 'Address pool for overlay networks (repeatable)', collect)
     .option('--default-addr-pool-mask-length <bits>', 'Prefix length of the subnets from the pools', parseWholeNumber)
     .option('--force-new-cluster', 'Recover from quorum loss by making this node the only manager')
+    .addOption(
+      new Option('--no-encryption', 'Do not encrypt the traffic of containers between the nodes').conflicts(
+        'forceNewCluster',
+      ),
+    )
     .action(init);
   withNodeOptions(command('join <managers...>', 'Join a swarm through the first manager address that responds'))
     .addOption(new Option('--token <token>', 'Join token, which determines the role').conflicts('tokenFile'))
@@ -93,6 +100,8 @@ async function init(flags: InitFlags): Promise<void> {
     DefaultAddrPool: flags.defaultAddrPool?.flatMap((pools) => pools.split(',')),
     SubnetSize: flags.defaultAddrPoolMaskLength,
     ForceNewCluster: flags.forceNewCluster,
+    // A recovered cluster keeps its setting.
+    Spec: flags.forceNewCluster ? undefined : { Labels: { [ENCRYPTION_LABEL]: String(flags.encryption) } },
   });
   const details = await joinDetails(daemon);
   const created = `Swarm initialized. This node (${details.NodeID}) is now a manager.`;

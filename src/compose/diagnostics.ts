@@ -48,6 +48,8 @@ export type ProblemCause =
   | 'untrusted-value'
   /** A relative bind mount cannot be uploaded with the stack. */
   | 'relative-bind-mount'
+  /** The key would lose data or expose it. The message has the line with which the file can ask for that. */
+  | 'refused'
   /** The key cannot work on a cluster. */
   | 'unsupported';
 

@@ -6,7 +6,7 @@ export interface FileInfo {
   readonly sizeBytes: number;
   /** The permission bits. */
   readonly mode: number;
-  /** It is absent for a file that is not on a disk. Every user in a container can read such a file. */
+  /** It is absent for a deployed file that every user in a container can read, which stays so. */
   readonly owner?: { readonly uid: number; readonly gid: number };
 }
 
@@ -24,6 +24,9 @@ export interface MemoryFile {
   readonly mode?: number;
 }
 
+/** The node gives a private file of root to the task's user, if that one needs it. */
+const ROOT = { uid: 0, gid: 0 };
+
 /** Returns files that are held in memory, such as those of a request. A directory exists if a file is inside it. */
 export function memoryFiles(entries: Iterable<readonly [path: string, file: MemoryFile]>): ProjectFiles {
   const files = new Map<string, { readonly bytes: Uint8Array; readonly mode: number }>();
@@ -36,7 +39,7 @@ export function memoryFiles(entries: Iterable<readonly [path: string, file: Memo
   return {
     stat(path) {
       const file = files.get(path);
-      if (file !== undefined) return { kind: 'file', sizeBytes: file.bytes.length, mode: file.mode };
+      if (file !== undefined) return { kind: 'file', sizeBytes: file.bytes.length, mode: file.mode, owner: ROOT };
       return directories.has(path) ? { kind: 'directory', sizeBytes: 0, mode: 0o755 } : undefined;
     },
     read: (path) => files.get(path)?.bytes ?? new Uint8Array(),

@@ -172,7 +172,9 @@ export {
   planObstacle,
   planRisks,
   progressRow,
+  questionPhrases,
   shortenDigests,
+  withoutRepeatedNotes,
 } from './wording/stacks.ts';
 export {
   describeCopies,

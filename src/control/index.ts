@@ -40,6 +40,7 @@ export {
   nodeRemoval,
   planMembers,
   rejectAbandonedData,
+  rejectUninformedWorkers,
   rejectUnstoppedWriter,
 } from './cluster/members/index.ts';
 export {

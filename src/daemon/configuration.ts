@@ -167,6 +167,12 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     accepts: (value) =>
       Array.isArray(value) && value.every((entry) => typeof entry === 'string' && isAddressOrSubnet(entry)),
   },
+  metadataAddresses: {
+    default: [],
+    expected: 'a list of addresses such as "192.0.2.1" or "2001:db8::1"',
+    accepts: (value) =>
+      Array.isArray(value) && value.every((entry) => typeof entry === 'string' && parseAddress(entry) !== undefined),
+  },
   ingressTakeoverCommand: {
     default: [],
     expected: 'a list of an absolute path and its arguments, such as ["/usr/local/bin/take-address", "node1"]',

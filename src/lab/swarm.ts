@@ -12,8 +12,15 @@ export async function initSwarm(lab: Lab, host: Host, signal: AbortSignal): Prom
   await swarmRequest(lab, host, '/swarm/init', signal, {
     ListenAddr: `0.0.0.0:${MANAGER_PORT}`,
     AdvertiseAddr: `${labHostAddress(lab, host)}:${MANAGER_PORT}`,
-    // No public CA can reach a lab.
-    Spec: { Labels: { 'ruche.ingress.default-tls': 'internal' } },
+    Spec: {
+      Labels: {
+        // No public CA can reach a lab.
+        'ruche.ingress.default-tls': 'internal',
+        // Its traffic never leaves the machine, and its users are root there.
+        'ruche.network.encryption': 'false',
+        'ruche.limits.old-runc': 'allow',
+      },
+    },
   });
 }
 

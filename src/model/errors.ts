@@ -202,6 +202,11 @@ export const modelError = defineErrors({
       `unknown label ${JSON.stringify(label)}: the "ruche." prefix is reserved` +
       (nearest === undefined ? ' for labels that Ruche defines' : `; did you mean ${JSON.stringify(nearest)}?`),
   ),
+  'node-may-control-workers': {
+    kind: 'conflict',
+    message: ({ node, workers }: { node: string; workers: string }) =>
+      `${node} has been a manager, and could take control of the workers that are down (${workers}); bring those back or remove them first, or erase ${node} and add --force`,
+  },
   'forwarding-needs-net-admin': invalidArgument(
     () =>
       'label ruche.network.forwarding requires the NET_ADMIN capability: add it with --cap-add, or under cap_add in a stack file',

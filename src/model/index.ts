@@ -69,6 +69,7 @@ export {
   type LostVolume,
   type Recovery,
 } from './backup/recovery.ts';
+export type { InheritedAccess } from './cluster/cluster.ts';
 export {
   backupRequestSchema,
   type Cluster,
@@ -333,7 +334,7 @@ export {
   enabledLabels,
   publishAddressesOf,
 } from './labels/container.ts';
-export { ENCRYPTION_LABEL } from './labels/encryption-labels.ts';
+export { ENCRYPTION_LABEL, ENCRYPTION_UNAVAILABLE_LABEL } from './labels/encryption-labels.ts';
 export { type ContainerCommand, HOOK_LABELS } from './labels/lifecycle-labels.ts';
 export { MAX_PIDS } from './labels/limit-labels.ts';
 export { findLabel, isReservedLabel, labelInGroup, labelValue } from './labels/lookup.ts';
@@ -648,6 +649,13 @@ export {
   MIN_MANAGERS_FOR_LEASES,
   TASK_LEASE_MS,
 } from './service/exclusive.ts';
+export {
+  describeExposure,
+  type ExposedPort,
+  explicitPortLine,
+  exposedPorts,
+  exposureOf,
+} from './service/exposed-ports.ts';
 export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export { hostnamePatternOf, MAX_HOSTNAME_LENGTH, matchesHostname } from './service/hostname-pattern.ts';
 export {
@@ -714,6 +722,14 @@ export {
   parseLogFlag,
   parseLogSize,
 } from './service/log-options.ts';
+export {
+  blocksIpv6Clients,
+  blocksMetadata,
+  describeIpv6Choice,
+  IPV6_LABEL,
+  METADATA_LABEL,
+  portsOnAllAddresses,
+} from './service/network-limits.ts';
 export { cleanPath, type PayloadFile, payloadFiles, payloadPath } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,

@@ -1,4 +1,5 @@
-import type { EndpointRecord, NodeId, TaskInNetwork } from '../model/index.ts';
+import type { EndpointRecord, NodeId, TaskId, TaskInNetwork } from '../model/index.ts';
+import type { TaskLimits } from './plan/access-limits.ts';
 import { buildDesiredState, type ContainerInterface, localTaskEndpoints } from './plan/build-desired-state.ts';
 import type { DesiredNetworks, LocalTunnel } from './plan/desired-state.ts';
 import { type LocalNetworks, withLocalNetworks } from './plan/local-networks.ts';
@@ -13,6 +14,8 @@ export interface NetworkStateOptions {
   /** Prefix of the names of everything that this node creates. See `DesiredNetworks`. */
   readonly owner: string;
   readonly publishAddresses: readonly string[];
+  /** Further addresses of the cloud's metadata service. */
+  readonly metadataAddresses?: readonly string[] | undefined;
   /** Without nftables, each task has only a link to the host, and netd proxies its ports. */
   readonly isNftMissing?: boolean;
   /** Reads the addresses and ports that an earlier daemon allocated to tasks that still exist. */
@@ -24,6 +27,8 @@ export class NetworkState {
   readonly #options: NetworkStateOptions;
   /** A live map of the managers' records. */
   records: ReadonlyMap<string, EndpointRecord> = new Map();
+  /** A live map of the tasks that the managers have assigned to this node. */
+  assigned: ReadonlyMap<TaskId, TaskLimits> | undefined;
   nodeId = '' as NodeId;
   local: LocalNetworks = { bridges: [], endpoints: [] };
   /** A live view of the nodes that do not respond to probes. */
@@ -84,9 +89,10 @@ export class NetworkState {
   }
 
   desired(tunnels?: readonly LocalTunnel[]): DesiredNetworks {
-    const { isNftMissing, owner, publishAddresses } = this.#options;
-    const { nodeId, unreachableNodes } = this;
-    const self = { owner, nodeId, tunnels, containers: this.#containers, publishAddresses, unreachableNodes };
+    const { isNftMissing, owner, publishAddresses, metadataAddresses } = this.#options;
+    const { nodeId, unreachableNodes, assigned } = this;
+    const settings = { owner, publishAddresses, metadataAddresses };
+    const self = { ...settings, nodeId, tunnels, containers: this.#containers, unreachableNodes, assigned };
     return (isNftMissing ? desiredStateWithoutNft : buildDesiredState)(
       this.effectiveRecords().values(),
       self,

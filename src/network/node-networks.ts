@@ -15,6 +15,7 @@ import { networkError } from './errors.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
 import type { NetworkNamespaces } from './kernel/namespaces.ts';
 import { NetworkState, type NetworkStateOptions } from './network-state.ts';
+import type { TaskLimits } from './plan/access-limits.ts';
 import { type ContainerInterface, localNodeEndpoints, taskNamespace } from './plan/build-desired-state.ts';
 import { deleteLinksBatch } from './plan/commands.ts';
 import type { HostPortConfig } from './plan/desired-state.ts';
@@ -58,7 +59,12 @@ export class NodeNetworks {
    * Sets the live map of the managers' records. Nothing is created or removed before the first call, so tasks keep the
    * networks that an earlier daemon set up.
    */
-  setRecords(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void {
+  setRecords(
+    records: ReadonlyMap<string, EndpointRecord>,
+    nodeId: NodeId,
+    tasks?: ReadonlyMap<TaskId, TaskLimits>,
+  ): void {
+    this.#state.assigned = tasks;
     this.#state.records = records;
     this.#hasRecords = true;
     this.#state.nodeId = nodeId;

@@ -52,6 +52,8 @@ export interface NodeConfig {
   readonly labels: readonly string[];
   /** The addresses or subnets at which ports are published, besides loopback. If empty, all addresses are used. */
   readonly publishAddresses: readonly string[];
+  /** Further addresses of the cloud's metadata service, besides the well-known ones. */
+  readonly metadataAddresses: readonly string[];
   /** The program and the arguments that route the floating address to this node. If empty, ARP does that. */
   readonly ingressTakeoverCommand: readonly string[];
   /** The network of a standalone container that names none, on the embedded engine. */

@@ -91,7 +91,7 @@ export async function createCluster(
   const { first, address, hasCluster, join } = await prepareMachines(session, targets, options);
   if (!hasCluster) {
     first.report(`creating the cluster at ${address}`);
-    const Spec = { Labels: options.encryption ? { [ENCRYPTION_LABEL]: 'true' } : {} };
+    const Spec = { Labels: { [ENCRYPTION_LABEL]: String(options.encryption === true) } };
     await first.call('/swarm/init', { ...nodeFields({ address }), Spec, DefaultAddrPool: options.defaultAddrPool });
   }
   return await join('active');

@@ -41,7 +41,20 @@ test.each([
   [['192.168.0.1', '100.64.0.2', '172.31.0.3'], {}, 0],
   [['fd00::1', 'fd00::2'], {}, 0],
 ])('warns about plain traffic only between nodes with a public address: %j, %j', (addresses, Options, count) => {
+  expect(plainTrafficWarnings(addresses, Options)).toHaveLength(count);
+});
+
+test('reports plain traffic in a private network until someone has chosen it, if WireGuard was missing', () => {
+  const addresses = ['10.0.0.1', '10.0.0.2'];
+  const unavailable = { 'ruche.network.encryption-unavailable': 'true' };
+  expect(plainTrafficWarnings(addresses, {}, unavailable)).toHaveLength(1);
+  expect(plainTrafficWarnings(addresses, {}, { ...unavailable, 'ruche.network.encryption': 'false' })).toEqual([]);
+});
+
+function plainTrafficWarnings(addresses: readonly string[], Options: Record<string, string>, Labels = {}) {
   const store = clusterAt(addresses);
+  const before = store.cluster() ?? expect.unreachable();
+  write(store, [{ kind: 'put', table: 'cluster', object: { ...before, Spec: { ...before.Spec, Labels } } }]);
   const meta = {
     ID: 'app' as NetworkId,
     Version: { Index: 0 },
@@ -50,5 +63,5 @@ test.each([
     Internal: { Revision: 0 },
   };
   write(store, [{ kind: 'put', table: 'network', object: { ...meta, Spec: { Name: 'app', Options } } }]);
-  expect(dataPathWarnings(store).filter((text) => text.includes('exchange unencrypted'))).toHaveLength(count);
-});
+  return dataPathWarnings(store).filter((text) => text.includes('exchange unencrypted'));
+}

@@ -1,11 +1,14 @@
 import { formatList } from '../base/index.ts';
 import {
   dataPathAddressOf,
+  ENCRYPTION_LABEL,
+  ENCRYPTION_UNAVAILABLE_LABEL,
   INGRESS,
   isClusterEncrypted,
   isClusterWide,
   isEncrypted,
   isPublicAddress,
+  labelValue,
   type Network,
   type Node,
 } from '../model/index.ts';
@@ -37,11 +40,18 @@ function encryptionWarnings(view: View, ready: readonly Node[]): readonly string
       `the cluster is encrypted, so its networks exclude nodes without WireGuard (${namesOf(excluded)}): run "ruche doctor" there`,
     ];
   }
+  if (ready.length < 2) return [];
+  const spec = view.cluster()?.Spec ?? {};
+  const isUnintended = labelValue(spec, ENCRYPTION_UNAVAILABLE_LABEL) && spec.Labels?.[ENCRYPTION_LABEL] === undefined;
   const exposed = ready.filter((node) => isPublicAddress(dataPathAddressOf(node) ?? ''));
-  if (ready.length < 2 || exposed.length === 0) return [];
+  if (!isUnintended && exposed.length === 0) return [];
   if (![...view.list('network')].some((network) => carriesPlainTraffic(view, network))) return [];
+  if (exposed.length > 0)
+    return [
+      `nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run "ruche cluster update --encryption"`,
+    ];
   return [
-    `nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run "ruche cluster update --encryption"`,
+    'the nodes exchange unencrypted traffic, because WireGuard did not work when the cluster was created: run "ruche cluster update --encryption", or to accept that, "ruche cluster update --no-encryption"',
   ];
 }
 

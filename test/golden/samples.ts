@@ -84,6 +84,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Epoch: 1,
       FeatureLevel: 3,
       FeatureVersion: '0.1.0',
+      InheritedAccess: { MetadataStacks: ['shop'], Ipv6Services: ['shop_web'] },
       ClockOffsetMs: -60_000,
       EvictionPause: { Since: NOW, Until: NOW + 30_000, Lost: 3, Total: 5 },
       VxlanIdCooldowns: [{ Network: networkId, IsIngress: true, Ids: [4096], Until: NOW }],

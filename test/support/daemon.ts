@@ -209,9 +209,12 @@ export class Daemon {
     return succeed('docker', args, { ...options, env: { ...this.#environment(), ...options.env } });
   }
 
-  /** Runs `docker swarm init` on an address that no other daemon uses. */
-  initSwarm(): Promise<string> {
-    return this.dockerOk(['swarm', 'init', ...this.addressFlags]);
+  /** Creates an unencrypted swarm on an address that no other daemon uses. The docker CLI has no option for that. */
+  async initSwarm(): Promise<void> {
+    const [, ListenAddr, , AdvertiseAddr] = this.addressFlags;
+    const Spec = { Labels: { 'ruche.network.encryption': 'false', 'ruche.limits.old-runc': 'allow' } };
+    const { status, body } = await this.call('POST', '/swarm/init', { ListenAddr, AdvertiseAddr, Spec });
+    if (status !== 200) throw new Error(`swarm init failed: ${JSON.stringify(body)}`);
   }
 
   /** The address options of `docker swarm init` and `docker swarm join`. */

@@ -66,6 +66,8 @@ export function Notices({ tone, texts }: { tone: Tone; texts: readonly string[] 
 export function PlanDetails({ plan }: { plan: Plan }) {
   const { Objects, ManualChanges, Fit, Adopts } = plan;
   const changed = changedServices(plan);
+  const notes = [...(plan.Placement ?? []), ...plan.Warnings];
+  const repeated = notes.filter((note) => plan.RepeatedNotes?.includes(note));
   const unchanged = plan.Changes.length - changed.length;
   const summary = [
     Adopts !== undefined && `The services are first saved as revision ${Adopts}, so that a failure can return to them.`,
@@ -110,7 +112,13 @@ export function PlanDetails({ plan }: { plan: Plan }) {
           </ul>
         </>
       )}
-      <Notices tone="warn" texts={[...(plan.Placement ?? []), ...plan.Warnings, ...moves, ...unknownFit]} />
+      {repeated.length > 0 && (
+        <details>
+          <summary>{count(repeated.length, 'earlier note')}</summary>
+          <Notices tone="warn" texts={repeated} />
+        </details>
+      )}
+      <Notices tone="warn" texts={[...notes.filter((note) => !repeated.includes(note)), ...moves, ...unknownFit]} />
       <Notices tone="bad" texts={[...plan.DataWarnings, ...unplaced]} />
     </>
   );

@@ -225,6 +225,8 @@ export class AssignmentCache implements AppliedAssignments {
   #putTask(task: AssignedTask): void {
     const before = this.#tasks.get(task.ID);
     this.#tasks.set(task.ID, task);
+    // The data plane reads the limits of a new task when that joins its networks.
+    if (before !== undefined && !haveSameLimits(before, task)) this.#recordsChanged = true;
     if (before === undefined || !isSameAssignment(before, task)) this.#marks.markTask(task.ID);
   }
 
@@ -252,4 +254,12 @@ export class AssignmentCache implements AppliedAssignments {
     for (const { ID } of tasks) this.#partialSet.tasks.add(ID);
     for (const record of records) this.#partialSet.endpointRecords.add(this.#keyOf(record));
   }
+}
+
+function haveSameLimits(a: AssignedTask, b: AssignedTask): boolean {
+  return (
+    a.BlocksMetadata === b.BlocksMetadata &&
+    a.BlocksOutbound === b.BlocksOutbound &&
+    a.BlocksIpv6Clients === b.BlocksIpv6Clients
+  );
 }

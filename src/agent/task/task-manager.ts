@@ -200,7 +200,7 @@ export class TaskManager {
 
   #updateDataPlane(): void {
     const update = this.#assignments.takeChangedRecords();
-    if (update !== undefined) this.#options.dataPlane?.update(update, this.#options.nodeId);
+    if (update !== undefined) this.#options.dataPlane?.update(update, this.#options.nodeId, this.#assignments.tasks);
   }
 
   /** Returns the longest stop grace period of the tasks, with their hooks, in milliseconds, or 0 if there are none. */

@@ -1,21 +1,27 @@
 /** Removes the objects and values that a user may not see from responses. */
 import { buffer } from 'node:stream/consumers';
 import { assert, maskPasswords } from '../../base/index.ts';
+import { V1_PREFIX } from '../../contract/index.ts';
 import { stackOf, stackOfTask } from '../../control/index.ts';
-import { HOOK_LABELS, type Permissions, SERVICE_ID_LABEL, STACK_LABEL } from '../../model/index.ts';
+import {
+  HOOK_LABELS,
+  type Permissions,
+  SERVICE_ID_LABEL,
+  STACK_LABEL,
+  withoutCommandOutput,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { accessError } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import type { ApiEvent } from '../ports.ts';
+import { isLabelVisible, REDACTED, withoutQuotes, withoutSubstitutions } from './viewer-redaction.ts';
 
 /**
  * Maps a response document, or each element of a list, to what the user may see. `undefined` hides it. The type of the
  * parameter is the response format of the route.
  */
 export type Filter = (document: never) => unknown;
-
-const REDACTED = '<redacted>';
 
 /** Filters a successful JSON response. Throws a 404 error if the whole document is hidden. */
 export async function applyFilter(response: ApiResponse, filter: Filter, exchange: Exchange): Promise<ApiResponse> {
@@ -69,6 +75,39 @@ export function redact(value: unknown, parent = ''): unknown {
   return copy;
 }
 
+/** Copies a document for a user who may view its stack, but not operate it. */
+export function redactForViewer(document: unknown): unknown {
+  return withoutSubstitutions(redact(document));
+}
+
+/** Reports whether a user may view a stack that they do not operate. */
+export function isViewerOfAnyStack(permissions: Permissions): boolean {
+  return permissions.grants.some(({ Stack }) => !permissions.operates(Stack));
+}
+
+/**
+ * Removes the quoted commands and output from the messages in a response of Ruche's API. A failed task's error reaches dozens of
+ * endpoints, inside other messages, so this covers them all at once.
+ */
+export function concealQuotes(
+  response: ApiResponse,
+  exchange: Exchange,
+  permissions: Permissions,
+  view: View,
+): ApiResponse {
+  if (!exchange.route.path.startsWith(V1_PREFIX) || !isViewerOfAnyStack(permissions)) return response;
+  const stack = stackOfRequest(exchange, view);
+  const conceal = (document: unknown) => withoutQuotes(document, stack, (name) => permissions.operates(name));
+  if (response.kind === 'list') return { ...response, elements: filterEach(response.elements, conceal) };
+  return response.kind === 'json' ? { ...response, body: conceal(response.body) } : response;
+}
+
+function stackOfRequest({ route: { resource }, params }: Exchange, view: View): string | undefined {
+  if (resource === 'stack') return params.name;
+  if (resource === 'task') return stackOfTaskId(view, params.id ?? '');
+  return resource === 'service' ? stackOfServiceId(view, params.id) : undefined;
+}
+
 function redactHooks(labels: object): object {
   const hooks = HOOK_LABELS.filter((label) => label in labels);
   return hooks.length === 0 ? labels : { ...labels, ...Object.fromEntries(hooks.map((label) => [label, REDACTED])) };
@@ -90,17 +129,37 @@ export function stackOfTaskId(view: View, id: string): string | undefined {
   return task && stackOfTask(view, task, view.template(task.ServiceID, task.Internal.SpecVersion));
 }
 
+/** The events of these types have the label of their stack. */
+const LABELED_EVENT_TYPES = ['task', 'rollout', 'certificate', 'backup', 'restore', 'move', 'failover', 'conversion'];
+
+/** The attributes of an event of a container or an image are these and its labels. */
+const ENGINE_ATTRIBUTES = new Set(['name', 'image', 'exitCode', 'signal', 'execID', 'execDuration']);
+
+function stackOfEvent(view: View, { Type, Actor, stack }: ApiEvent): string | undefined {
+  if (LABELED_EVENT_TYPES.includes(Type)) return Actor.Attributes[STACK_LABEL];
+  if (Type === 'container') return stackOfServiceId(view, Actor.Attributes[SERVICE_ID_LABEL]);
+  return stack ?? (Type === 'service' ? stackOfServiceId(view, Actor.ID) : undefined);
+}
+
 /** Reports whether a user may see an event. Everyone sees the events of nodes. */
-export function isEventVisible(permissions: Permissions, view: View, { Type, Actor, stack }: ApiEvent): boolean {
-  if (Type === 'node' || permissions.viewsAllStacks) return true;
-  if (['task', 'rollout', 'certificate', 'backup', 'restore', 'move', 'failover', 'conversion'].includes(Type))
-    return permissions.views(Actor.Attributes[STACK_LABEL]);
-  if (Type === 'container') return permissions.views(stackOfServiceId(view, Actor.Attributes[SERVICE_ID_LABEL]));
-  return permissions.views(stack ?? (Type === 'service' ? stackOfServiceId(view, Actor.ID) : undefined));
+export function isEventVisible(permissions: Permissions, view: View, event: ApiEvent): boolean {
+  return event.Type === 'node' || permissions.viewsAllStacks || permissions.views(stackOfEvent(view, event));
+}
+
+/** Returns what a user who is not an administrator gets of a visible event. */
+export function redactEvent(permissions: Permissions, view: View, event: ApiEvent): ApiEvent {
+  const shortened = withoutExecArguments(event);
+  if (permissions.operates(stackOfEvent(view, event))) return shortened;
+  const hasLabels = event.Type === 'container' || event.Type === 'image';
+  const attributes = Object.entries(event.Actor.Attributes).map(([name, value]) => {
+    const isHidden = hasLabels && !ENGINE_ATTRIBUTES.has(name) && !isLabelVisible(name);
+    return [name, isHidden ? REDACTED : withoutCommandOutput(value)];
+  });
+  return { ...shortened, Actor: { ...event.Actor, Attributes: Object.fromEntries(attributes) } };
 }
 
 /** Keeps only the program in the event of an exec, as the audit log does, because arguments often contain passwords. */
-export function withoutExecArguments(event: ApiEvent): ApiEvent {
+function withoutExecArguments(event: ApiEvent): ApiEvent {
   const Action = /^exec_\w+: *[^\s=]*/.exec(event.Action)?.[0];
   return Action === undefined ? event : { ...event, Action, ...(event.status && { status: Action }) };
 }

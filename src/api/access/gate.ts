@@ -9,7 +9,7 @@ import type { ApiResponse } from '../http/response.ts';
 import type { ContainerLocator } from '../lookup/locator.ts';
 import { requireManager, tryCatchUp } from '../manager/manager-access.ts';
 import type { ApiPorts } from '../ports.ts';
-import { applyFilter, type Filter } from './filters.ts';
+import { applyFilter, concealQuotes, type Filter } from './filters.ts';
 import {
   endpointOf,
   findIdentity,
@@ -110,7 +110,9 @@ export class AccessGate {
       this.#open.set(exchange, presented);
       exchange.once('close', () => this.#open.delete(exchange));
     }
-    return filter === undefined ? next() : applyFilter(await next(), filter, exchange);
+    const response = filter === undefined ? await next() : await applyFilter(await next(), filter, exchange);
+    const permissions = exchange.identity?.permissions;
+    return permissions === undefined ? response : concealQuotes(response, exchange, permissions, manager.view());
   }
 
   async #authorize(exchange: Exchange, presented: Presented, rule: Rule): Promise<Filter | undefined> {

@@ -20,7 +20,7 @@ import { findNewestTask } from '../lookup/find-task.ts';
 import type { ContainerLocation } from '../lookup/location.ts';
 import { findNetwork } from '../lookup/networks.ts';
 import { findObject } from '../lookup/objects.ts';
-import { hidden, redact, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
+import { hidden, redact, redactForViewer, redactValues, stackOfServiceId, stackOfTaskId } from './filters.ts';
 import type { Rule, RuleContext, V1Rule } from './rule-context.ts';
 
 /** A network, a volume, or an entry of the container list. */
@@ -34,7 +34,7 @@ interface Labeled {
 
 function visiblePart(permissions: Permissions, stack: string | undefined, document: unknown): unknown {
   if (permissions.operates(stack)) return document;
-  return permissions.views(stack) ? redact(document) : undefined;
+  return permissions.views(stack) ? redactForViewer(document) : undefined;
 }
 
 /** Finds the object of a request among those that the user may see, and makes the handler act on that object. */
@@ -105,7 +105,7 @@ export const tasks: Rule =
   (document: TaskDocument) => {
     // A task contains its networks, which can belong to other stacks.
     const NetworksAttachments = document.NetworksAttachments?.map((attachment) =>
-      permissions.operates(attachment.Network.Spec?.Labels?.[STACK_LABEL]) ? attachment : redact(attachment),
+      permissions.operates(attachment.Network.Spec?.Labels?.[STACK_LABEL]) ? attachment : redactForViewer(attachment),
     );
     return visiblePart(permissions, stackOfTaskId(view(), document.ID), { ...document, NetworksAttachments });
   };
@@ -124,7 +124,7 @@ export function payloads(table: 'secret' | 'config'): Rule {
       if (permissions.operates(stack)) return document;
       const stored = view().get(table, document.ID);
       const names = stored === undefined ? [document.Spec.Name] : grantableNames(stored);
-      if (names.some((name) => permissions.allows(`${table}:${name}`))) return redact(document);
+      if (names.some((name) => permissions.allows(`${table}:${name}`))) return redactForViewer(document);
       return visiblePart(permissions, stack, { ...document, Spec: { ...document.Spec, Data: undefined } });
     };
 }
@@ -144,7 +144,7 @@ export const networks: Rule =
     // The engine lists the containers of all stacks. For a swarm network, the handler lists only the visible ones.
     const hidesContainers = found.Scope !== 'swarm' && hasHiddenContainers(permissions);
     const document = hidesContainers ? { ...found, Containers: {} } : found;
-    return permissions.operates(stack) ? document : redact(document);
+    return permissions.operates(stack) ? document : redactForViewer(document);
   };
 
 export const network: Rule = (context) => {
@@ -178,10 +178,10 @@ function isForeignNetworkName({ permissions, visible }: RuleContext, name: strin
 const foreignNetwork = (name: string) =>
   denied(`your stacks have no network ${name}, and any other network requires the privilege network:${name}`);
 
-function visibleVolume(permissions: Permissions, found: Labeled): Labeled | undefined {
-  if (!permissions.views(found.Labels?.[STACK_LABEL])) return undefined;
+function visibleVolume(permissions: Permissions, found: Labeled): unknown {
   // A plugin can repeat its options in the status.
-  return { ...found, Options: redactValues(found.Options), Status: redactValues(found.Status) };
+  const document = { ...found, Options: redactValues(found.Options), Status: redactValues(found.Status) };
+  return visiblePart(permissions, found.Labels?.[STACK_LABEL], document);
 }
 
 export const volume: Rule = ({ permissions, exchange }) => {
@@ -247,8 +247,9 @@ export async function locateVisible({ exchange, permissions, view, locator }: Ru
 
 export const container: Rule = async (context) => {
   const { location, stack } = await locateVisible(context);
-  const isOperator = location?.task !== undefined && context.permissions.operates(stack);
-  return isOperator || isStreamingEndpoint(context.exchange.route) ? undefined : redact;
+  if (isStreamingEndpoint(context.exchange.route)) return undefined;
+  if (!context.permissions.operates(stack)) return redactForViewer;
+  return location?.task === undefined ? redact : undefined;
 };
 
 export const processes: Rule = (context) => {

@@ -1,6 +1,6 @@
 /** What viewers and operators may do. Administrators pass every rule. */
 
-import { type Operation, operations, type V1Endpoint } from '../../contract/index.ts';
+import { type Operation, operations, V1_PREFIX, type V1Endpoint } from '../../contract/index.ts';
 import type { Permissions, Privilege } from '../../model/index.ts';
 import { denied } from '../http/errors.ts';
 import { withV1Prefix } from '../http/route.ts';
@@ -164,6 +164,7 @@ export const byEndpoint: Rules<string> = {
   'GET /ui/{path:.*}': 'public',
   // This handler filters its own response.
   'GET /events': anyUser,
+  [`GET ${V1_PREFIX}/stacks/{name}/revisions/{number}`]: stack.readRevision,
   'GET /info': read.info,
   'GET /swarm': read.swarm,
   'GET /services/{id}': read.serviceDocument,

@@ -26,11 +26,12 @@ import { denied } from '../http/errors.ts';
 import { checkStackClaims } from '../manager/stack-claims.ts';
 import { checkStackLimits } from '../manager/stack-limits.ts';
 import { checkAuthors } from './author-rules.ts';
-import { hidden, redact } from './filters.ts';
+import { hidden, redact, redactForViewer } from './filters.ts';
 import { checkKeptUpload } from './image-rules.ts';
 import { checkPreviewRights, type StackWrites } from './preview-rules.ts';
 import { networkRequirements, olderSpecRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule, V1Rule } from './rule-context.ts';
+import { requireHardenedRunc } from './runtime-rules.ts';
 import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
 
 export const list: V1Rule<'GET /stacks'> =
@@ -48,6 +49,9 @@ export const read: Rule = ({ permissions, exchange }) => {
   if (!permissions.views(name)) throw hidden(exchange);
   return permissions.operates(name) ? undefined : (document: object) => redact(document);
 };
+
+/** Of the documents of a stack, only a revision has specs. */
+export const readRevision: Rule = (context) => (read(context) === undefined ? undefined : redactForViewer);
 
 export const change: Rule = async ({ permissions, exchange }) => {
   const name = exchange.param('name');
@@ -119,6 +123,7 @@ function checkOperator(
   const { stack, content } = proposed;
   const live = servicesOfStack(view, stack);
   const authority = authorityOf(proposed.view, permissions);
+  if (proposed.origin === 'deploy') requireHardenedRunc(authority);
   for (const { Spec } of content.Services) {
     // The spec is in its stored form, so it says itself which of its container labels take effect.
     const current = live.get(Spec.Name ?? '')?.Spec;

@@ -17,6 +17,7 @@ import { send } from '../http/tunnel-request.ts';
 import { tryCatchUp } from '../manager/manager-access.ts';
 import type { ApiEvent, ApiPorts, TunnelsPort } from '../ports.ts';
 import { applyFilter, type Filter, redact } from './filters.ts';
+import { withoutFreeTextLabels } from './viewer-redaction.ts';
 
 /** A worker tries the next manager if the response has not started after this time. */
 const ATTEMPT_TIMEOUT_MS = 5_000;
@@ -90,7 +91,9 @@ export class ViewerSocket {
     else if (tunnels !== undefined && resource !== 'system' && swarm.manager() === undefined)
       return this.#forward(tunnels, exchange);
     const filter = served.get(path);
-    return filter === undefined ? next() : applyFilter(await next(), (document) => redact(filter(document)), exchange);
+    return filter === undefined
+      ? next()
+      : applyFilter(await next(), (document) => withoutFreeTextLabels(redact(filter(document))), exchange);
   }
 
   /** Disconnects the nodes that no longer have a task with the socket. */

@@ -5,10 +5,12 @@ import { stackOf } from '../../control/index.ts';
 import {
   canonicalServiceSpec,
   checkLabelIsKnown,
+  equalCanonical,
   execCreateSchema,
   type Grant,
   type Meta,
   networkCreateSchema,
+  presentServiceSpec,
   registryOf,
   type Service,
   type ServiceSpec,
@@ -35,6 +37,7 @@ import {
 import { locateVisible, pin } from './read-rules.ts';
 import { MAX_REQUEST_BYTES, readServiceSpec, registryCredentials } from './requests.ts';
 import type { Guard, RuleContext } from './rule-context.ts';
+import { requireHardenedRunc } from './runtime-rules.ts';
 
 type Named = Pick<ServiceSpec, 'Name' | 'Labels'>;
 
@@ -122,7 +125,8 @@ async function submittedService({ exchange }: RuleContext): Promise<ServiceSpec>
 export const createService: Guard = async (context) => {
   requireOperator(context);
   const spec = await submittedService(context);
-  return checkNew(context, 'the service', spec, serviceRequirements(context, spec));
+  checkNew(context, 'the service', spec, serviceRequirements(context, spec));
+  return requireHardenedRunc(context);
 };
 
 export const updateService: Guard = async (context) => {
@@ -140,9 +144,17 @@ export const updateService: Guard = async (context) => {
   } else {
     checkRegistry(context, stored, submitted);
     checkAutomaticRollback(context, stored, submitted);
+    if (changesContainer(stored.Spec, submitted)) requireHardenedRunc(context);
   }
   return checkVersion(context, 'service', stored);
 };
+
+/** Compares the specs as a client sees them, without the fields that only managers set. */
+function changesContainer(stored: ServiceSpec, submitted: ServiceSpec): boolean {
+  const containerOf = ({ TaskTemplate: { ContainerSpec = {} } = {} }: ServiceSpec) =>
+    presentServiceSpec({ TaskTemplate: { ContainerSpec } });
+  return !equalCanonical(containerOf(stored), containerOf(submitted));
+}
 
 /** An update can keep the previous spec as its rollback target, and an operator can make an update fail on purpose. */
 export function checkAutomaticRollback(context: Authority, { PreviousSpec }: Service, submitted: ServiceSpec): void {
@@ -199,7 +211,7 @@ export const runService: Guard = async (context) => {
   await operateService(context);
   // The gate checks the grants again after the rule, so that a slow body cannot outlast a revocation.
   await context.exchange.readBody(MAX_REQUEST_BYTES);
-  return undefined;
+  return requireHardenedRunc(context);
 };
 
 export const createPayload: Guard = async (context) => {

@@ -158,6 +158,13 @@ test("an operator cannot name another stack's image, unless they have uploaded t
   expect((await create(stackService('shop_a', foreignImages[0]))).status).toBe(201);
 });
 
+test('an operator cannot name the ID or the build tag of an image that no stack has any more', async () => {
+  const id = digitsOf('expired');
+  for (const Image of [`sha256:${id}`, id.slice(0, 12), `app:build-${id.slice(0, 12)}`])
+    expect((await create(stackService('shop_a', { Image }))).raw).toContain('none of your stacks has the image');
+  expect((await create(stackService('shop_a', { Image: `app@sha256:${id}` }))).status).toBe(201);
+});
+
 const route = (host: string) => ({ 'ruche.http.host': host, 'ruche.http.port': '80', 'ruche.http.tls': 'off' });
 const BLOG_PORTS = [5432, 8080];
 

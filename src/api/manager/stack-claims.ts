@@ -103,7 +103,11 @@ function countPorts(specs: readonly ServiceSpec[], isCounted: (port: PortConfig)
   return count;
 }
 
-/** Engines serve an image to any task that names its ID, and IDs appear in logs and in the output of builds. */
+/**
+ * Engines serve an image to any task that names its ID, and IDs appear in logs and in the output of builds. A built image can have
+ * the `.env` of its project, and it stays on the nodes after its last revision has expired. An operator can therefore name only the IDs
+ * and the build tags of their own stacks. A digest can also be that of a registry, so it is refused only if another stack has it.
+ */
 export function checkImageOwners(
   view: View,
   permissions: Permissions,
@@ -112,16 +116,22 @@ export function checkImageOwners(
 ): void {
   if (permissions.allows('images')) return;
   const references = specs.flatMap((spec) => [imageReferenceOf(spec), ...directoryImages(spec)]);
-  const named = references.flatMap(shortIdsIn);
-  if (named.length === 0) return;
+  if (references.every((reference) => shortIdsIn(reference).length === 0)) return;
   const parent = parentStackOf(stack);
-  const foreign = foreignImages(
+  const { own, others } = imagesByOwner(
     view,
     (owner) => permissions.operates(owner) || (parent !== undefined && owner === parent),
   );
-  const id = named.find((each) => foreign.has(each));
-  // This is not a denial, because the check before a build stops at one, and an upload of the same content resolves it.
-  if (id !== undefined) throw invalid(`the image ${id} belongs to another stack; build or upload it for your own`);
+  // These are not denials, because the check before a build stops at one, and an upload of the same content resolves them.
+  for (const reference of references) {
+    for (const id of shortIdsIn(reference).filter((each) => !own.has(each))) {
+      if (others.has(id)) throw invalid(`the image ${id} belongs to another stack; build or upload it for your own`);
+      if (!reference.includes('@'))
+        throw invalid(
+          `none of your stacks has the image ${id}; build or upload it for your own, or if it is in a registry, name it with its digest`,
+        );
+    }
+  }
 }
 
 function directoryImages({ TaskTemplate }: ServiceSpec): string[] {
@@ -132,8 +142,11 @@ function shortIdsIn(reference: string): string[] {
   return [...reference.matchAll(IMAGE_ID)].map(([, digits = '']) => digits.slice(0, SHORT_ID_DIGITS));
 }
 
-/** Returns the short IDs of the images without a registry that only the stacks of other users have. */
-function foreignImages(view: View, mayUse: (stack: string | undefined) => boolean): ReadonlySet<string> {
+/** Returns the short IDs of the images without a registry, divided into those that a user may use and those of other stacks. */
+function imagesByOwner(
+  view: View,
+  mayUse: (stack: string | undefined) => boolean,
+): { readonly own: ReadonlySet<string>; readonly others: ReadonlySet<string> } {
   const own = new Set<string>();
   const others = new Set<string>();
   const add = (ids: readonly string[], isOwn: boolean) => {
@@ -144,5 +157,5 @@ function foreignImages(view: View, mayUse: (stack: string | undefined) => boolea
     const ids = Spec.Images.map(({ ID }) => ID);
     add(ids, Spec.Stack === undefined || mayUse(Spec.Stack));
   }
-  return others.difference(own);
+  return { own, others };
 }

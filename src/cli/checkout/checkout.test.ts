@@ -605,7 +605,6 @@ test('viewers, plans and the audit log get the names of stored variables, but no
   const outsider = await api.user('otto', { Role: 'operator', Stack: 'blog' });
   write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: serve $KEY}}' });
   const planned = await plan('ci', '--verbose');
-  expect(planned.output).toContain('viewers can read KEY');
   const listed = await api.send(viewer, 'GET', `${STACK}/variables`);
   for (const document of [planned, listed.body, await api.root('GET', '/ruche/v1/audit')]) {
     expect(JSON.stringify(document)).toContain('KEY');
@@ -616,7 +615,7 @@ test('viewers, plans and the audit log get the names of stored variables, but no
     expect((await api.send(user, 'POST', `${STACK}/variables`, { Variables: [] })).status).toBe(403);
 });
 
-test('a plan hides the labels with variables, warns of a password there, and shows a route and a tag', async () => {
+test('a plan hides the labels with variables, and shows a route and a tag', async () => {
   await env('set', 'API_TOKEN=swordfish', 'AUTH_DOMAIN=example.com', 'TAG=latest');
   const labels = 'labels: {token: $URL, host: $AUTH_DOMAIN, plain: written}';
   const route = 'deploy: {labels: {ruche.http.host: $AUTH_DOMAIN, ruche.http.port: 80}}';
@@ -626,7 +625,7 @@ test('a plan hides the labels with variables, warns of a password there, and sho
   });
   const planned = await plan('ci', '--verbose');
   expect(JSON.stringify(planned)).not.toContain('swordfish');
-  expect(planned.output).toMatch(/viewers can read API_TOKEN in .*busybox:latest.*written.*example\.com/s);
+  expect(planned.output).toMatch(/busybox:latest.*written.*example\.com/s);
   expect(planned.output).toMatch(/labels\.host +\(hidden\)/);
 });
 

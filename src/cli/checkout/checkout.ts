@@ -32,6 +32,7 @@ export interface CheckoutFlags {
   readonly trust?: readonly string[];
 }
 
+type CheckoutLocation = Omit<ProjectLocation, 'implicitOverride'>;
 type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 
 /** The inputs of the comparison, and what the steps for variables, single files and directories have found. */
@@ -66,6 +67,10 @@ export class Checkout {
   readonly payloadFiles = new Map<string, string>();
   readonly directories = new Map<string, DirectoryRecord>();
   readonly builds = new Map<string, BuildRecord>();
+  /** The line of a plan that names the files which the project has read. */
+  filesNote: string | undefined;
+  /** Whether the project has read a Compose file that Git does not track. The commit then does not describe the release. */
+  hasUntrackedComposeFile = false;
   readonly #keptImages: string[] = [];
   readonly #directory: string;
   readonly #removals: readonly string[];
@@ -77,7 +82,7 @@ export class Checkout {
   #isBehind = false;
 
   private constructor(
-    { name, directory, composeFile }: ProjectLocation,
+    { name, directory, composeFile }: CheckoutLocation,
     deployed: DeployedCheckout,
     repository: Repository | undefined,
     { removeUntracked: removals = [], trust = [] }: CheckoutFlags,
@@ -99,7 +104,7 @@ export class Checkout {
   }
 
   static async open(
-    location: ProjectLocation,
+    location: CheckoutLocation,
     deployed: DeployedCheckout,
     flags: CheckoutFlags = {},
   ): Promise<Checkout> {
@@ -117,7 +122,8 @@ export class Checkout {
   async readSource(): Promise<void> {
     const running = this.deployed.Source?.Commit;
     try {
-      this.#source = await this.repository?.readSource();
+      const source = await this.repository?.readSource();
+      this.#source = source && this.hasUntrackedComposeFile ? { ...source, IsDirty: true } : source;
       if (running !== undefined && this.#isOtherCommit())
         this.#isBehind = (await this.repository?.precedes(running)) === true;
     } catch (error) {
@@ -230,7 +236,7 @@ export class Checkout {
   /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */
   describe(plan: Plan): { notes: string[]; warnings: string[]; risks: string[]; questions: string[] } {
     const kept = [...this.kept].sort();
-    const notes = [...this.notes];
+    const notes = this.filesNote === undefined ? [...this.notes] : [this.filesNote, ...this.notes];
     if (this.#source !== undefined && !plan.Unchanged) notes.unshift(`Commit: ${describeSource(this.#source)}`);
     if (kept.length > 0) notes.push(`Kept as deployed, because this checkout does not send them: ${formatList(kept)}.`);
     const warnings = [...this.warnings];

@@ -26,9 +26,6 @@ const patterns = [
   // The values are unknown on a worker and after a service is removed, so these find them by their place in a message.
   /("[\w.-]*=)(?:\\.|[^"\\])+/g,
   /((?:pass(?:word|wd)?|secret|token|key)=)[^\s,]+/gi,
-  // runc quotes a program that it cannot find, which is often a whole command line.
-  /(\bexec: ")(?:\\.|[^"\\])+/g,
-  /(": stat ).+?(?=: no such file|$)/gs,
 ];
 
 /**

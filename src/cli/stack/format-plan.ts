@@ -5,7 +5,9 @@ import {
   describeObjectChange,
   type FieldChange,
   type Plan,
+  questionPhrases,
   shortenDigests,
+  withoutRepeatedNotes,
 } from '../../contract/index.ts';
 import { paint, printable, type Style } from '../output.ts';
 
@@ -41,7 +43,7 @@ const URGENT_CODES = new Set([
   'data-left-behind',
   'no-rollback',
   'no-check',
-  'regrouped',
+  ...questionPhrases.keys(),
   'half-protected',
 ]);
 /** The beginning of a longer plan may have left the screen when the prompt appears. */
@@ -63,8 +65,10 @@ interface PlanOptions extends LocalNotes {
 }
 
 /** Returns the lines of a plan. Risks to data and outages come first. */
-export function formatPlan(plan: Plan, options: PlanOptions): string[] {
-  const { cluster, isVerbose, notes = [], warnings = [], omittedWarnings = 0 } = options;
+export function formatPlan(complete: Plan, options: PlanOptions): string[] {
+  const { cluster, isVerbose, notes = [], warnings = [] } = options;
+  const plan = isVerbose ? complete : withoutRepeatedNotes(complete);
+  const omittedWarnings = (options.omittedWarnings ?? 0) + complete.Warnings.length - plan.Warnings.length;
   const changes = changedServices(plan);
   const summarized = isVerbose ? [] : changes.filter(isCreation);
   const detailed = changes.filter((change) => !summarized.includes(change));

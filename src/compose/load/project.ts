@@ -64,6 +64,8 @@ export interface Project {
   readonly model: ComposeModel;
   /** The directory of the first Compose file. */
   readonly directory: string;
+  /** The absolute paths of the Compose files that were read, including those of `include` and `extends`. */
+  readonly composeFiles: readonly string[];
   /** The merged files without defaults. It tells what was written, and where. Its lists line up with the model's. */
   readonly source: Tree;
   /** The keys of the services whose profiles are not enabled. */
@@ -100,6 +102,7 @@ function readProject(
   return {
     model,
     directory,
+    composeFiles: reader.composeFiles,
     source,
     disabledServices: Object.keys(file.services ?? {}).filter((key) => !Object.hasOwn(model.services, key)),
     writtenPaths,
@@ -134,6 +137,8 @@ export interface ProjectLocation {
   readonly directory: string;
   /** The absolute path of the first Compose file. */
   readonly composeFile: string;
+  /** The absolute path of the override file, if it is read although neither an option nor a variable names it. */
+  readonly implicitOverride: string | undefined;
   /** Whether neither the files nor the user have chosen a name. */
   readonly isNamedByDirectory: boolean;
 }
@@ -144,8 +149,8 @@ export interface ProjectLocation {
  * @throws As `loadProject` does.
  */
 export function locateProject(request: ProjectRequest): ProjectLocation {
-  const { name, directory, paths, isNamedByDirectory } = openProject(request);
-  return { name, directory, isNamedByDirectory, composeFile: paths[0] ?? directory };
+  const { name, directory, paths, implicitOverride, isNamedByDirectory } = openProject(request);
+  return { name, directory, implicitOverride, isNamedByDirectory, composeFile: paths[0] ?? directory };
 }
 
 interface ProjectIdentity {
@@ -233,11 +238,11 @@ function openProject(request: ProjectRequest) {
     request.removedVariables,
     request.replacedLines,
   );
-  const { paths, directory, variables } = findInputs(reader, request);
+  const { paths, implicitOverride, directory, variables } = findInputs(reader, request);
   const { name, isNamedByDirectory } = projectName(reader, request, paths, reader.scope(directory, variables));
   const nameVariable = ['COMPOSE_PROJECT_NAME', trustedVariable(name, { kind: 'project' })] as const;
   const scope = reader.scope(directory, reader.observe([...variables, nameVariable]));
-  return { reader, paths, directory, name, isNamedByDirectory, scope };
+  return { reader, paths, implicitOverride, directory, name, isNamedByDirectory, scope };
 }
 
 /** An environment file can name the Compose files, and the directory of those can have another environment file. */
@@ -260,7 +265,8 @@ function findInputs(reader: Reader, request: ProjectRequest) {
   const paths = namedFiles.length > 0 ? namedFiles.map(resolve) : findDefaultFiles(reader, start);
   const directory = parentOf(paths[0] ?? start);
   const variables = directory === start ? early : reader.withEnvFiles(early, defaultEnvFiles(directory));
-  return { paths, directory, variables };
+  const implicitOverride = namedFiles.length > 0 ? undefined : paths[1];
+  return { paths, implicitOverride, directory, variables };
 }
 
 function filesFromVariable(reader: Reader, variables: VariableMap) {

@@ -72,6 +72,11 @@ export class Reader {
     return [...this.notesByText.values()];
   }
 
+  /** The absolute paths of the Compose files that have been read so far. */
+  get composeFiles(): readonly string[] {
+    return [...this.parsed.keys()];
+  }
+
   get variableUsage(): VariableUsage {
     const lookups = new Map(this.lookups);
     // This variable always has the name of the stack, whatever a file says.

@@ -1,5 +1,14 @@
 import { compareText } from '../../base/index.ts';
-import { formatAddress, isLoopbackAddress, type PortConfig, parseAddress } from '../../model/index.ts';
+import {
+  describeExposure,
+  explicitPortLine,
+  exposureOf,
+  formatAddress,
+  IPV6_LABEL,
+  isLoopbackAddress,
+  type PortConfig,
+  parseAddress,
+} from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { parsePortRange } from '../load/short-forms.ts';
@@ -19,8 +28,11 @@ export function translatePorts(service: ComposeService, options: ContainerOption
   // A file may publish a port once for IPv4 and once for IPv6. One port of a service covers both.
   const ports = new Map<string, PortConfig>();
   for (const { port, place } of translateAddresses(service.ports, options, list)) {
-    for (const config of translatePort(port, place))
+    const configs = translatePort(port, place);
+    for (const config of configs)
       ports.set(`${config.PublishedPort} ${config.TargetPort} ${config.Protocol} ${config.PublishMode}`, config);
+    // All ports of a published range have the same target.
+    if (!port.host_ip && configs[0] !== undefined) refuseExposure(configs[0], service, place);
   }
   const unnumbered = service.ports.findIndex(({ published = '0' }) => published === '0');
   if (unnumbered !== -1)
@@ -31,6 +43,29 @@ export function translatePorts(service: ComposeService, options: ContainerOption
       (a.TargetPort ?? 0) - (b.TargetPort ?? 0) ||
       compareText(`${a.Protocol} ${a.PublishMode}`, `${b.Protocol} ${b.PublishMode}`),
   );
+}
+
+/** Returns the label for a service that publishes a port on `[::]`, and thus asks for IPv6 clients. */
+export function ipv6Label({ ports = [], network_mode }: ComposeService, list: Place): Record<string, string> {
+  const index = ports.findIndex((port) => port.host_ip?.includes(':') && singleAddress(port) === undefined);
+  if (index === -1 || network_mode === 'host') return {};
+  list.key(index).notice('The service sees one private IPv4 address for all IPv6 clients of its published ports.');
+  return { [IPV6_LABEL]: 'true' };
+}
+
+/**
+ * Refuses a port without an address that would open a database or bypass the guard of a route. On a laptop, such a line is
+ * harmless. On a cluster, every node publishes the port, and the kernel forwards it before a host firewall sees it.
+ */
+function refuseExposure(port: PortConfig, service: ComposeService, place: Place): void {
+  const exposure = exposureOf(port, service.deploy?.labels);
+  if (exposure === undefined) return;
+  const alternative =
+    exposure.kind === 'route'
+      ? 'Remove this port, because the route and other services do not need it.'
+      : 'Remove this port, because other services do not need it, and connect with "ruche port-forward".';
+  const line = `To publish it anyway, write: ${explicitPortLine(port)}`;
+  place.reject('refused', `${describeExposure({ port, exposure })}. ${alternative} ${line}`);
 }
 
 interface PlacedPort {

@@ -34,7 +34,7 @@ import {
   translateRollouts,
   warnAboutFinalHealthCheck,
 } from './policies.ts';
-import { translatePorts } from './ports.ts';
+import { ipv6Label, translatePorts } from './ports.ts';
 import type { RelativeMounts, SingleFile } from './relative-mounts.ts';
 import type { StackBuild, StackDependency, StackService } from './stack.ts';
 import { validateSpec } from './validate.ts';
@@ -131,6 +131,7 @@ export function translateService(
     Name,
     Labels: translation.labels({
       ...affinityLabel(service, { Mode, TaskTemplate: { ...TaskTemplate, ContainerSpec: { Mounts: stored } } }, place),
+      ...ipv6Label(service, place.key('ports')),
       ...deploy?.labels,
       [IMAGE_LABEL]: image,
     }),

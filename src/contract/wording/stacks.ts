@@ -54,13 +54,27 @@ export function describeObjectChange({ Kind, Action, Version }: Plan['Objects'][
   return Action === 'remove' && Kind !== 'network' ? ', once no kept revision needs it' : '';
 }
 
+/** The codes of the questions that are not about the loss of data, and are therefore in `Plan.Warnings`. */
+export const questionPhrases: ReadonlyMap<string, string> = new Map([
+  ['regrouped', 'brings running services together on one node'],
+  ['hidden-files', 'has new files that a volume hides'],
+  ['shared-name', "takes requests for another stack's service"],
+]);
+
+/** Returns a plan without the notes that the user has already seen. */
+export function withoutRepeatedNotes(plan: Plan): Plan {
+  const repeated = new Set(plan.RepeatedNotes);
+  const onlyNew = (messages: readonly string[] = []) => messages.filter((message) => !repeated.has(message));
+  return { ...plan, Data: onlyNew(plan.Data), Placement: onlyNew(plan.Placement), Warnings: onlyNew(plan.Warnings) };
+}
+
 /** Returns what a person should have seen before a plan is applied, as phrases such as `leaves data behind`. */
 export function planRisks({ Changes, DataWarnings, Fit, WarningDetails = [] }: Plan): string[] {
   const removed = Changes.filter(({ Action }) => Action === 'remove' || Action === 'replace').map(({ Name }) => Name);
   return [
     removed.length > 0 && `removes ${formatList(removed)}`,
     DataWarnings.length > 0 && 'leaves data behind or puts it at risk',
-    WarningDetails.some(({ Code }) => Code === 'regrouped') && 'brings running services together on one node',
+    ...new Set(WarningDetails.flatMap(({ Code }) => questionPhrases.get(Code) ?? [])),
     Fit?.State === 'does-not-fit' && 'has tasks that do not fit',
   ].filter((risk) => risk !== false);
 }

@@ -23,12 +23,11 @@ export interface Write {
 /**
  * What a finding means for the request that caused it:
  *
- * - `note`: it tells the user what will happen.
- * - `warning`: the request is accepted, but it may not do what the user expects.
- * - `question`: the client must have the user confirm it, because data is at risk.
- * - `refusal`: the request is rejected.
+ * - `note`: a fact that the user may want to know. It must not describe a loss, a leak or a wrong result.
+ * - `question`: one action that is hard to undo. The client must have the user confirm it, which `--yes` does.
+ * - `refusal`: the request would lose data or expose it, so it is rejected. No option of a client overrides that.
  */
-export type Severity = 'note' | 'warning' | 'question' | 'refusal';
+export type Severity = 'note' | 'question' | 'refusal';
 
 /** Something that a write or a plan has to tell its user. Programs read `code` and `severity`, and only people read `message`. */
 export interface Finding {
@@ -50,10 +49,10 @@ export interface Finding {
     | 'deployment-ended'
     | 'driver'
     | 'empty-variable'
-    | 'exposed-variable'
     | 'file-conflict'
     | 'file-untracked'
     | 'half-protected'
+    | 'hidden-files'
     | 'image'
     | 'ingress-disabled'
     | 'job-not-repeated'
@@ -70,6 +69,7 @@ export interface Finding {
     | 'route'
     | 'service-omitted'
     | 'setting'
+    | 'shared-name'
     | 'spec'
     | 'update-waits'
     | 'user-namespace'
@@ -79,13 +79,20 @@ export interface Finding {
   /** The name of the service, network, volume, image or stack, or else `cluster`. */
   readonly subject: string;
   readonly message: string;
+  readonly isWarning?: true;
 }
 
-export type Warning = Finding & { readonly severity: 'warning' };
+/** A note that clients emphasize, because the request may not do what the user expects. */
+export type Warning = Finding & { readonly severity: 'note'; readonly isWarning: true };
 
 export type WarningMessages = Partial<Record<Finding['code'], readonly string[]>>;
 
-export function finding<S extends Severity>(severity: S, code: Finding['code'], subject: string, message: string) {
+export function finding<S extends Severity>(
+  severity: S,
+  code: Finding['code'],
+  subject: string,
+  message: string,
+): Finding & { readonly severity: S } {
   return { severity, code, subject, message };
 }
 
@@ -96,11 +103,21 @@ export function findingsAbout<S extends Severity>(severity: S, subject: string, 
 }
 
 export function warning(code: Finding['code'], subject: string, message: string): Warning {
-  return finding('warning', code, subject, message);
+  return { ...finding('note', code, subject, message), isWarning: true };
+}
+
+/**
+ * Refuses a file that would lose data or expose it. Add such a finding only to the plan of a deployment, because it must never block a
+ * rollback or a restore.
+ *
+ * @param line What the file must say to get what it asks for today, such as `"ruche.volume.standby: off" under the labels of db`.
+ */
+export function refusal(code: Finding['code'], subject: string, reason: string, line: string): Finding {
+  return finding('refusal', code, subject, `${subject}: ${reason}. If you want that, add: ${line}`);
 }
 
 export function warningsAbout(subject: string, messages: WarningMessages): Warning[] {
-  return findingsAbout('warning', subject, messages);
+  return findingsAbout('note', subject, messages).map(({ code, message }) => warning(code, subject, message));
 }
 
 /** Puts the subject before the message, for a list that covers several objects. */

@@ -50,6 +50,8 @@ export interface SandboxRequest {
   /** Whether the container has the NET_ADMIN capability, with which it manages its own routes. */
   readonly hasNetAdmin: boolean;
   readonly dns: Pick<HostConfig, 'Dns' | 'DnsOptions'>;
+  /** Set for the container of a build, which must not reach a cloud's metadata service. */
+  readonly isBuildStep?: true;
 }
 
 /** A running container's interface on one network. `network` equals that of its `EndpointRequest`. */

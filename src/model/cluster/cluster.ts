@@ -95,6 +95,14 @@ export type SwarmUnlockRequest = Static<typeof swarmUnlockRequestSchema>;
 /** A Ruche extension that is not part of the Docker API. */
 export const backupRequestSchema = struct('BackupRequest', { Passphrase: string() });
 
+/** What a cluster had when it reached `LEVEL_0_7`. It keeps that until a label says otherwise. */
+export interface InheritedAccess {
+  /** The names of the stacks that reach the metadata service. The services outside of stacks count as the stack with the empty name. */
+  readonly MetadataStacks: readonly string[];
+  /** The names of the services whose published ports serve IPv6 clients. */
+  readonly Ipv6Services: readonly string[];
+}
+
 export interface ClusterInternal extends InternalMeta {
   /** The root CA's certificate and signing key in PEM format. The key is encrypted at rest and never exposed. */
   readonly RootCACert: string;
@@ -118,6 +126,8 @@ export interface ClusterInternal extends InternalMeta {
   readonly Epoch: number;
   /** The feature level that all managers and all available workers support. It never decreases. */
   readonly FeatureLevel: number;
+  /** It is absent in a cluster that was created with version 0.7 or later. */
+  readonly InheritedAccess?: InheritedAccess;
   /** A Ruche version that supports `FeatureLevel`. */
   readonly FeatureVersion?: string;
   /** The leader's wall-clock time minus store time, in milliseconds. It changes when that clock is set. */

@@ -1,7 +1,9 @@
+import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, type LabelType } from './value-types.ts';
 
 export const ENCRYPTION_LABEL = 'ruche.network.encryption';
+export const ENCRYPTION_UNAVAILABLE_LABEL = 'ruche.network.encryption-unavailable';
 export const PATH_MTU_LABEL = 'ruche.network.path-mtu';
 
 const mtuType: LabelType<number> = {
@@ -18,7 +20,16 @@ export const encryptionLabels = {
     type: booleanType,
     default: 'false',
     description:
-      'Encrypts all overlay networks, the routing mesh and the connections of the proxies. The commands ruche cluster create and ruche cluster update --encryption set it.',
+      'Encrypts all overlay networks, the routing mesh and the connections of the proxies. A new cluster gets it by default, and ruche cluster update --encryption sets it later.',
+  },
+  [ENCRYPTION_UNAVAILABLE_LABEL]: {
+    ...setting,
+    level: LEVEL_0_7,
+    isInternal: true,
+    type: booleanType,
+    default: 'false',
+    description:
+      'Records that WireGuard did not work when the cluster was created. The status reports the plain traffic until ruche.network.encryption is set.',
   },
   [PATH_MTU_LABEL]: {
     ...setting,

@@ -1,5 +1,6 @@
+import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
-import { choiceType, type LabelType, wholeNumberType } from './value-types.ts';
+import { booleanType, choiceType, type LabelType, wholeNumberType } from './value-types.ts';
 
 const MAX_PORT = 65_535;
 const MAX_RANGES = 100;
@@ -27,6 +28,32 @@ const portRangesType: LabelType<readonly PortRange[]> = {
 };
 
 export const portLabels = {
+  'ruche.ports.ipv6': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_7,
+    privilege: 'none',
+    defaultText: 'false, except for a service from before version 0.7',
+    description:
+      'Serves IPv6 clients on the published ports. The tasks see one private IPv4 address for all of them, which is also that of the HTTP proxy. Routes do not need this.',
+  },
+  'ruche.network.metadata': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_7,
+    privilege: 'label',
+    defaultText: 'false, except in a stack from before version 0.7',
+    description:
+      "Lets the tasks reach the cloud's metadata service, and thus use the role and the credentials of their node.",
+  },
+  'ruche.ports.unguarded': {
+    scope: 'service',
+    type: portRangesType,
+    level: LEVEL_0_7,
+    privilege: 'none',
+    description:
+      'Lets the docker CLI publish these target ports, although they bypass the password, allowlist or forward authentication of a route. For `ruche deploy`, give the port an address instead.',
+  },
   'ruche.ports.yield': {
     scope: 'service',
     isInternal: true,

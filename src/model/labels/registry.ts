@@ -1,5 +1,5 @@
 import { backupLabels } from '../backup/labels.ts';
-import { HOLD_LABEL } from '../cluster/feature-level.ts';
+import { HOLD_LABEL, LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType, placementNodeType } from '../service/affinity-label.ts';
@@ -301,6 +301,15 @@ export const labelRegistry = {
   ...projectLabels,
   ...limitLabels,
   ...encryptionLabels,
+  'ruche.limits.old-runc': {
+    scope: 'cluster',
+    type: choiceType(['refuse', 'allow']),
+    level: LEVEL_0_7,
+    privilege: 'none',
+    default: 'refuse',
+    description:
+      'Decides whether operators can run new code while a node has a runc with known container escapes, through which they could become root there. A lab allows it.',
+  },
   'ruche.eviction.pause': {
     scope: 'cluster',
     type: durationType,

@@ -114,6 +114,8 @@ export interface TaskInNetwork extends BaseRecord {
    * empty, only the task itself can reach its servers.
    */
   readonly NameServers?: readonly string[];
+  /** Set by the node itself for the container of a build. */
+  readonly IsBuildStep?: true;
   /** Set by the node itself for a standalone container that does not use the derived MAC address. */
   readonly MacAddress?: string;
   /** Set by the node itself for a standalone container. The lowest rank provides the default route. Defaults to `Interface`. */
@@ -148,6 +150,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly Ports: readonly PublishedPortRecord[];
   /** Set in the ingress network if the service has the label `ruche.ports.yield`. */
   readonly YieldsPorts?: true;
+  /** Set in the ingress network if `Ports` must refuse IPv6 clients. */
+  readonly BlocksIpv6Clients?: true;
   /** The service's HTTP routes, if it has any. Only set in the ingress network. */
   readonly Routes?: readonly HttpRoute[];
   /** Set beside `Routes` while a task with `Internal.IsPlanned` is not ready yet. */

@@ -60,7 +60,9 @@ export const previewLabels: Classification = {
     // These take devices or swap space from other stacks.
     ...labels('container.gpus container.memory-swap'),
     // These apply only to published ports.
-    ...labels('container.publish-addresses mesh ports.yield'),
+    ...labels('container.publish-addresses mesh ports.ipv6 ports.unguarded ports.yield'),
+    // The code of a branch must not get the credentials of a node.
+    ...labels('network.metadata'),
   ]),
 };
 

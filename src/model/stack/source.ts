@@ -9,7 +9,7 @@ export const revisionSourceSchema = struct('ruche.RevisionSource', {
   Commit: string(),
   Subject: string(),
   Branch: string(),
-  /** Tracked files had uncommitted changes. */
+  /** Tracked files had uncommitted changes, or Git did not track one of the Compose files. */
   IsDirty: bool(),
 });
 export type RevisionSource = Static<typeof revisionSourceSchema>;

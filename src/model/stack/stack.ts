@@ -128,6 +128,8 @@ export interface Deployment {
   readonly MonitorUntil?: Instant;
   /** Set once all services are updated, if any of them has a baseline with entry points. */
   readonly Verdict?: ReleaseVerdict;
+  /** Digests of the notes in its plan, which the next plan does not repeat. */
+  readonly Notes?: readonly string[];
   /** The state in which the revision ends after the cleanup. */
   readonly Result?: DeploymentState;
   readonly FailureLog?: FailureLog;

@@ -30,7 +30,11 @@ const patterns = Object.values(wordings).map((describe) => {
   return new RegExp(`(${source}): .*`, 's');
 });
 
-/** Cuts off a message where a `commandFailure` in it starts to quote the output. */
+/** runc quotes a program that it cannot find, which is often a whole command line. */
+const QUOTED_PROGRAM = [/(\bexec: ")(?:\\.|[^"\\])+/g, /(": stat ).+?(?=: no such file|$)/gs];
+
+/** Cuts off a message where a `commandFailure` in it starts to quote the output, and hides the command that runc quotes. */
 export function withoutCommandOutput(message: string): string {
-  return patterns.reduce((text, pattern) => text.replace(pattern, '$1'), message);
+  const withoutOutput = patterns.reduce((text, pattern) => text.replace(pattern, '$1'), message);
+  return QUOTED_PROGRAM.reduce((text, pattern) => text.replace(pattern, '$1[hidden]'), withoutOutput);
 }

@@ -15,6 +15,7 @@ import {
   type TaskInNetwork,
   unicastAddress,
 } from '../../model/index.ts';
+import { findMetadataClients, findSealedClients, type TaskLimits } from './access-limits.ts';
 import type {
   DefaultBridgeTask,
   DesiredNetwork,
@@ -44,6 +45,9 @@ export interface LocalNode {
   /** The containers by address, for an engine that creates their namespaces itself. */
   readonly containers?: ReadonlyMap<string, ContainerInterface>;
   readonly publishAddresses?: readonly string[];
+  readonly metadataAddresses?: readonly string[] | undefined;
+  /** The tasks that the managers have assigned to this node. */
+  readonly assigned?: ReadonlyMap<TaskId, TaskLimits> | undefined;
   /** The nodes that do not respond to this node's probes. */
   readonly unreachableNodes?: ReadonlySet<NodeId>;
 }
@@ -155,8 +159,14 @@ export function buildDesiredState(
   const port = all.find(({ network }) => network !== undefined)?.network?.DataPathPort ?? DEFAULT_DATA_PATH_PORT;
   const { DataPathAddr = '', PrivateAddr } = nodes.find(({ ID }) => ID === self.nodeId) ?? {};
   const proxy = all.find(({ network }) => network?.Proxy !== undefined)?.network?.Proxy;
+  const localEndpoints = all.flatMap(({ tasks }) => tasks.filter(({ NodeID }) => NodeID === self.nodeId));
+  const metadataClients = findMetadataClients(localEndpoints, defaultBridgeTasks, self.assigned);
+  const sealedClients = findSealedClients(localEndpoints, defaultBridgeTasks, self.assigned);
   return {
     owner: self.owner,
+    ...(sealedClients.length > 0 && { sealedClients }),
+    ...(metadataClients.length > 0 && { metadataClients }),
+    ...(self.metadataAddresses !== undefined && { metadataAddresses: self.metadataAddresses }),
     ...(proxy && { proxyPorts: [proxy.HttpPort, proxy.HttpsPort] }),
     dataPath: {
       address: PrivateAddr ?? DataPathAddr,
@@ -171,7 +181,7 @@ export function buildDesiredState(
     defaultBridgeTasks,
     keepHostConfigured: allocations.keepHostConfigured === true,
     publishAddresses: self.publishAddresses ?? [],
-    hostPorts: buildHostPorts(allocations.hostPorts, reachableAddresses(networks, defaultBridgeTasks)),
+    hostPorts: buildHostPorts(allocations.hostPorts, reachableAddresses(networks, defaultBridgeTasks), self),
   };
 }
 
@@ -220,6 +230,7 @@ function reachableAddresses(
 function buildHostPorts(
   byTask: LocalAllocations['hostPorts'],
   addresses: ReadonlyMap<TaskId, string>,
+  { assigned }: LocalNode,
 ): readonly HostPort[] {
   return [...byTask].flatMap(([id, ports]) => {
     const address = addresses.get(id);
@@ -227,6 +238,7 @@ function buildHostPorts(
     return ports.map(
       ({ Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0, HostIp }) => ({
         ...(HostIp !== undefined && HostIp !== '0.0.0.0' && { hostAddress: HostIp }),
+        ...(assigned?.get(id)?.BlocksIpv6Clients && { isIpv4Only: true }),
         protocol,
         published,
         address,
@@ -443,7 +455,7 @@ function tunnelPeers({ DataPathAddr: node, TunnelKeys = [] }: NodeInNetwork): re
 }
 
 function buildPublishedPorts(
-  { Ports, Balance: balance }: ServiceInNetwork,
+  { Ports, Balance: balance, BlocksIpv6Clients }: ServiceInNetwork,
   all: PublishedPort['backends'],
   local: PublishedPort['backends'],
 ): readonly PublishedPort[] {
@@ -454,5 +466,6 @@ function buildPublishedPorts(
     backends: Mode === 'local' ? local : all,
     balance,
     preservesClientIp: Mode !== 'snat',
+    ...(BlocksIpv6Clients && { isIpv4Only: true }),
   }));
 }

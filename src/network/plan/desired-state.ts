@@ -37,6 +37,12 @@ export interface DesiredNetworks {
   readonly hostPorts: readonly HostPort[];
   /** The host addresses or subnets on which ports are published, in addition to loopback. Empty means all addresses. */
   readonly publishAddresses?: readonly string[];
+  /** Further addresses of the cloud's metadata service, besides the well-known ones. */
+  readonly metadataAddresses?: readonly string[];
+  /** The addresses of the local containers that may reach the metadata service. */
+  readonly metadataClients?: readonly string[];
+  /** The addresses of the local tasks that must not connect to the outside. */
+  readonly sealedClients?: readonly string[];
   /** The CIDR ranges that the host already has routes to. The plan never overrides those routes. */
   readonly hostRoutes?: readonly string[];
   /** The links between which the host did not forward packets before Ruche enabled forwarding. */
@@ -108,6 +114,8 @@ export interface HostPort {
   readonly published: number;
   /** Set if the port is published on only this address of the host. */
   readonly hostAddress?: string;
+  /** Set if IPv6 clients are refused. */
+  readonly isIpv4Only?: true;
   /** The task's address. */
   readonly address: string;
   readonly target: number;
@@ -219,6 +227,8 @@ export interface PublishedPort extends BackendPool {
   readonly target: number;
   /** Whether tasks see the client's address instead of the address of the node that received the connection. */
   readonly preservesClientIp: boolean;
+  /** Set if IPv6 clients are refused. */
+  readonly isIpv4Only?: true;
 }
 
 /** A service as seen from one network. */

@@ -1,3 +1,4 @@
+import { ipv6ClientRule, outboundRules, outboundSets } from './access-limits.ts';
 import { DNS_RATE_LIMIT } from './bridge-filter.ts';
 import { DATA_PATH_FORWARD_CHAIN, dataPathRules } from './data-path-rules.ts';
 import { DEFAULT_BRIDGE_SIZE, DEFAULT_BRIDGE_SUBNET } from './default-bridge.ts';
@@ -42,6 +43,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
   const mesh = external.find((network) => network.published !== undefined);
   const published = (mesh?.published ?? []).map(keyOf);
+  const ipv4Only = [...(mesh?.published ?? []), ...hostPorts].filter(({ isIpv4Only }) => isIpv4Only).map(keyOf);
   const set = (type: string, elements: readonly string[]): NftSet => ({ kind: 'set', type, elements });
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
   // Each port is one element of a map, so a packet costs one lookup however many ports there are.
@@ -63,6 +65,8 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
       ['dns_clients', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
+      ['ipv4_only', set('inet_proto . inet_service', [...new Set(ipv4Only)])],
+      ...outboundSets(desired),
       ['host_ports', map('inet_proto . inet_service : ipv4_addr . inet_service', toHostPorts)],
       ['address_ports', map('ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service', toAddressPorts)],
     ]),
@@ -83,6 +87,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
           'ct state established accept',
           ...DROP_BETWEEN_ISOLATED_LINKS,
           'ct status dnat accept',
+          ...outboundRules,
           // Also drop packets that belong to no connection. They could otherwise enter a network, or leave it with the
           // task's address.
           `oifname "${LINK_PREFIX}*" ct state new,invalid,untracked drop`,
@@ -223,6 +228,7 @@ function publishedChains(
       'published_over_ipv6',
       [
         'type nat hook input priority 100;',
+        ipv6ClientRule,
         `meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | ${PUBLISHED_PORT_MARK}`,
       ],
     ],

@@ -25,13 +25,20 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       set encrypted { type ipv4_addr; flags interval; }
       set encrypted6 { type ipv6_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : ipv4_addr . inet_service; }
+      set ipv4_only { type inet_proto . inet_service; }
       set isolated_links { type ifname; }
       set isolated_links6 { type ifname; }
       set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }
       set members6 { type ipv6_addr; size 256; }
+      set metadata4 { type ipv4_addr; elements = { 100.100.100.200, 168.63.129.16, 169.254.169.254, 169.254.170.2, 169.254.42.42, 192.0.0.192 }; }
+      set metadata6 { type ipv6_addr; elements = { fd00:42::42, fd00:ec2::254, fd20:ce::254 }; }
+      set metadata_clients4 { type ipv4_addr; }
+      set metadata_clients6 { type ipv6_addr; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; }
       set same_link { type ifname . ifname; }
+      set sealed4 { type ipv4_addr; }
+      set sealed6 { type ipv6_addr; }
       set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }
       set subnets6 { type ipv6_addr; flags interval; }
       chain container_egress {
@@ -78,6 +85,10 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed
         meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed
         ct status dnat accept
+        iifname "ruche.*" ip saddr @sealed4 reject
+        iifname "ruche.*" ip6 saddr @sealed6 reject
+        iifname "ruche.*" tcp dport 80 ip daddr @metadata4 ip saddr != @metadata_clients4 reject with tcp reset
+        iifname "ruche.*" tcp dport 80 ip6 daddr @metadata6 ip6 saddr != @metadata_clients6 reject with tcp reset
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
         iifname "ruche.*" oifname @docker_bridges ct state new,untracked drop
@@ -137,6 +148,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
+        meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @ipv4_only reject
         meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000
       }
       chain published_prerouting {
@@ -338,13 +350,20 @@ test('forwards a host port to a task without networks', () => {
       set encrypted { type ipv4_addr; flags interval; }
       set encrypted6 { type ipv6_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : ipv4_addr . inet_service; elements = { tcp . 8080 : 169.254.0.1 . 80 }; }
+      set ipv4_only { type inet_proto . inet_service; }
       set isolated_links { type ifname; }
       set isolated_links6 { type ifname; }
       set members4 { type ipv4_addr; size 256; }
       set members6 { type ipv6_addr; size 256; }
+      set metadata4 { type ipv4_addr; elements = { 100.100.100.200, 168.63.129.16, 169.254.169.254, 169.254.170.2, 169.254.42.42, 192.0.0.192 }; }
+      set metadata6 { type ipv6_addr; elements = { fd00:42::42, fd00:ec2::254, fd20:ce::254 }; }
+      set metadata_clients4 { type ipv4_addr; }
+      set metadata_clients6 { type ipv6_addr; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; elements = { tcp . 8080 }; }
       set same_link { type ifname . ifname; }
+      set sealed4 { type ipv4_addr; }
+      set sealed6 { type ipv6_addr; }
       set subnets { type ipv4_addr; flags interval; elements = { 169.254.0.0/17 }; }
       set subnets6 { type ipv6_addr; flags interval; }
       chain data_path_forward {
@@ -371,6 +390,10 @@ test('forwards a host port to a task without networks', () => {
         meta nfproto ipv4 iifname @isolated_links oifname @isolated_links jump drop_routed
         meta nfproto ipv6 iifname @isolated_links6 oifname @isolated_links6 jump drop_routed
         ct status dnat accept
+        iifname "ruche.*" ip saddr @sealed4 reject
+        iifname "ruche.*" ip6 saddr @sealed6 reject
+        iifname "ruche.*" tcp dport 80 ip daddr @metadata4 ip saddr != @metadata_clients4 reject with tcp reset
+        iifname "ruche.*" tcp dport 80 ip6 daddr @metadata6 ip6 saddr != @metadata_clients6 reject with tcp reset
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
         iifname "ruche.*" oifname @docker_bridges ct state new,untracked drop
@@ -416,6 +439,7 @@ test('forwards a host port to a task without networks', () => {
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
+        meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @ipv4_only reject
         meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000
       }
       chain published_prerouting {

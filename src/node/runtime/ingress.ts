@@ -70,8 +70,8 @@ export function withIngressProxy(network: AgentNetwork, proxy: IngressProxy): Ag
   return {
     ...network,
     dataPlane: {
-      update: (records, nodeId) => {
-        dataPlane.update(records, nodeId);
+      update: (records, nodeId, tasks) => {
+        dataPlane.update(records, nodeId, tasks);
         proxy.update(records, nodeId);
       },
       applied: async () => void (await Promise.all([dataPlane.applied(), proxy.applied()])),

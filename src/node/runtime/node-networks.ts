@@ -54,6 +54,7 @@ export interface OpenNetworksOptions {
   readonly stateDirectory?: string;
   /** The addresses at which ports are published, in addition to loopback. If empty, all addresses are used. */
   readonly publishAddresses?: readonly string[];
+  readonly metadataAddresses?: readonly string[];
   readonly clock: Clock;
   readonly log: NodeNetworksOptions['log'];
   /** A user-facing reason why the host cannot support overlay networks (nft is missing). Absent if it can. */
@@ -137,7 +138,13 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     resetter: new ConnectionResetter({ owner, run: runWithInput, hasNamespace: (name) => namespaces.has(name), log }),
   };
   const settings = { owner, publishAddresses, hostRoutes, externalLinks, dockerBridges, loadAllocations, tunnelKeys };
-  const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
+  const networks = new NodeNetworks({
+    ...settings,
+    ...dependencies,
+    metadataAddresses: options.metadataAddresses,
+    clock,
+    log,
+  });
   const activeSlots = () => {
     const hasTunnels = networks.nodeEndpoints().some(({ network }) => network.Encrypted);
     return tunnelKeys?.advertised.flatMap(({ Slot }) => (hasTunnels ? Slot : []));

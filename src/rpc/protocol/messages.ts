@@ -65,6 +65,12 @@ const assignedTask = object(
     LeaseGrant: text,
     /** Set if the task's service has a standby, although its template has no label for that. */
     HasStandby: bool,
+    /** Set if the task must not reach a cloud's metadata service. */
+    BlocksMetadata: bool,
+    /** Set if the task's host-mode ports must refuse IPv6 clients. */
+    BlocksIpv6Clients: bool,
+    /** Set in the rehearsal of a recovery, whose tasks have real secrets, and must not connect to anything outside the cluster. */
+    BlocksOutbound: bool,
     /** The result of `signTask`, for a task that may still get a container. */
     LogSignature: text,
     /** What the task must do before it is first ready. */
@@ -85,6 +91,9 @@ export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
     a.Slot === b.Slot &&
     a.LeaseGrant === b.LeaseGrant &&
     a.HasStandby === b.HasStandby &&
+    a.BlocksMetadata === b.BlocksMetadata &&
+    a.BlocksOutbound === b.BlocksOutbound &&
+    a.BlocksIpv6Clients === b.BlocksIpv6Clients &&
     equalCanonical(a.NetworksAttachments, b.NetworksAttachments) &&
     equalCanonical(a.GenericResources, b.GenericResources) &&
     equalCanonical(a.ReleaseCheck, b.ReleaseCheck)

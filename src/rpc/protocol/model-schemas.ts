@@ -479,6 +479,7 @@ export const endpointRecord = typed<EndpointRecord>(
         Stack: text,
         Hostname: text,
         YieldsPorts: oneOf(true),
+        BlocksIpv6Clients: oneOf(true),
         Routes: list(httpRoute),
         AwaitsReplacement: oneOf(true),
       },

@@ -21,6 +21,13 @@ type Script = 'runs' | 'fails' | 'completes';
 export function nodeStep(view: View, node: NodeId, now: number): Transaction | undefined {
   const changes: Change[] = [];
   for (const task of view.tasksOfNode(node)) {
+    const { Preparation } = task.Internal;
+    // This stands in for the leader job that has a node fetch the image of a task's replacement.
+    if (Preparation?.State === 'fetching') {
+      const Internal = { ...task.Internal, Preparation: { ...Preparation, State: 'done' as const } };
+      changes.push({ kind: 'put', table: 'task', object: { ...task, Internal } });
+      continue;
+    }
     const status = nextStatus(view, task, now);
     if (status === undefined) continue;
     const object = { ...task, Status: status, Internal: { ...task.Internal, AppliedAt: view.storeTime } };

@@ -183,6 +183,12 @@ describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, ()
     expect(variables).toMatchObject([{ Name: 'DB_PASSWORD', State: 'deployed', Value }]);
   });
 
+  test('a task of a rehearsal cannot connect to another machine', async () => {
+    const manager = await docker('info --format {{.Swarm.NodeAddr}}');
+    // This task runs on the worker, which is connected to that port itself.
+    expect(await inTask('blog_db', `nc -w 5 ${manager} 2377 < /dev/null 2>&1 || true`)).toContain('refused');
+  });
+
   test('a rehearsal has no notifications, and never writes to the repository', async () => {
     expect(await ruche('notify ls --quiet')).toBe('');
     for (const command of ['backup now', 'backup verify'])

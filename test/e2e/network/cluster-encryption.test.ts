@@ -80,7 +80,7 @@ describe('the encryption of a cluster', requiresDockerd, () => {
   });
   afterAll(() => cluster?.dispose());
 
-  test('is off after swarm init, and the status warns about public addresses', async () => {
+  test('is off if the cluster was created without it, and the status warns about public addresses', async () => {
     expect(await isReadable()).toBe(true);
     expect(await status()).toContain('exchange unencrypted traffic');
   });
@@ -90,7 +90,7 @@ describe('the encryption of a cluster', requiresDockerd, () => {
     await expect(ruche('cluster update --label-add ruche.network.encryption=true')).rejects.toThrow(
       'node3: open 4791/udp from 198.51.100.1, 198.51.100.2 to 198.51.100.3',
     );
-    expect((await settings()).Labels).not.toHaveProperty(['ruche.network.encryption']);
+    expect((await settings()).Labels).toHaveProperty(['ruche.network.encryption'], 'false');
     expect(await on('node3', 'nft list tables')).not.toContain('doctor');
   });
 

@@ -43,7 +43,7 @@ test('the join command that init prints works with the default listen address', 
 
 test('tasks reach each other and the outside, and serve published ports and logs', async () => {
   await first.docker('network create -d overlay --ipv6 both');
-  const flags = '--mode global --network both -p 8080:8080 --hostname {{.Node.Hostname}}';
+  const flags = '--mode global --network both -p 8080:8080 -l ruche.ports.ipv6=true --hostname {{.Node.Hostname}}';
   await first.docker(
     `service create -qd --no-resolve-image --cap-add NET_RAW --name web ${flags} busybox`,
     ...SERVE_HTTP,

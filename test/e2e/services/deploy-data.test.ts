@@ -100,7 +100,7 @@ describe('the data of Compose projects', () => {
     write('built/code', '');
     expect(await ruche(deploy)).not.toContain('hides them');
     write('built/uploads/avatar', 'two\n');
-    expect(await ruche(deploy)).toContain('the volume built_app.app-uploads hides them');
+    expect(await ruche(`${deploy} --yes`)).toContain('the volume built_app.app-uploads hides them');
     expect(await inside('built', 'cat /app/uploads/*')).toBe('one photo');
   });
 

@@ -200,7 +200,7 @@ describe('an application with a standby', { ...requiresBtrfs, ...requiresPostgre
         ],
         stop_signal: 'SIGINT',
         volumes: ['data:/data'],
-        ports: [`${PORTS.db}:5432`],
+        ports: [`0.0.0.0:${PORTS.db}:5432`],
         deploy: deploy({ 'ruche.placement.with': 'app' }),
       },
       app: {

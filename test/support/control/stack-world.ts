@@ -179,7 +179,7 @@ export class StackWorld extends World {
       warning: warnings = [],
       note: notes = [],
       question: questions = [],
-    } = Object.groupBy(findings, ({ severity }) => severity);
+    } = Object.groupBy(findings, ({ severity, isWarning }) => (isWarning ? 'warning' : severity));
     return { ...submission, warnings, notes, questions };
   }
 }

@@ -1,5 +1,11 @@
 import { waitUntil } from '../../../base/index.ts';
-import { checkPromotion, demotionPreconditions, nodeRemoval, rejectAbandonedData } from '../../../control/index.ts';
+import {
+  checkPromotion,
+  demotionPreconditions,
+  nodeRemoval,
+  rejectAbandonedData,
+  rejectUninformedWorkers,
+} from '../../../control/index.ts';
 import { acceptNodeSpec, type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -62,7 +68,9 @@ async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
     const node = findSubject(view, 'node', exchange);
     // Docker's own errors take precedence.
     const removal = nodeRemoval(view, node, isForced, now);
-    if (!isForced) rejectAbandonedData(view, node);
+    if (isForced) return removal;
+    rejectAbandonedData(view, node);
+    rejectUninformedWorkers(view, node);
     return removal;
   });
   return empty();

@@ -3,6 +3,7 @@ import { sleep } from '../../../base/index.ts';
 import { type FeedKind, type FeedMessage, feedKinds, JSON_LINES } from '../../../contract/index.ts';
 import { summarize } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
+import { withoutQuotes } from '../../access/viewer-redaction.ts';
 import { type ChangeHistory, type Cursor, formatCursor, parseCursor } from '../../docker/swarm/events/history.ts';
 import { apiError } from '../../errors.ts';
 import { tryCatchUp } from '../../manager/manager-access.ts';
@@ -22,6 +23,8 @@ export interface FeedOptions {
   readonly kinds: readonly FeedKind[];
   /** Selects objects by their stack. Nodes belong to no stack and are always sent. */
   readonly includesStack: (stack: string | undefined) => boolean;
+  /** Whether the reader gets the output of commands that the errors of a stack quote. The default is true. */
+  readonly operates?: (stack: string | undefined) => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -37,7 +40,8 @@ export function feedHandlers(ports: ApiPorts, history: ChangeHistory) {
       const isCurrent = await tryCatchUp(ports.swarm, signal);
       const includesStack = (stack = '') =>
         (stacks.size === 0 || stacks.has(stack)) && (identity?.permissions.views(stack) ?? true);
-      const chunks = feed.follow({ cursor: isCurrent ? cursor : undefined, kinds, includesStack, signal });
+      const operates = (stack: string | undefined) => identity?.permissions.operates(stack) ?? true;
+      const chunks = feed.follow({ cursor: isCurrent ? cursor : undefined, kinds, includesStack, operates, signal });
       return {
         kind: 'stream',
         status: 200,
@@ -60,6 +64,7 @@ function parseKinds(value: string | null): readonly FeedKind[] {
 interface Encoded {
   readonly stack: string | undefined;
   readonly json: string;
+  readonly forViewers: () => string;
 }
 
 /** The IDs of the objects of one kind that have to be sent. */
@@ -134,7 +139,7 @@ export class Feed {
     return { kind, ids: [...ids], known };
   }
 
-  #changes(view: View, { kind, ids, known }: Pending, { includesStack }: FeedOptions): string | undefined {
+  #changes(view: View, { kind, ids, known }: Pending, { includesStack, operates }: FeedOptions): string | undefined {
     const position = formatCursor(this.#history.head(view));
     if (position !== this.#cachedAt || this.#cache.size > MAX_CACHED_OBJECTS) this.#cache.clear();
     this.#cachedAt = position;
@@ -142,7 +147,8 @@ export class Feed {
     const remove: Array<{ Kind: FeedKind; ID: string }> = [];
     for (const id of ids) {
       const encoded = this.#cache.get(id) ?? this.#encode(view, kind, id);
-      if (encoded !== undefined && (kind === 'node' || includesStack(encoded.stack))) put.push(encoded.json);
+      if (encoded !== undefined && (kind === 'node' || includesStack(encoded.stack)))
+        put.push(operates?.(encoded.stack) === false ? encoded.forViewers() : encoded.json);
       else if (known.has(id)) remove.push({ Kind: kind, ID: id });
     }
     if (put.length + remove.length === 0) return undefined;
@@ -152,7 +158,10 @@ export class Feed {
   #encode(view: View, kind: FeedKind, id: string): Encoded | undefined {
     const summary = summarize(view, kind, id);
     if (summary === undefined) return undefined;
-    const encoded = { stack: summary.Kind === 'node' ? undefined : summary.Stack, json: JSON.stringify(summary) };
+    const stack = summary.Kind === 'node' ? undefined : summary.Stack;
+    let concealed: string | undefined;
+    const forViewers = () => (concealed ??= JSON.stringify(withoutQuotes(summary, stack, () => false)));
+    const encoded = { stack, json: JSON.stringify(summary), forViewers };
     this.#cache.set(id, encoded);
     return encoded;
   }

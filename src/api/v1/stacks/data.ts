@@ -6,7 +6,6 @@ import {
   finding,
   type VolumeInputs,
   volumeQueries,
-  warning,
   warningsAbout,
 } from '../../../control/index.ts';
 import { cleanPath, isHostPath, nameOf, type StackRequest } from '../../../model/index.ts';
@@ -86,7 +85,6 @@ export async function findIgnoredHostData(
     if (nodes.length === 0) return [];
     const hostnames = formatList(nodes.map((node) => nameOf('node', node)).sort());
     const message = `${Path} is inside the project, so it becomes a new volume that does not use the files at that path on ${hostnames}; to use them, add the mount option "rprivate", and otherwise write a relative path`;
-    const found = warning('data-at-risk', stack, message);
-    return HasFiles ? [found] : [found, finding('refusal', 'data-at-risk', stack, message)];
+    return finding(HasFiles ? 'question' : 'refusal', 'data-at-risk', stack, message);
   });
 }

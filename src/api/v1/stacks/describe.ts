@@ -36,7 +36,7 @@ import { singleServerWarnings, urlStatuses, userNamespaceCaveats } from '../../.
 import type { View } from '../../../store/index.ts';
 import { ingressEnvironment } from '../ingress/operations.ts';
 import { compareFields } from './fields.ts';
-import { hidingFor } from './hidden-fields.ts';
+import { hidingFor, hidingForViewers } from './hidden-fields.ts';
 
 /** Lists the stored stacks and those that exist only as labels, by name. Reads all services. */
 export function listStacks(view: View): StackSummary[] {
@@ -88,13 +88,13 @@ export function describeRevision(view: View, stack: StoredStack, record: Revisio
 /**
  * Compares a revision with the one that ran when it was submitted, or else with the one before it.
  *
- * @param showsValues Includes the values that may contain a password.
+ * @param values Which values are included: all, those that cannot contain a password, or those that a viewer may read.
  */
 export function describeRevisionChanges(
   view: View,
   stack: StoredStack,
   record: RevisionRecord,
-  showsValues: boolean,
+  values: 'all' | 'harmless' | 'viewer',
 ): RevisionChanges {
   const earlier = stack.History.filter((each) => each.Number < record.Number);
   const base =
@@ -107,7 +107,8 @@ export function describeRevisionChanges(
   };
   const [before, after] = [servicesOf(base), servicesOf(record)];
   const compared = [base ?? record, record].map((revision) => contentOf(view, stack, revision.Number));
-  const hidingOf = showsValues ? undefined : hidingFor(view, stack.Spec.Name, compared);
+  const chooseHiding = values === 'viewer' ? hidingForViewers : hidingFor;
+  const hidingOf = values === 'all' ? undefined : chooseHiding(view, stack.Spec.Name, compared);
   const Services: RevisionChanges['Services'] = [];
   for (const [Name, service] of after) {
     const Fields = compareFields(view, before.get(Name), service, hidingOf?.(Name));

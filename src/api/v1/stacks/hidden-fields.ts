@@ -1,25 +1,15 @@
 /** Decides which commands and labels a plan hides, because they contain the value of a variable. See docs/design/checkouts.md. */
-import { formatList } from '../../../base/index.ts';
-import type { Plan } from '../../../contract/index.ts';
-import {
-  contentOf,
-  type DeploymentPlan,
-  usedStoredVariables,
-  type Warning,
-  warningsAbout,
-} from '../../../control/index.ts';
+import { contentOf, usedStoredVariables } from '../../../control/index.ts';
 import { type RevisionContent, stackId, type VariableFields } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isLabelVisible } from '../../access/viewer-redaction.ts';
 import { type Hiding, plainFields } from './fields.ts';
-import { storedVariables } from './variables.ts';
 
-/** Viewers can read these fields, which often get a password as an argument. */
+/** These fields often get a password as an argument. */
 const COMMAND_FIELD = /^(command|entrypoint|healthcheck\.test|deploy\.labels\..*command)$/;
 const LABEL_FIELD = /^(deploy\.|volumes\..*\.)?labels\./;
 /** Every deployment prints its images and its URLs anyway. */
 const PUBLIC_LABEL_FIELD = /^deploy\.labels\.(com\.docker\.stack\.image|ruche\.http\.([^.]+\.)?(host|redirect-from))$/;
-/** Most variables in labels are host names and the like, so only these names cause a warning. They do not decide what is hidden. */
-const CREDENTIAL_NAME = /PASSW|SECRET|CREDENTIAL|(PASS|PWD|TOKEN|KEY|AUTH|USERS)$/i;
 
 /**
  * Returns what a comparison of a service hides.
@@ -52,6 +42,22 @@ export function hidingFor(
   };
 }
 
+/** Returns what a comparison hides from a viewer, who gets no command and only the labels with settings. */
+export function hidingForViewers(
+  view: View,
+  stack: string,
+  compared: readonly RevisionContent[],
+): (service: string) => Hiding {
+  const hidingOf = hidingFor(view, stack, compared);
+  return (service) => {
+    const hasVariableIn = hidingOf(service);
+    return (field, texts) => {
+      const isHiddenLabel = LABEL_FIELD.test(field) && !isLabelVisible(field.replace(LABEL_FIELD, ''));
+      return isHiddenLabel || COMMAND_FIELD.test(field) || hasVariableIn(field, texts);
+    };
+  };
+}
+
 function fieldsOfService(view: View, { Services }: RevisionContent, service: string): ReadonlyMap<string, string> {
   const version = Services.find(({ Spec }) => Spec.Name === service);
   return version === undefined ? new Map() : plainFields(view, version);
@@ -68,19 +74,4 @@ function hasVariable(content: RevisionContent, service: string, field: string): 
 function recordedFields({ Inputs }: RevisionContent, service: string): VariableFields | undefined {
   const byService = Inputs?.VariableFields ?? {};
   return Object.hasOwn(byService, service) ? byService[service] : undefined;
-}
-
-/** Warns of the stored variables that a plan puts into commands and labels. Unlike the plan, the service does not hide them from viewers. */
-export function exposedVariableWarnings({ view, proposed }: DeploymentPlan, { Changes }: Plan): Warning[] {
-  const { Values } = storedVariables(view, proposed.stack);
-  return Changes.flatMap(({ Name, Fields }) => {
-    const recorded = new Map(Object.entries(recordedFields(proposed.content, Name) ?? {}));
-    const exposed = Fields.flatMap(({ Field }) => {
-      const storedNames = (recorded.get(Field) ?? []).filter((name) => Object.hasOwn(Values, name));
-      return storedNames.filter((name) => COMMAND_FIELD.test(Field) || CREDENTIAL_NAME.test(name));
-    });
-    if (exposed.length === 0) return [];
-    const message = `${Name}: viewers can read ${formatList([...new Set(exposed)])} in a command or a label; pass passwords in the environment or as secrets`;
-    return warningsAbout(Name, { 'exposed-variable': [message] });
-  });
 }

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import type { FieldChange, Plan } from '../../../contract/index.ts';
+import { type FieldChange, type Plan, questionPhrases } from '../../../contract/index.ts';
 import {
   asRevisionService,
   baseRevision,
@@ -23,7 +23,7 @@ import {
 } from '../../../model/index.ts';
 import { warningDetails } from '../warnings.ts';
 import { compareFields, type Hiding } from './fields.ts';
-import { exposedVariableWarnings, hidingFor } from './hidden-fields.ts';
+import { hidingFor } from './hidden-fields.ts';
 
 /**
  * Identifies what a decision takes from the cluster and from registries. With the same request, an equal fingerprint means
@@ -86,25 +86,32 @@ export function describePlan(decision: DeploymentPlan, showsValues: boolean): Pl
     ManualChanges: ManualChanges.map((change) => ({ ...change, Fields: [...change.Fields] })),
     Data: [],
     ...(proposed.dataMoves && { DataMoves: [...proposed.dataMoves] }),
+    RepeatedNotes: decision.repeatedNotes.map(({ message }) => message),
     DataWarnings: [],
     Warnings: [],
   };
-  return withFindings(plan, [...decision.findings, ...exposedVariableWarnings(decision, plan)]);
+  return withFindings(plan, decision.findings);
 }
 
-/** Adds findings to the lists of a plan. A client has the user confirm `DataWarnings`, which are the questions. */
+/** Adds findings to the lists of a plan. */
 export function withFindings(plan: Plan, findings: readonly Finding[]): Plan {
-  const { note = [], warning = [], question = [] } = Object.groupBy(findings, ({ severity }) => severity);
+  const { Data = [], Placement = [], Warnings = [], DataWarnings = [] } = Object.groupBy(findings, listOf);
   const messagesOf = (list: readonly Finding[]) => list.map(({ message }) => message);
-  const Placement = [...(plan.Placement ?? []), ...messagesOf(note.filter(({ code }) => code === 'placement'))];
+  const placement = [...(plan.Placement ?? []), ...messagesOf(Placement)];
   return {
     ...plan,
-    Data: [...(plan.Data ?? []), ...messagesOf(note.filter(({ code }) => code !== 'placement'))],
-    ...(Placement.length > 0 && { Placement }),
-    Warnings: [...plan.Warnings, ...messagesOf(warning)],
-    DataWarnings: [...plan.DataWarnings, ...messagesOf(question)],
-    WarningDetails: [...(plan.WarningDetails ?? []), ...warningDetails([...warning, ...question])],
+    Data: [...(plan.Data ?? []), ...messagesOf(Data)],
+    ...(placement.length > 0 && { Placement: placement }),
+    Warnings: [...plan.Warnings, ...messagesOf(Warnings)],
+    DataWarnings: [...plan.DataWarnings, ...messagesOf(DataWarnings)],
+    WarningDetails: [...(plan.WarningDetails ?? []), ...warningDetails([...Warnings, ...DataWarnings])],
   };
+}
+
+function listOf({ severity, code, isWarning }: Finding): 'Data' | 'Placement' | 'Warnings' | 'DataWarnings' {
+  if (severity === 'question') return questionPhrases.has(code) ? 'Warnings' : 'DataWarnings';
+  if (isWarning) return 'Warnings';
+  return code === 'placement' ? 'Placement' : 'Data';
 }
 
 function describeChange(

@@ -10,6 +10,7 @@ import {
   hostnameOfData,
   type ProjectFileUpdate,
   projectFileUpdates,
+  warning,
 } from '../../../control/index.ts';
 import {
   type ConflictResolution,
@@ -71,13 +72,14 @@ export async function checkProjectFiles(
   const findings: Finding[] = [];
   const report = (severity: Finding['severity'], message: string) =>
     findings.push(finding(severity, 'file-conflict', stack, message));
+  const warn = (message: string) => findings.push(warning('file-conflict', stack, message));
   const unresolved: string[] = [];
   for (const update of projectFileUpdates(view, submission.changes)) {
     const risks = isVerified(view, stack, update, policy) ? NO_RISKS : assessRisks(update, policy);
     for (const record of update.copies) {
       const subject = `${sanitizeLine(update.directory.Path)} on ${hostnameOfData(view, record)}`;
       if (view.get('node', record.NodeID)?.Status.State !== 'ready') {
-        report('warning', `${subject}: the node is not ready, so its files are checked only when a task starts there`);
+        warn(`${subject}: the node is not ready, so its files are checked only when a task starts there`);
         continue;
       }
       const found = await compare(update, record, risks.hasVanished || risks.mayDeleteUntracked);
@@ -89,7 +91,7 @@ export async function checkProjectFiles(
       if (found.conflictCount === 0) continue;
       const conflict = `${subject}: ${conflictCause(risks, found)} ${listConflicts(found)}`;
       if (policy.resolution === undefined) unresolved.push(conflict);
-      else if (policy.resolution === 'keep') report('warning', `${conflict}; the volume's version stays`);
+      else if (policy.resolution === 'keep') warn(`${conflict}; the volume's version stays`);
       else report('question', `${conflict}; the volume's version is lost, and does not go to the trash`);
     }
   }

@@ -67,9 +67,10 @@ export function stackHandlers(ports: ApiPorts) {
     'GET /stacks/{name}/revisions/{number}/changes': async (exchange) => {
       const view = await viewOf(exchange);
       const stack = findStack(view, exchange);
-      const maySeeValues = exchange.identity?.permissions.operates(stack.Spec.Name) ?? true;
-      const showsValues = booleanParameter(exchange, 'show-values') && maySeeValues;
-      return json(describeRevisionChanges(view, stack, requireRecord(stack, exchange.param('number')), showsValues));
+      const isOperator = exchange.identity?.permissions.operates(stack.Spec.Name) ?? true;
+      const requested = booleanParameter(exchange, 'show-values') ? 'all' : 'harmless';
+      const record = requireRecord(stack, exchange.param('number'));
+      return json(describeRevisionChanges(view, stack, record, isOperator ? requested : 'viewer'));
     },
     'GET /stacks/{name}/checkout': async (exchange) =>
       json(

@@ -91,6 +91,6 @@ test("a new volume for an absolute path does not silently ignore a node's files 
     });
   const message = 'does not use the files at that path on vm';
   await expect(plan('/present', false)).rejects.toThrow(message);
-  expect((await plan('/present', true)).Warnings.join()).toContain(message);
-  expect((await plan('/absent', false)).Warnings.join()).not.toContain(message);
+  expect((await plan('/present', true)).DataWarnings.join()).toContain(message);
+  expect((await plan('/absent', false)).DataWarnings.join()).not.toContain(message);
 });

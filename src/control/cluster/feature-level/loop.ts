@@ -2,6 +2,7 @@ import {
   type Cluster,
   featureLevels,
   isFeatureLevelHeld,
+  LEVEL_0_7,
   type Node,
   type NodeId,
   type RucheVersion,
@@ -12,6 +13,7 @@ import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from '../../runtime/loop.ts';
 import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { affectsMembership } from '../members/index.ts';
+import { findInheritedAccess } from './inherited-access.ts';
 
 /**
  * Creates the loop that raises the cluster's feature level to the newest one supported by all managers, reachable or
@@ -105,7 +107,13 @@ function raise(view: View, cluster: Cluster, FeatureLevel: number, managers: rea
   const versions = managerNodes.map(({ Description }) => rucheVersionOf(Description));
   const FeatureVersion =
     versions.find(({ NewestLevel }) => NewestLevel === FeatureLevel)?.Version ?? versions[0]?.Version;
-  const Internal = { ...cluster.Internal, FeatureLevel, ...(FeatureVersion !== undefined && { FeatureVersion }) };
+  const getsNewDefaults = cluster.Internal.FeatureLevel < LEVEL_0_7 && FeatureLevel >= LEVEL_0_7;
+  const Internal = {
+    ...cluster.Internal,
+    FeatureLevel,
+    ...(FeatureVersion !== undefined && { FeatureVersion }),
+    ...(getsNewDefaults && { InheritedAccess: findInheritedAccess(view) }),
+  };
   const preconditions = [unchanged('cluster', cluster), ...managerNodes.map((node) => unchanged('node', node))];
   return { preconditions, changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }] };
 }

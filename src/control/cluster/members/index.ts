@@ -3,4 +3,10 @@
 export { demoteNode, demotionPreconditions } from './demotion.ts';
 export { affectsMembership, type MemberChange, type MembershipView, planMembers } from './plan.ts';
 export { checkPromotion } from './promotion.ts';
-export { nodeDeparture, nodeRemoval, rejectAbandonedData, rejectUnstoppedWriter } from './removal.ts';
+export {
+  nodeDeparture,
+  nodeRemoval,
+  rejectAbandonedData,
+  rejectUninformedWorkers,
+  rejectUnstoppedWriter,
+} from './removal.ts';

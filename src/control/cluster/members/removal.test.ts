@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
+import { World } from '../../../../test/support/control/world.ts';
 import { cluster, write } from '../../../../test/support/store/fixtures.ts';
-import type { FormerManager, NodeId } from '../../../model/index.ts';
+import type { FormerManager, Node, NodeId } from '../../../model/index.ts';
 import { encodeTransaction } from '../../../store/index.ts';
-import { nodeRemoval } from './removal.ts';
+import { nodeRemoval, rejectUninformedWorkers } from './removal.ts';
 
 /** Creates a worker with the given number of tasks, the first of which is complete. */
 function worker(tasks: number) {
@@ -54,4 +55,14 @@ test('removes a running worker only with force, and never removes a manager', ()
   expect(() => nodeRemoval(view, node, false, 1_000)).toThrow('is not down');
   const manager = { ...node, Internal: { ...node.Internal, Role: 'manager' } } as const;
   expect(() => nodeRemoval(view, manager, true, 1_000)).toThrow('is a cluster manager');
+});
+
+test('refuses to remove a former manager while a worker is down', () => {
+  const world = new World();
+  const [former, worker] = world.addNodes(2) as [Node, Node];
+  const asFormerManager = { ...former, Internal: { ...former.Internal, ManagerCertExpiry: 1 } };
+  expect(() => rejectUninformedWorkers(world.view, asFormerManager)).not.toThrow();
+  world.setState(worker.ID, 'down');
+  expect(() => rejectUninformedWorkers(world.view, former)).not.toThrow();
+  expect(() => rejectUninformedWorkers(world.view, asFormerManager)).toThrow(/could take control .* add --force/);
 });

@@ -1,5 +1,5 @@
 import { formatList, formatMs, type Instant } from '../../../base/index.ts';
-import { clockOffsetMs, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
+import { clockOffsetMs, modelError, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { cooldownWrites } from '../../network/allocator/index.ts';
@@ -51,6 +51,23 @@ export function rejectAbandonedData(view: View, node: Node): void {
     .map(({ Name }) => Name);
   if (names.length > 0)
     throw controlError('node-has-data', { node: nameOf('node', node), id: node.ID, data: formatList(names.sort()) });
+}
+
+/**
+ * Guards the removal of a former manager, unless that is forced. Its disk may still have the CA key. A worker that is down learns of no
+ * demotion, so it would follow that machine if it could not reach the other managers.
+ *
+ * @throws {RucheError} `node-may-control-workers`
+ */
+export function rejectUninformedWorkers(view: View, node: Node): void {
+  if (node.Internal.ManagerCertExpiry === undefined || node.Internal.HasLeft === true) return;
+  const absent = [...view.list('node')].filter(
+    ({ ID, Status, Internal }) =>
+      ID !== node.ID && Internal.Role === 'worker' && Status.State !== 'ready' && !Internal.HasLeft,
+  );
+  if (absent.length === 0) return;
+  const workers = formatList(absent.map((worker) => nameOf('node', worker)).sort());
+  throw modelError('node-may-control-workers', { node: nameOf('node', node), workers });
 }
 
 /** The removal gives up the node's tasks, so their replacements would start at once, beside containers that may still write. */

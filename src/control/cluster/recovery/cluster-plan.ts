@@ -15,6 +15,7 @@ import {
   type StoredStack,
   serviceModeKind,
   shortImageId,
+  taskNetworks,
   UNENCRYPTED_BACKUP_WARNING,
   type VolumeRecord,
 } from '../../../model/index.ts';
@@ -146,6 +147,12 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
         Name,
         `the rehearsal leaves out ${Name}, because it would write to the network or plugin volumes of the original`,
       );
+    else if (isRehearsal && usesNodeNetwork(view, service))
+      yield warning(
+        'service-omitted',
+        Name,
+        `the rehearsal leaves out ${Name}, because it could reach the outside through the network of its node`,
+      );
     const pin = TaskTemplate?.Placement?.Constraints?.find((text) => /^\s*node\.(id|hostname|ip)\s*==/i.test(text));
     if (pin !== undefined)
       yield warning(
@@ -218,4 +225,12 @@ export function writesSharedStorage({ Spec }: Service): boolean {
     return Options.type !== 'tmpfs' && !isNodeLocal(Name || 'local', Options);
   };
   return (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some((mount) => !mount.ReadOnly && isShared(mount));
+}
+
+/** Reports whether a service is on the host's network or on a LAN, where no rule of the node can block its connections. */
+export function usesNodeNetwork(view: View, { Spec }: Service): boolean {
+  return taskNetworks(Spec).some(({ Target = '' }) => {
+    const driver = view.get('network', Target)?.Spec.Driver;
+    return Target === 'host' || driver === 'macvlan' || driver === 'ipvlan';
+  });
 }

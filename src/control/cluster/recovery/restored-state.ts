@@ -24,6 +24,7 @@ import {
   type ClusterRestorePlan,
   completedGlobalJobs,
   isBeingDeployed,
+  usesNodeNetwork,
   withoutNewRuns,
   writesSharedStorage,
 } from './cluster-plan.ts';
@@ -127,7 +128,11 @@ function* interruptions(view: View, context: WriteContext): Generator<Transactio
 /** Removes what points to the original. The jobs for backups, certificates and schedules check `isRehearsal` instead. */
 function* rehearsalChanges(view: View): Generator<Transaction> {
   yield* removals('destination', view.list('destination'));
-  yield* removals('service', [...view.list('service')].filter(writesSharedStorage));
+  const services = [...view.list('service')];
+  yield* removals(
+    'service',
+    services.filter((service) => writesSharedStorage(service) || usesNodeNetwork(view, service)),
+  );
   for (const cluster of [...view.list('cluster')]) {
     const { 'ruche.ingress.floating-address': _address, ...Labels } = cluster.Spec.Labels ?? {};
     yield putIfUnchanged('cluster', { ...cluster, Spec: { ...cluster.Spec, Labels } });

@@ -59,6 +59,7 @@ import { markClaims } from './claims.ts';
 import { driverWarnings } from './driver-warnings.ts';
 import { findNetworkExact } from './network.ts';
 import { checkPreviewExists, checkPreviewIsolation, previewPortWarnings } from './preview-isolation.ts';
+import { checkRouteGuards } from './route-guards.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
 import {
@@ -219,7 +220,7 @@ function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): 
 export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
   const previous = specToRestore(view, service);
   if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
-  const spec = resolveSpec(view, previous, service.ID, findNetwork ? { findNetwork } : {});
+  const spec = resolveSpec(view, previous, service.ID, { isRollback: true, ...(findNetwork && { findNetwork }) });
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
   const { PreviousSpec = previous } = service;
   const keepsRotation = !equalCanonical(previous, keepImplicitVolumes(view, PreviousSpec, service.Spec));
@@ -317,7 +318,8 @@ function resolveSpec(
     findNetwork = findNetworkExact,
     routeOwners,
     isAccepted,
-  }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners' | 'isAccepted'>,
+    isRollback,
+  }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners' | 'isAccepted'> & { readonly isRollback?: true },
 ): ServiceSpec {
   const spec = withNetworkIds(view, requested, findNetwork);
   if (!isAccepted) checkPreviewExists(view, spec);
@@ -325,6 +327,7 @@ function resolveSpec(
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
+  if (!isAccepted && !isRollback) checkRouteGuards(view, spec, view.get('service', serviceId ?? '')?.Spec);
   const ingressConflict =
     findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
   if (ingressConflict !== undefined) throw ingressConflict;

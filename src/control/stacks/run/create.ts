@@ -33,7 +33,7 @@ const RANDOM_SUFFIX_LENGTH = 6;
  * The service labels that a run keeps. Any other could attract traffic, through Ruche's ingress or through a reverse
  * proxy. Without `ruche.api.role`, a mount of the Docker socket would give the run full access.
  */
-const KEPT_SERVICE_LABELS = [STACK_LABEL, 'ruche.api.role', 'ruche.network.forwarding'];
+const KEPT_SERVICE_LABELS = [STACK_LABEL, 'ruche.api.role', 'ruche.network.forwarding', 'ruche.network.metadata'];
 
 export interface RunRequest extends ReplicaChoice {
   /** Replaces the arguments of the service, as the command of `docker run` does. */

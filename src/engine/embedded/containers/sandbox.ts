@@ -35,7 +35,15 @@ export async function networkFields(
   return { endpoints: [...new Map(resolved.map((endpoint) => [endpoint.network, endpoint])).values()] };
 }
 
-function sandboxRequest({ id, name, hostname, endpoints = [], create, image }: ContainerRecord): SandboxRequest {
+function sandboxRequest({
+  id,
+  name,
+  hostname,
+  endpoints = [],
+  create,
+  image,
+  isBuildStep,
+}: ContainerRecord): SandboxRequest {
   const { Dns = [], DnsOptions = [] } = create.HostConfig ?? {};
   return {
     id,
@@ -45,6 +53,7 @@ function sandboxRequest({ id, name, hostname, endpoints = [], create, image }: C
     ports: requestedPorts(create, image.config.ExposedPorts),
     hasNetAdmin: grantsNetAdmin(create.HostConfig ?? {}),
     dns: { Dns, DnsOptions },
+    ...(isBuildStep && { isBuildStep }),
   };
 }
 

@@ -1,4 +1,6 @@
 import {
+  blocksIpv6Clients,
+  blocksMetadata,
   compareStates,
   type NetworkId,
   type Node,
@@ -78,6 +80,11 @@ export class AssignmentPublisher {
       for (const session of this.#sessions.values()) this.#sender.markTemplate(session, changed.id);
     } else if (changed.table === 'service' && changed.before !== undefined && changed.after !== undefined) {
       this.#markCheckedTasks(changed.before, changed.after);
+      this.#markLimitedTasks(changed.before, changed.after);
+    } else if (changed.table === 'cluster') {
+      // The previews that exist at that moment lose their access to the metadata service.
+      if (changed.before?.Internal.FeatureLevel !== changed.after?.Internal.FeatureLevel)
+        for (const { ID, NodeID } of this.#view.list('task')) this.#markTask(NodeID, ID);
     } else if (changed.table === 'node' && changed.after !== undefined) {
       const { before, after } = changed;
       const session = this.#sessions.get(after.ID);
@@ -97,6 +104,14 @@ export class AssignmentPublisher {
     if (earlier !== undefined && later !== undefined && before.Version.Index === after.Version.Index) return;
     for (const { ID, NodeID, Status } of this.#view.tasksOfService(after.ID))
       if (compareStates(Status.State, 'running') < 0) this.#markTask(NodeID, ID);
+  }
+
+  /** Marks all tasks of a service whose network gets other limits. */
+  #markLimitedTasks(before: Service, after: Service): void {
+    const isChanged = (blocks: typeof blocksIpv6Clients) =>
+      blocks(this.#view, before.Spec) !== blocks(this.#view, after.Spec);
+    if (before.Spec === after.Spec || ![blocksMetadata, blocksIpv6Clients].some(isChanged)) return;
+    for (const { ID, NodeID } of this.#view.tasksOfService(after.ID)) this.#markTask(NodeID, ID);
   }
 
   #markTask(nodeId: NodeId | undefined, taskId: TaskId): void {

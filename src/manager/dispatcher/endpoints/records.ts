@@ -4,6 +4,7 @@ import {
   ACME_ACCOUNT_ID,
   allowedRanges,
   balancingAlgorithmOf,
+  blocksIpv6Clients,
   candidateNodes,
   compareStates,
   DEFAULT_DATA_PATH_PORT,
@@ -350,6 +351,7 @@ export function serviceRecords(
       ...(Stack && { Stack }),
       ...(Hostname !== undefined && { Hostname }),
       ...(Ports.length > 0 && yieldsPorts(Spec.Labels) && { YieldsPorts: true as const }),
+      ...(Ports.length > 0 && blocksIpv6Clients(view, Spec) && { BlocksIpv6Clients: true as const }),
       ...(Network === ingress && Routes.length > 0 && { Routes, ...replacementOf(view, service) }),
     };
     return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports, ...optionalFields };

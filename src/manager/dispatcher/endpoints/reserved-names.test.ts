@@ -46,16 +46,16 @@ test('a stack has the name of a service from the start of its deployment until t
   expect(countOwnersOfDb(world)).toBe(0);
 });
 
-test('a plan warns once about a name that another stack has on a shared network, if a third one may use it', () => {
-  const warningsIn = (world: StackWorld) => {
-    const { warnings } = world.start([service('db', 'db:1', on('db', 'shared'))]);
+test('a plan asks once about a name that another stack has on a shared network, if a third one may use it', () => {
+  const questionsIn = (world: StackWorld) => {
+    const { questions } = world.start([service('db', 'db:1', on('db', 'shared'))]);
     world.finish();
-    return warnings.map(({ message }) => message).join();
+    return questions.map(({ message }) => message).join();
   };
-  expect(warningsIn(worldWithSharedNetwork().world)).not.toContain('also has the name');
+  expect(questionsIn(worldWithSharedNetwork().world)).not.toContain('also has the name');
 
   const { world, addService } = worldWithSharedNetwork();
   addService('reports', 'app');
-  expect(warningsIn(world)).toContain('another stack also has the name db on the network shared');
-  expect(warningsIn(world)).not.toContain('also has the name');
+  expect(questionsIn(world)).toContain('another stack also has the name db on the network shared');
+  expect(questionsIn(world)).not.toContain('also has the name');
 });

@@ -2,8 +2,11 @@ import type { Instant } from '../../../base/index.ts';
 import { signTask } from '../../../ca/index.ts';
 import { extraDrainMs, releaseCheckOf } from '../../../control/index.ts';
 import {
+  blocksIpv6Clients,
+  blocksMetadata,
   compareStates,
   type EndpointRecord,
+  isRehearsal,
   type NetworkId,
   type NodeDescription,
   type NodeId,
@@ -390,7 +393,27 @@ function assignmentOf(view: View, task: Task, nodeId: NodeId): AssignedTask | un
   const ReleaseCheck = releaseCheckOf(view, task);
   const isStopping = task.NetworksAttachments !== undefined && compareStates(task.DesiredState, 'complete') > 0;
   const ExtraDrainMs = isStopping ? extraDrainMs(view) : 0;
-  return { ...assigned, ...(ReleaseCheck && { ReleaseCheck }), ...(ExtraDrainMs > 0 && { ExtraDrainMs }) };
+  return {
+    ...assigned,
+    ...networkLimitsOf(view, task),
+    ...(ReleaseCheck && { ReleaseCheck }),
+    ...(ExtraDrainMs > 0 && { ExtraDrainMs }),
+  };
+}
+
+function networkLimitsOf(view: View, { ServiceID, Internal }: Task): Partial<AssignedTask> {
+  const template = view.template(ServiceID, Internal.SpecVersion);
+  // The tasks of a removed service keep their limits while they stop.
+  const spec = view.get('service', ServiceID)?.Spec ?? {
+    Name: template?.ServiceName ?? '',
+    Labels: template?.ServiceLabels ?? {},
+  };
+  const hasHostPorts = template?.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host');
+  return {
+    ...(blocksMetadata(view, spec) && { BlocksMetadata: true }),
+    ...(isRehearsal(view) && { BlocksOutbound: true }),
+    ...(hasHostPorts && blocksIpv6Clients(view, spec) && { BlocksIpv6Clients: true }),
+  };
 }
 
 /** Lets the node prove where a task's log belongs after the task has been deleted. One-off tasks leave no log behind. */

@@ -122,9 +122,9 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     list: () => Promise.resolve([]),
   };
   const dataPlane: DataPlane = {
-    update: (records, nodeId) => {
+    update: (records, nodeId, tasks) => {
       currentRecords = records;
-      networks.setRecords(records, nodeId);
+      networks.setRecords(records, nodeId, tasks);
       standalone.reconcile();
       const previousIds = currentNetworkIds;
       currentNetworkIds = networkIds(records);

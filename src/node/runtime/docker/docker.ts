@@ -76,8 +76,8 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
   const launcher = new Launcher(`${configuration.runDirectory}/launcher`);
   await launcher.killStale();
   const run: CommandRunner = (...program) => launcher.run(...program);
-  const { runDirectory, stateDirectory, publishAddresses } = configuration;
-  const common = { engine, owner, runDirectory, stateDirectory, publishAddresses, clock, log };
+  const { runDirectory, stateDirectory, publishAddresses, metadataAddresses } = configuration;
+  const common = { engine, owner, runDirectory, stateDirectory, publishAddresses, metadataAddresses, clock, log };
   const networks =
     driver.plugin === undefined
       ? relayedNetworks({ ...common, reason: driver.reason })

@@ -25,10 +25,22 @@ export async function openNetworking(
   owner: string,
   onEvent: (event: ApiEvent) => void,
 ): Promise<EmbeddedNetworking> {
-  const { stateDirectory, runDirectory, publishAddresses, defaultNetwork, localAddressPools } = configuration;
+  const { stateDirectory, runDirectory, publishAddresses, metadataAddresses, defaultNetwork, localAddressPools } =
+    configuration;
   const run: CommandRunner = (...program) => engine.runProgram(...program);
   const unsupportedReason = overlayUnsupportedReason();
-  const common = { run, owner, runDirectory, stateDirectory, publishAddresses, clock, log, engine, unsupportedReason };
+  const common = {
+    run,
+    owner,
+    runDirectory,
+    stateDirectory,
+    publishAddresses,
+    metadataAddresses,
+    clock,
+    log,
+    engine,
+    unsupportedReason,
+  };
   if (unsupportedReason !== undefined)
     log.warn(
       { reason: unsupportedReason },
@@ -70,8 +82,8 @@ export async function openNetworking(
     },
     dataPlane: {
       ...dataPlane,
-      update: (records, nodeId) => {
-        dataPlane.update(records, nodeId);
+      update: (records, nodeId, tasks) => {
+        dataPlane.update(records, nodeId, tasks);
         containers.onRecords();
       },
       leave: async () => {

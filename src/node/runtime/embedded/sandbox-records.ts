@@ -48,6 +48,7 @@ export function toLocalEndpoints(
       Names: [...new Set([request.name, ...aliases, request.hostname])],
       ...(NameServers !== undefined && { NameServers }),
       ...(request.hasNetAdmin && { HasNetAdmin: true }),
+      ...(request.isBuildStep && { IsBuildStep: true }),
       ...(mac !== undefined && { MacAddress: mac }),
       ...(isOverlay(endpoint) && { attachment: endpoint.attachment as TaskId }),
     };

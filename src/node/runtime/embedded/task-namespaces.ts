@@ -93,9 +93,9 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     list: listTasks,
   };
   const dataPlane: DataPlane = {
-    update: (records, nodeId) => {
+    update: (records, nodeId, tasks) => {
       currentRecords = bridges.addBridgeRecords(records, nodeId);
-      networks.setRecords(currentRecords, nodeId);
+      networks.setRecords(currentRecords, nodeId, tasks);
       bridges
         .flush()
         .catch((error: unknown) =>

@@ -6,6 +6,7 @@ import {
   DEFAULT_DATA_PATH_PORT,
   dataPathAddressOf,
   ENCRYPTION_LABEL,
+  ENCRYPTION_UNAVAILABLE_LABEL,
   isClusterEncrypted,
   isClusterWide,
   isEncrypted,
@@ -84,13 +85,28 @@ async function probeLocally(ports: ApiPorts, probe: PortProbe): Promise<readonly
   return await prober.probe(probe);
 }
 
-/** Rejects a request for a new encrypted cluster if this host cannot encrypt. */
-export async function checkInitialEncryption(ports: ApiPorts, { Spec, DataPathPort }: SwarmInitRequest): Promise<void> {
-  if (!isClusterEncrypted(Spec)) return;
+/**
+ * Returns the request for a new cluster with its encryption decided. Unless the request chooses, the cluster is encrypted if this
+ * host can encrypt. Otherwise, it records that it could not, which the status reports.
+ *
+ * @throws {RucheError} `encryption-unavailable` if the request asks for encryption, and this host cannot encrypt.
+ */
+export async function withInitialEncryption(ports: ApiPorts, request: SwarmInitRequest): Promise<SwarmInitRequest> {
+  const { Spec, DataPathPort } = request;
+  const isChosen = Spec?.Labels?.[ENCRYPTION_LABEL] !== undefined;
+  // A host without overlay networks has no traffic to encrypt.
+  const needsCheck = isChosen ? isClusterEncrypted(Spec) : ports.portProber !== undefined;
+  if (!needsCheck) return request;
+  const withLabel = (label: string) => ({
+    ...request,
+    Spec: { ...Spec, Labels: { ...Spec?.Labels, [label]: 'true' } },
+  });
   try {
     await requireProber(ports).requireWireGuard(DataPathPort || DEFAULT_DATA_PATH_PORT);
+    return withLabel(ENCRYPTION_LABEL);
   } catch (cause) {
-    throw apiError('encryption-check-failed', { problems: [`this node: ${messageOf(cause)}`], cause });
+    if (isChosen) throw apiError('encryption-unavailable', { reason: messageOf(cause), cause });
+    return withLabel(ENCRYPTION_UNAVAILABLE_LABEL);
   }
 }
 

@@ -4,6 +4,7 @@ import {
   checkInitRequest,
   equalCanonical,
   initialSwarmSpec,
+  isClusterEncrypted,
   modelError,
   type NodeId,
   type SwarmInitRequest,
@@ -20,7 +21,7 @@ import { findObject } from '../../../lookup/objects.ts';
 import { commit, consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts, ResolvedInit, SwarmControl } from '../../../ports.ts';
 import { requireListenAddress, resolveAddresses, withCurrentAddresses } from './addresses.ts';
-import { checkInitialEncryption } from './encryption.ts';
+import { withInitialEncryption } from './encryption.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 
 /** `POST /swarm/init`: validates the whole request before creating anything, and responds with the node ID. */
@@ -39,9 +40,11 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Ap
     isForced && kind === 'active' ? withCurrentAddresses(request, membership.addresses, interfaces) : request;
   const addresses = resolveAddresses(effectiveRequest, interfaces, true);
   if (addresses.advertise === undefined) throw apiError('advertise-address-none');
-  await checkInitialEncryption(ports, request);
+  // A recovered cluster keeps its encryption, unless the request changes it.
+  const keepsEncryption = isForced && !isClusterEncrypted(request.Spec);
+  const decided = keepsEncryption ? request : await withInitialEncryption(ports, request);
   const caConfig = body.Spec?.CAConfig;
-  const init = { request, ...addresses, advertise: addresses.advertise, ...(caConfig && { caConfig }) };
+  const init = { request: decided, ...addresses, advertise: addresses.advertise, ...(caConfig && { caConfig }) };
   const { swarm } = ports;
   return json(await (isForced ? forceNewCluster(swarm, body, init, exchange) : swarm.init(init, exchange.signal)));
 }

@@ -1,5 +1,5 @@
 import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../../model/index.ts';
-import { isEventVisible, withoutExecArguments } from '../../../access/filters.ts';
+import { isEventVisible, redactEvent } from '../../../access/filters.ts';
 import { isDiscoveryEvent } from '../../../access/viewer-socket.ts';
 import { apiError } from '../../../errors.ts';
 import { anyValue, type Filters, hasAllLabels, parseFilters } from '../../../http/filters.ts';
@@ -18,7 +18,9 @@ export function eventRoutes({ swarm }: ApiPorts, journal: EventJournal): readonl
       const filters = parseFilters(exchange.query);
       const { signal, identity } = exchange;
       const present = (event: ApiEvent) =>
-        identity === undefined || identity.permissions.isAdmin ? event : withoutExecArguments(event);
+        identity === undefined || identity.permissions.isAdmin
+          ? event
+          : redactEvent(identity.permissions, requireManager(swarm).view(), event);
       const matches = (event: ApiEvent) =>
         eventMatches(filters, present(event)) &&
         (exchange.caller.kind !== 'viewer' || isDiscoveryEvent(event)) &&
@@ -37,7 +39,10 @@ async function* jsonLines(
   events: AsyncIterable<ApiEvent>,
   present: (event: ApiEvent) => ApiEvent,
 ): AsyncGenerator<string> {
-  for await (const { stack: _, ...event } of events) yield `${encodeJson(present(event))}\n`;
+  for await (const event of events) {
+    const { stack: _, ...presented } = present(event);
+    yield `${encodeJson(presented)}\n`;
+  }
 }
 
 /** Filter keys that select an object by ID or name, or by a prefix of either. */

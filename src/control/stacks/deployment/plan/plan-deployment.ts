@@ -1,15 +1,17 @@
 import { unreachable } from '../../../../base/index.ts';
+import { stackId } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { type Finding, findingsAbout } from '../../../runtime/write-context.ts';
 import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
 import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
 import { emptiedVariables } from './checkout/emptied-variables.ts';
-import { dataAtRisk, dataLeftBehind, describePlannedData } from './effects/change-effects.ts';
+import { dataAtRisk, dataLeftBehind } from './effects/change-effects.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { withCurrentNodes } from './placement/colocation.ts';
 import { emptyRevision, type ProposedRevision, proposeRollback, withFindings } from './proposed-revision.ts';
 import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
+import { repeatedNotes } from './submission/findings.ts';
 import { decideSubmission, type Submission } from './submission/submit.ts';
 import { describeLostProtections } from './volumes/protection.ts';
 
@@ -19,8 +21,10 @@ export interface DeploymentPlan {
   readonly view: View;
   readonly proposed: ProposedRevision;
   readonly submission: Submission;
-  /** All notes, warnings and questions, in the order in which they were found. */
+  /** All notes and questions, in the order in which they were found. */
   readonly findings: readonly Finding[];
+  /** Those of the notes that the plan of the running revision had too. */
+  readonly repeatedNotes: readonly Finding[];
 }
 
 /**
@@ -30,7 +34,7 @@ export interface DeploymentPlan {
  * again with the same inputs. The second plan has no preparations left, and its `submission.transaction` starts the rollout.
  *
  * @param steps Only the simulator passes others, to plant bugs in them.
- * @throws {RucheError} If the request is invalid or not authorized, or `stack-conflict` with the message of the first refusal.
+ * @throws {RucheError} If the request is invalid or not authorized, or `stack-conflict` with the messages of all refusals.
  */
 export function planDeployment(
   view: View,
@@ -50,14 +54,13 @@ export function planDeployment(
     forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
     authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
   });
-  // Drop any refusal that is left. It would have been thrown, unless the request changes nothing and is therefore not
-  // refused.
-  const accepted = proposed.findings.filter(({ severity }) => severity !== 'refusal');
+  const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), findings);
   return {
     view,
     proposed,
     submission,
-    findings: [...accepted, ...describeData(proposed, submission), ...findings],
+    findings: [...findings, ...dataQuestions(proposed, submission)],
+    repeatedNotes: repeated,
   };
 }
 
@@ -106,15 +109,11 @@ function copyRevision(
   return { ...withCurrentNodes(proposed), ...(withData && { restores: withData.snapshots }) };
 }
 
-/** Says where the data of the services is, and asks before they stop using any of it. */
-function describeData(proposed: ProposedRevision, { changes }: Submission): Finding[] {
-  const { stack, origin } = proposed;
-  return [
-    ...findingsAbout('note', stack, { data: describePlannedData(proposed.view, changes) }),
-    ...findingsAbout('question', stack, {
-      'data-left-behind': dataLeftBehind(proposed.view, stack, changes),
-      'data-at-risk': [...dataAtRisk(proposed.view, stack, changes), ...describeLostProtections(changes)],
-      'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
-    }),
-  ];
+/** Asks before the services stop using any of their data. */
+function dataQuestions({ view, stack, origin }: ProposedRevision, { changes }: Submission): Finding[] {
+  return findingsAbout('question', stack, {
+    'data-left-behind': dataLeftBehind(view, stack, changes),
+    'data-at-risk': [...dataAtRisk(view, stack, changes), ...describeLostProtections(changes)],
+    'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
+  });
 }

@@ -83,7 +83,7 @@ export interface ProposedRevision {
   /** The store as it will be after the preparations. */
   readonly view: View;
   /**
-   * The notes, warnings, questions and refusals of the plan so far. A refusal can reveal what data the nodes have, so
+   * The notes, questions and refusals of the plan so far. A refusal can reveal what data the nodes have, so
    * it is thrown only after the revision has been authorized.
    */
   readonly findings: readonly Finding[];

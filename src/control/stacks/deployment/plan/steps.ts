@@ -5,6 +5,7 @@
 import { withChangedFileWarnings } from './checkout/changed-files.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
+import { withIpv6Choice } from './effects/ipv6-clients.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
 import { withConnectionWarnings } from './placement/connections.ts';
@@ -46,6 +47,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
   { name: 'colocate-services', run: colocateServices },
   { name: 'check-connections', run: withConnectionWarnings },
+  { name: 'check-ipv6-clients', run: withIpv6Choice },
   { name: 'assign-standbys', run: withStandbyGroups },
   { name: 'check-protection', run: (proposed, { sent }) => withProtectionWarnings(proposed, sent.Protection) },
   { name: 'recommend-standbys', run: withStandbyAdvice },

@@ -1,5 +1,5 @@
 import { changedFilesByService, describeChangedFile, haveSameContainers } from '../../../../../model/index.ts';
-import { warning } from '../../../../runtime/write-context.ts';
+import { finding } from '../../../../runtime/write-context.ts';
 import { hasPin, specFor } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
@@ -15,7 +15,7 @@ export function withChangedFileWarnings(proposed: ProposedRevision): ProposedRev
     const path = live && changedFiles.get(live.ID);
     if (live === undefined || path === undefined) return [];
     const keepsTasks = haveSameContainers(live.Spec, specFor(live, desired)) && hasPin(live, desired);
-    return keepsTasks ? [] : warning('data-at-risk', name, describeChangedFile(name, path));
+    return keepsTasks ? [] : finding('question', 'data-at-risk', name, describeChangedFile(name, path));
   });
   return withFindings(proposed, warnings);
 }

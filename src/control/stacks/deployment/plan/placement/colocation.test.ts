@@ -48,11 +48,10 @@ function plan(services: object, hosts?: ReadonlyMap<NodeId, HostState>) {
   });
   const { content, findings } = withColocation(proposed, undefined, hosts);
   const changes = compareStack(world.view, 'shop', content, { now: world.clock.now(), runsJobs: true });
-  const notes = findings.filter(({ severity }) => severity === 'note').map(({ message }) => message);
-  const warnings = [
-    ...findings.filter(({ severity }) => severity === 'warning'),
-    ...planRegrouping(proposed, changes).findings,
-  ];
+  const notes = findings
+    .filter(({ severity, isWarning }) => severity === 'note' && !isWarning)
+    .map(({ message }) => message);
+  const warnings = [...findings.filter(({ isWarning }) => isWarning), ...planRegrouping(proposed, changes).findings];
   return {
     groups: notes.map((note) => note.replace(/, because.*/, '').replaceAll('shop_', '')),
     warnings: warnings.map(({ message }) => message).join('\n'),
@@ -258,8 +257,8 @@ function start(services: object): StartedPlan {
   return world.start(Services, rest);
 }
 
-const messagesOf = ({ warnings }: StartedPlan, code: string) =>
-  warnings.filter((warning) => warning.code === code).map(({ message }) => message);
+const messagesOf = ({ warnings, questions }: StartedPlan, code: string) =>
+  [...warnings, ...questions].filter((finding) => finding.code === code).map(({ message }) => message);
 
 test('a rollback that regroups a running stack needs confirmation', () => {
   const spread = { ...app, scale: 3 };

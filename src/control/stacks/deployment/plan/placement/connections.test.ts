@@ -80,7 +80,7 @@ test.each([
   ],
   ['is used by a service in between', { web, db, api: { ...on('front', 'back'), environment: ['DATABASE=db'] } }],
   ['shares a volume', { web: { ...web, volumes: ['sockets:/run/db'] }, db: { ...db, volumes: ['sockets:/run/db'] } }],
-  ['publishes a port', { web, db: { ...db, ports: ['5432:5432'] } }],
+  ['publishes a port', { web, db: { ...db, ports: ['0.0.0.0:5432:5432'] } }],
   ['uses the host network', { web, db: { ...app, network_mode: 'host' } }],
 ])('accepts a dependency that %s', (_case, services) => {
   expect(plan(services).warnings).toEqual([]);
@@ -110,10 +110,10 @@ test.each([
   ],
   [
     'host-gateway',
-    { ...app, extra_hosts: ['node:host-gateway'], environment: ['URL=redis://user:pw@node:6379/0'] },
-    hostPort(6379),
+    { ...app, extra_hosts: ['node:host-gateway'], environment: ['URL=redis://user:pw@node:7000/0'] },
+    hostPort(7000),
   ],
-  ['the host network', { ...app, network_mode: 'host', command: 'serve --cache=127.0.0.1:6379' }, hostPort(6379)],
+  ['the host network', { ...app, network_mode: 'host', command: 'serve --cache=127.0.0.1:7000' }, hostPort(7000)],
 ])('keeps a client with a server that it reaches through %s', (_case, client, server) => {
   expect(plan({ client, server, other: app })).toEqual({ warnings: [], groups: ['client, server'] });
 });
@@ -122,7 +122,7 @@ test.each([
   ['a port in the routing mesh', logsTo('fluentd'), { ...app, ports: ['24224:24224'] }],
   ['a global collector', logsTo('fluentd'), { ...hostPort(24_224), deploy: { mode: 'global' } }],
   ['a collector outside the stack', logsTo('fluentd', 'logs.example.com:24224'), hostPort(24_224)],
-  ["the container's own loopback address", { ...app, environment: ['URL=http://localhost:6379'] }, hostPort(6379)],
+  ["the container's own loopback address", { ...app, environment: ['URL=http://localhost:7000'] }, hostPort(7000)],
 ])('forms no group for %s', (_case, client, server) => {
   expect(plan({ client, server })).toEqual({ warnings: [], groups: [] });
 });

@@ -16,7 +16,7 @@ import {
   taskNetworks,
   usesHostNetwork,
 } from '../../../../../model/index.ts';
-import { type Warning, warning } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, type Warning, warning } from '../../../../runtime/write-context.ts';
 import { mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { dnsNamesOf, settingsOf } from '../../revisions/service-names.ts';
@@ -37,7 +37,7 @@ export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevi
   const { content, kept } = proposed;
   const warnings = [
     ...dependencyWarnings(content),
-    ...sharedNameWarnings(proposed),
+    ...sharedNameQuestions(proposed),
     ...proxyWarnings(content),
     ...logAddressWarnings(content),
   ];
@@ -61,10 +61,10 @@ function aliasesOn(spec: ServiceSpec, network: string): string[] {
 }
 
 /**
- * Warns if a service joins an external network under a name that another stack has there, and a third one may be using it. A staging
+ * Asks if a service joins an external network under a name that another stack has there, and a third one may be using it. A staging
  * copy would then get requests for production. The message names no other stack, because the user may not be allowed to see it.
  */
-function sharedNameWarnings({ view, stack, content }: ProposedRevision): Warning[] {
+function sharedNameQuestions({ view, stack, content }: ProposedRevision): Finding[] {
   const live = servicesOfStack(view, stack);
   return content.Networks.filter(({ Spec }) => Spec === undefined).flatMap(({ ID, Name }) => {
     const added = content.Services.flatMap(({ Spec }) => {
@@ -83,7 +83,7 @@ function sharedNameWarnings({ view, stack, content }: ProposedRevision): Warning
       const ownerCount = new Set(claimsByAlias.get(alias)?.map(({ owner }) => owner)).size;
       if (ownerCount === 0 || ownerCount === stackCount) return [];
       const message = `another stack also has the name ${alias} on the network ${Name}, so clients of other stacks that use it will reach ${service} too; let them use full names such as STACK_${alias}, or rename the service`;
-      return warning('setting', service, message);
+      return finding('question', 'shared-name', service, message);
     });
   });
 }

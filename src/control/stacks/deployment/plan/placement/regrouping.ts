@@ -52,7 +52,8 @@ export function planRegrouping(
       return move === undefined ? change : { ...change, move };
     }),
     findings: [
-      ...warningsAbout(stack, { regrouped, outage: describeAbandonedPorts(running, moves) }),
+      ...findingsAbout('question', stack, { regrouped }),
+      ...warningsAbout(stack, { outage: describeAbandonedPorts(running, moves) }),
       ...requested.flatMap((spec) => describeOverriddenPin(groups, spec, { stack, origin })),
     ],
   };

@@ -29,6 +29,7 @@ import { baselineWarnings, crashWarnings, takeBaseline } from '../../rollout/hea
 import { DEFAULT_TIMEOUT_MS, initialProgress } from '../../rollout/progress.ts';
 import { readRolloutState } from '../../rollout/rollout-state.ts';
 import { checkDistinctRoutes } from '../../rollout/route-order.ts';
+import { describePlannedData } from '../effects/change-effects.ts';
 import { dryRunWrites } from '../effects/dry-run.ts';
 import { outageWarnings } from '../effects/outage-warnings.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
@@ -38,6 +39,7 @@ import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } fro
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
 import { endEarlierDeployment } from './earlier-deployment.ts';
+import { enforceRefusals, noteDigests } from './findings.ts';
 import { previewFields } from './previews.ts';
 import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
@@ -88,8 +90,8 @@ export interface Submission {
 /**
  * Decides the start of a deployment. A dry run is the same decision without the commit.
  *
- * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, `stack-conflict` for the first
- *   refusal, or the error of a service whose write would fail.
+ * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, `stack-conflict` for the
+ *   refusals, or the error of a service whose write would fail.
  */
 export function decideSubmission(
   proposed: ProposedRevision,
@@ -108,6 +110,10 @@ export function decideSubmission(
 
   const compared = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
   const { changes, findings: regroupings } = planRegrouping(proposed, compared);
+  // A request that changes nothing is not refused. Any other is, by `checkRevision`.
+  const accepted = proposed.findings.filter(({ severity }) => severity !== 'refusal');
+  const locations = findingsAbout('note', name, { data: describePlannedData(view, changes) });
+  const common = [...accepted, ...locations, ...regroupings];
   const tracksData = origin === 'deploy' && !proposed.kept?.size;
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.
@@ -118,7 +124,7 @@ export function decideSubmission(
   if (mayBeUnchanged && fallback?.number !== undefined && isAlreadyRunning(proposed, changes, fallback.content, now))
     return {
       submission: { changes, revision: fallback.number },
-      findings: [...regroupings, ...crashWarnings(view, changes, now)],
+      findings: [...common, ...crashWarnings(view, changes, now)],
     };
 
   checkRevision(proposed, changes);
@@ -127,7 +133,7 @@ export function decideSubmission(
   const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
   const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, options);
   const findings: Finding[] = [
-    ...regroupings,
+    ...common,
     ...gaps,
     ...outageWarnings(view, name, changes, baselines),
     ...relevant.map(withNamedSubject),
@@ -163,6 +169,7 @@ export function decideSubmission(
       })),
       TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
+      Notes: noteDigests(findings),
       ...data.deployment,
       ...(options.forgetsVolumes && { ForgetsVolumes: true }),
     },
@@ -213,8 +220,7 @@ function checkRevision(proposed: ProposedRevision, changes: readonly ServiceChan
   if (origin === 'deploy') checkAuthServices(stack, specs);
   const findings = [...proposed.findings, ...findUnusableData(view, changes)];
   if (origin === 'rollback') findings.push(...missingImageRefusals(proposed, changes));
-  const refusal = findings.find(({ severity }) => severity === 'refusal');
-  if (refusal !== undefined) throw controlError('stack-conflict', { reason: refusal.message });
+  enforceRefusals(findings);
 }
 
 function recordOf({ Checkout = {}, Inputs }: RevisionContent) {

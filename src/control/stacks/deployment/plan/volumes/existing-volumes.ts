@@ -22,7 +22,7 @@ import type { Transaction, View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { StagedView } from '../../../../runtime/staged-view.ts';
 import type { WriteContext } from '../../../../runtime/write-context.ts';
-import { type Finding, finding, warningsAbout } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, warning, warningsAbout } from '../../../../runtime/write-context.ts';
 import {
   activeOperations,
   adviseOnOwner,
@@ -170,8 +170,9 @@ export function withExistingVolumes(
     const ambiguity =
       knownCopies(view, mount).length === 0 ? describeAmbiguity(view, lookup, copies, inventory) : undefined;
     if (ambiguity !== undefined) {
-      const severity = lookup.isDeployed || isEverywhere ? 'warning' : 'refusal';
-      findings.push(finding(severity, 'setting', proposed.stack, ambiguity));
+      const isAccepted = lookup.isDeployed || isEverywhere;
+      const note = warning('setting', proposed.stack, ambiguity);
+      findings.push(isAccepted ? note : finding('refusal', 'setting', proposed.stack, ambiguity));
       continue;
     }
     findings.push(...warningsAbout(proposed.stack, { setting: adviseOnHostname(view, lookup, copies) }));
@@ -283,7 +284,7 @@ function describeSilentNodes(
   const advice = 'wait for that node, or name it in the service label ruche.volume.nodes';
   // A mount that is not new was accepted by an earlier deployment, and the data of a preview is disposable.
   if (allowsEmptyVolumes || !isNew || parentStackOf(stack) !== undefined)
-    return finding('warning', 'setting', stack, `${volume} starts empty, but ${doubt}; if so, ${advice}`);
+    return warning('setting', stack, `${volume} starts empty, but ${doubt}; if so, ${advice}`);
   const ifNew =
     'if the data is new, deploy with --allow-empty-volumes, or remove a node that is gone with "ruche node rm"';
   return finding(

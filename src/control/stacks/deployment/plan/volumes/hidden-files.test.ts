@@ -5,21 +5,21 @@ import type { Mount } from '../../../../../model/index.ts';
 const named: Mount = { Type: 'volume', Source: 'shop_static', Target: '/static/' };
 const anonymous: Mount = { Type: 'volume', Target: '/static' };
 
-/** Releases an image with other files in `/static`, and returns the warnings about them. */
+/** Releases an image with other files in `/static`, and returns the questions about them. */
 function release(before: readonly Mount[], after: readonly Mount[]): string[] {
   const world = new StackWorld();
   const images = new Map([['shop_web', { volumes: [], withChangedFiles: ['/static'] }]]);
   world.volumeInputs = { images, anonymous: [], inventory: { volumes: [], unreachable: [] } };
   world.deploy([service('web', 'web:1', { container: { Mounts: [...before] } })]);
-  const { warnings } = world.start([service('web', 'web:2', { container: { Mounts: [...after] } })]);
-  return warnings.map(({ message }) => message).filter((message) => message.includes('hides them'));
+  const { questions } = world.start([service('web', 'web:2', { container: { Mounts: [...after] } })]);
+  return questions.map(({ message }) => message).filter((message) => message.includes('hides them'));
 }
 
 test.each([
   ['named', named, 'copy them into the volume'],
   ['read-only', { ...named, ReadOnly: true }, 'copy them into the volume'],
   ['anonymous', anonymous, 'ruche.volume.ignore'],
-])('warns that a %s volume hides the files of a new build', (_kind, mount, remedy) => {
+])('asks if a %s volume hides the files of a new build', (_kind, mount, remedy) => {
   expect(release([mount], [mount])).toEqual([expect.stringContaining(remedy)]);
 });
 

@@ -1,6 +1,6 @@
 /** An engine copies the files of an image only into an empty volume. After that, the volume hides those of every later build. */
 import { dataNameOf, type Mount, type ServiceSpec } from '../../../../../model/index.ts';
-import { warning } from '../../../../runtime/write-context.ts';
+import { finding } from '../../../../runtime/write-context.ts';
 import { implicitMounts, mayHaveData, mountsOf, targetOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
@@ -12,7 +12,7 @@ export function seededMounts(spec: ServiceSpec): Mount[] {
 }
 
 /**
- * Warns if a build has changed files that a volume hides. Ruche cannot determine whether they are code, which the release should
+ * Asks if a build has changed files that a volume hides. Ruche cannot determine whether they are code, which the release should
  * replace, or the initial state of data, which it must keep. Like Compose, it keeps them.
  */
 export function withHiddenFileWarnings(
@@ -25,7 +25,7 @@ export function withHiddenFileWarnings(
   const isFilled = (mount: Mount) =>
     liveMounts.some(({ Source }) => Source === mount.Source) ||
     [...view.find('volumeRecord', 'volume', dataNameOf(mount))].some((record) => mayHaveData(view, record));
-  const warnings = content.Services.flatMap(({ Spec }) => {
+  const questions = content.Services.flatMap(({ Spec }) => {
     const name = nameOfSpec(Spec);
     const changed = images?.get(name)?.withChangedFiles ?? [];
     const hiding = seededMounts(Spec).filter(
@@ -35,10 +35,10 @@ export function withHiddenFileWarnings(
       const path = targetOf(mount);
       const remedy = implicitMounts(Spec).includes(mount)
         ? `if that directory has only code, list it in the label ruche.volume.ignore`
-        : 'to use them, build them at another path, and copy them into the volume when the container starts';
+        : 'to use them, build them at another path, and copy them into the volume when the container starts; if they are not needed, add the mount option nocopy';
       const message = `${name}: the new image has other files in ${path}, but the volume ${mount.Source} hides them and keeps its own; ${remedy}`;
-      return warning('volume', name, message);
+      return finding('question', 'hidden-files', name, message);
     });
   });
-  return withFindings(proposed, warnings);
+  return withFindings(proposed, questions);
 }

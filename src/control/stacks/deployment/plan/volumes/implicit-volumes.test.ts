@@ -18,7 +18,9 @@ function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths
   const specs = result.request.services.map(({ Spec }) => Spec);
   const names = specs.flatMap(implicitMounts).map(({ Source }) => Source);
   const messages = (wanted: string) =>
-    result.findings.filter(({ severity }) => severity === wanted).map(({ message }) => message);
+    result.findings
+      .filter(({ severity, isWarning }) => (isWarning ? 'warning' : severity) === wanted)
+      .map(({ message }) => message);
   return {
     ...result,
     warnings: messages('warning'),
@@ -147,7 +149,13 @@ test('keeps the volume in an update from the docker CLI, unless its path is igno
   };
   expect(update({})).toMatchObject({
     warnings: [
-      { severity: 'warning', code: 'volume-kept', subject: 'shop_db', message: expect.stringContaining(NAME) },
+      {
+        severity: 'note',
+        isWarning: true,
+        code: 'volume-kept',
+        subject: 'shop_db',
+        message: expect.stringContaining(NAME),
+      },
     ],
     mounts: [{ Source: NAME }],
   });
@@ -161,7 +169,7 @@ test('keeps the volume when the service is rolled back to a spec from before it 
   const { transaction, warnings } = serviceRollback(world.view, world.named('db'), world.clock.now());
   world.apply([transaction]);
   expect(warnings).toMatchObject([
-    { severity: 'warning', code: 'volume-kept', message: expect.stringContaining(NAME) },
+    { severity: 'note', isWarning: true, code: 'volume-kept', message: expect.stringContaining(NAME) },
   ]);
   expect([world.images, implicitMounts(world.named('db').Spec)]).toMatchObject([{ db: 'db:1' }, [{ Source: NAME }]]);
 });

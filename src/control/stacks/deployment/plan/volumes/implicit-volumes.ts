@@ -25,7 +25,7 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { newestOf } from '../../../../replicas/tasks/index.ts';
-import { type Finding, finding } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, warning } from '../../../../runtime/write-context.ts';
 import {
   anonymousPaths,
   effectiveSpec,
@@ -250,8 +250,9 @@ class Namer {
     return { Type: 'volume', Source, Target, VolumeOptions: { ...VolumeOptions, Labels } };
   }
 
-  #report(severity: 'warning' | 'question', message: string): void {
-    this.findings.push(finding(severity, severity === 'question' ? 'data-at-risk' : 'volume', this.#stack, message));
+  #report(kind: 'warning' | 'question', message: string): void {
+    if (kind === 'question') this.findings.push(finding('question', 'data-at-risk', this.#stack, message));
+    else this.findings.push(warning('volume', this.#stack, message));
   }
 
   #labels(): Record<string, string> {

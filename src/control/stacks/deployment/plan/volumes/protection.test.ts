@@ -35,8 +35,10 @@ function plan(services: object, protection?: object, fields: StackRequest = {}) 
   const specs = proposed.content.Services.map(({ Spec }) => Spec);
   const byKey = (describe: (labels: Readonly<Record<string, string>>) => string | undefined) =>
     Object.fromEntries(specs.map(({ Name = '', Labels = {} }) => [Name.replace('shop_', ''), describe(Labels)]));
-  const messagesOf = (severity: string) =>
-    proposed.findings.filter((each) => each.severity === severity).map(({ message }) => message);
+  const messagesOf = (kind: string) =>
+    proposed.findings
+      .filter((each) => (each.isWarning ? 'warning' : each.severity) === kind)
+      .map(({ message }) => message);
   return {
     labels: byKey((labels) =>
       Object.values(protectionLabels)

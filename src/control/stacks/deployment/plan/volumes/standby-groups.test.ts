@@ -34,8 +34,10 @@ function plan(services: object, managers = 0) {
     leased,
     copied: labeled.flatMap(({ Spec }) => dataMounts(Spec)),
     labeled: labeled.map(({ Spec }) => Spec.Name).sort(),
-    notes: findings.filter(({ severity }) => severity === 'note').map(({ message }) => message),
-    warnings: findings.filter(({ severity }) => severity === 'warning'),
+    notes: findings
+      .filter(({ severity, isWarning }) => severity === 'note' && !isWarning)
+      .map(({ message }) => message),
+    warnings: findings.filter(({ isWarning }) => isWarning),
     advice,
   };
 }

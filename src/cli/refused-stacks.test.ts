@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { acceptContainerLabels, STACK_LABEL } from '../model/index.ts';
+import { describeRefusedStacks } from './refused-stacks.ts';
+
+function service(Name: string, TargetPort: number, { labels = {}, address = '' } = {}) {
+  const PublishMode = address === '' ? 'ingress' : 'host';
+  return acceptContainerLabels({
+    Name,
+    Labels: { [STACK_LABEL]: Name.split('_')[0] ?? '', ...labels },
+    TaskTemplate: { ContainerSpec: { Labels: address === '' ? {} : { 'ruche.container.publish-addresses': address } } },
+    EndpointSpec: { Ports: [{ Protocol: 'tcp', PublishMode, TargetPort, PublishedPort: 20_000 + TargetPort }] },
+  });
+}
+
+test('lists the services that will be refused by stack, each with its line', () => {
+  const route = { 'ruche.http.host': 'admin.test', 'ruche.http.port': '3000', 'ruche.http.allow': '192.0.2.0/24' };
+  const specs = [
+    service('shop_db', 5432),
+    service('shop_cache', 6379, { address: '127.0.0.1' }),
+    service('blog_web', 80),
+    service('tools_admin', 3000, { labels: route }),
+    service('swarm_db', 5432),
+  ];
+  expect(
+    describeRefusedStacks(['blog', 'shop', 'tools'], specs)
+      .filter((line) => !/ipv6/i.test(line))
+      .slice(1),
+  ).toEqual([
+    'Stack blog:',
+    'Stack shop:',
+    expect.stringMatching(/^ {2}shop_db: port 25432 opens the usual port of PostgreSQL/),
+    '    To keep that, write: "0.0.0.0:25432:5432"',
+    'Stack tools:',
+    '  tools_admin: port 23000 serves the route admin.test to everyone, without its allowlist.',
+    '    To keep that, write: "0.0.0.0:23000:3000"',
+  ]);
+  expect(describeRefusedStacks(['blog'], specs).join('\n')).toMatch(
+    /blog_web: if a node has an IPv6 .*\n.*ruche.ports.ipv6: "true"/,
+  );
+  expect(describeRefusedStacks(['shop'], specs.slice(1))).toEqual([]);
+});

@@ -1,0 +1,49 @@
+/** Enforces the refusals of a plan, and remembers its notes, so that the next plan need not repeat them. */
+import { fnv1a64 } from '../../../../../base/index.ts';
+import type { StoredStack } from '../../../../../model/index.ts';
+import { controlError } from '../../../../errors.ts';
+import type { Finding } from '../../../../runtime/write-context.ts';
+import { latestRecord } from '../../revisions/lookup.ts';
+
+/** Further notes are repeated in every plan, because a deployment rewrites its stack at every step. */
+const MAX_RECORDED_NOTES = 50;
+
+/** These notes report an incident, and not a property of the stack. They are news even if the previous plan had them too. */
+const INCIDENT_CODES: ReadonlySet<Finding['code']> = new Set([
+  'already-failing',
+  'deployment-ended',
+  'file-conflict',
+  'image',
+  'ingress-disabled',
+  'update-waits',
+]);
+
+/**
+ * Throws all refusals in one error, so that one edit of the file can end them.
+ *
+ * @throws {RucheError} `stack-conflict`
+ */
+export function enforceRefusals(findings: readonly Finding[]): void {
+  const refusals = findings.filter(({ severity }) => severity === 'refusal');
+  const messages = [...new Set(refusals.map(({ message }) => message))];
+  if (messages.length === 0) return;
+  const lines = messages.length === 1 ? messages : [`the plan is refused for ${messages.length} reasons:`, ...messages];
+  throw controlError('stack-conflict', { reason: lines.join('\n  ') });
+}
+
+function isLastingNote({ severity, code }: Finding): boolean {
+  return severity === 'note' && !INCIDENT_CODES.has(code);
+}
+
+/** Returns the value of `Deployment.Notes`. */
+export function noteDigests(findings: readonly Finding[]): string[] {
+  const digests = new Set(findings.filter(isLastingNote).map(({ message }) => fnv1a64(message)));
+  return [...digests].slice(0, MAX_RECORDED_NOTES);
+}
+
+/** Returns the notes that the previous plan had too. After a failure there are none, because a note may explain it. */
+export function repeatedNotes(stack: StoredStack | undefined, findings: readonly Finding[]): Finding[] {
+  if (stack === undefined || latestRecord(stack).State !== 'succeeded') return [];
+  const known = new Set(stack.Deployment.Notes);
+  return findings.filter((each) => isLastingNote(each) && known.has(fnv1a64(each.message)));
+}
