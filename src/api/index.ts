@@ -43,8 +43,10 @@ export type {
   TunnelsPort,
 } from './ports.ts';
 export { dnsChallengeMethod } from './v1/ingress/dns-challenge.ts';
+export { stackOperationHandlers } from './v1/operations/routes.ts';
+export { rotationHandlers } from './v1/rotation/routes.ts';
 export { examinationMethod } from './v1/stacks/examination.ts';
-export { restoreStack } from './v1/stacks/trash.ts';
+export { stackHandlers } from './v1/stacks/routes.ts';
 export { readFindings } from './v1/status/routes.ts';
 export { describeLocalSnapshot } from './v1/volumes/local-snapshots.ts';
 export { volumeHandlers } from './v1/volumes/routes.ts';

@@ -486,6 +486,11 @@ export const cliError = defineErrors({
     message: () =>
       'deleting volumes requires the admin role or the privilege containers, so nothing was removed; to keep the volumes, omit --volumes',
   },
+  'stack-not-started': {
+    kind: 'conflict',
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `the stack is back with its data, but it cannot start: ${reason}\nOnce that is solved, run: ruche rollback ${name}`,
+  },
   'stack-volumes-remain': {
     kind: 'unavailable',
     message: ({ stack, problems }: { stack: string; problems: readonly string[] }) =>

@@ -1,18 +1,21 @@
 /** `ruche restore`, which returns data to an earlier time, or brings it back from the trash. */
+
 import { statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { type StackRestorePlan, type TrashedStackInfo, v1 } from '../contract/index.ts';
+import { type StackRestorePlan, type TrashedStackInfo, type VolumeOperationInfo, v1 } from '../contract/index.ts';
+import { describeVolumes } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { cliError } from './errors.ts';
 import { collect, parseTime } from './options.ts';
-import { formatUtcTime, printNote, printPlain } from './output.ts';
+import { formatUtcTime, printable, printNote, printPlain } from './output.ts';
 import { requireStack, selectedStack } from './project.ts';
 import { confirm } from './prompt.ts';
-import { planAndApply } from './stack/submit.ts';
+import { deploymentReader, followRestore, followVolumeSteps } from './stack/operation.ts';
+import { reportResult, watchDeployment } from './stack/wait.ts';
 import { usageError } from './volume/errors.ts';
 import { START_OPTIONS } from './volume/operation.ts';
 import { restore, restoreIfStack, restoreVolumes } from './volume/restore.ts';
-import { runRestoreStep } from './volume/run-restore.ts';
 import { chooseTrashedVolume, fetchTrashedStacks } from './volume/trash.ts';
 
 interface RestoreFlags extends ConnectionOptions {
@@ -115,7 +118,6 @@ export function chooseByTime<Entry>(
   return oldestFirst.find((entry) => Date.parse(timeOf(entry)) >= Date.parse(at));
 }
 
-/** Each step can be repeated, so running the command again completes a restore that was interrupted. */
 async function restoreStack(daemon: DaemonAddress, removal: TrashedStackInfo, flags: RestoreFlags): Promise<void> {
   const { Name: name, RemovedAt } = removal;
   const submit = (DryRun: boolean) =>
@@ -125,17 +127,17 @@ async function restoreStack(daemon: DaemonAddress, removal: TrashedStackInfo, fl
   if (flags.dryRun) return;
   if (plan.Warnings.length > 0 && !flags.yes) await confirm('Restore?');
 
-  const { Volumes, Revision } = await submit(false);
-  for (const { Name, NodeID, Snapshot } of Volumes)
-    await runRestoreStep(
-      daemon,
-      { Snapshots: [Snapshot], Node: NodeID },
-      () => flags.yes === true,
-      ({ Target }) => printPlain(`Restored volume ${Name} on ${Target}.`),
-    );
-  if (Revision === undefined) return printPlain('To start the stack, run "ruche deploy" in its project.');
-  printPlain('');
-  await planAndApply(daemon, { name, action: 'rollback', body: { Revision }, isAgreed: true }, flags);
+  const { Deployment, Operation, Obstacle } = await submit(false);
+  const report = ({ Volumes, Target }: VolumeOperationInfo) =>
+    printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
+  if (Deployment !== undefined) {
+    await followVolumeSteps(daemon, deploymentReader(daemon, name, Deployment), 'restore', report);
+    printPlain('', `Deploying revision ${Deployment} of ${name}.`);
+    return reportResult(name, await watchDeployment(daemon, name, Deployment), {});
+  }
+  if (Operation !== undefined) await followRestore(daemon, Operation, report);
+  if (Obstacle !== undefined) throw cliError('stack-not-started', { name, reason: printable(Obstacle) });
+  printPlain('To start the stack, run "ruche deploy" in its project.');
 }
 
 function describePlan({ Name, RemovedAt }: TrashedStackInfo, plan: StackRestorePlan): string[] {

@@ -119,6 +119,7 @@ export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
 export { type PlanQuery, type StackChange, stackChangeRequest } from './stack-change.ts';
+export type { OperationStatus } from './stack-operations.ts';
 export {
   type DeployedCheckout,
   type DeploymentStatus,

@@ -11,6 +11,7 @@ import { protectionOperations } from './protection.ts';
 import { recoveryOperations } from './recovery.ts';
 import { rotationOperations } from './rotation.ts';
 import { runOperations } from './runs.ts';
+import { stackOperationEndpoints } from './stack-operations.ts';
 import { stackOperations } from './stacks.ts';
 import { volumeOperations } from './volumes.ts';
 
@@ -27,6 +28,7 @@ export const operations = {
   ...rotationOperations,
   ...runOperations,
   ...stackOperations,
+  ...stackOperationEndpoints,
   ...volumeOperations,
   ...recoveryOperations,
   ...protectionOperations,

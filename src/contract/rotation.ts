@@ -1,7 +1,6 @@
-import * as Type from 'typebox';
+import type * as Type from 'typebox';
 import { rotationRequestSchema } from '../model/index.ts';
-import { entryPointResponseSchema } from './cluster.ts';
-import { flag, list, named, text } from './fields.ts';
+import { flag, integer, list, named, text } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { warningProperties } from './warnings.ts';
 
@@ -15,15 +14,9 @@ const rotationResultSchema = named('RotationResult', {
       IsJob: flag('A job is not run again.'),
       IsMounted: flag('False if only its routes use the secret, so that it keeps its tasks.'),
     }),
-    'The services that use this version. Their rolling updates have only started.',
+    'The services that get this version.',
   ),
-  IsRepeat: Type.Optional(flag('This version existed before, so `Responses` can already show its effect.')),
-  Responses: Type.Optional(
-    list(
-      entryPointResponseSchema,
-      'How these services, and the others of their stacks, responded before the rotation.',
-    ),
-  ),
+  Operation: integer('The operation that updates them. The version is removed again if that is rolled back.'),
   ...warningProperties,
 });
 export type RotationResult = Type.Static<typeof rotationResultSchema>;

@@ -148,12 +148,22 @@ const serviceProgress = named('ServiceProgress', {
   Desired: integer(),
 });
 
-const deploymentStatusSchema = named('DeploymentStatus', {
+export const deploymentStatusSchema = named('DeploymentStatus', {
   Index: integer('Changes with every step. Pass it as `after` to wait for the next one.'),
   Revision: revisionInfo,
   Services: list(serviceProgress, 'Only the newest revision has them. They stop changing when a rollback starts.'),
   Rollback: list(serviceProgress, 'The services that the automatic rollback restores or removes.'),
   Suspended: flag('Whether the deadline is suspended.'),
+  VolumeSteps: optional(
+    Type.Object(
+      {
+        Started: list(text(), 'The IDs of the volume operations so far, oldest first.'),
+        Remaining: integer('The number of steps that have not ended.'),
+      },
+      { description: 'The moves or restores that run before any service changes.' },
+    ),
+  ),
+  VolumeProblems: optional(list(text(), 'The nodes on which a removal has left volumes, each with the reason.')),
   Advice: optional(
     Type.Object({
       Message: text('What to change if the services do not become ready. A failed revision has it among its notes.'),
@@ -280,7 +290,7 @@ const planSchema = named('Plan', {
   DataMoves: Type.Optional(
     list(
       named('DataMove', { Service: text(), From: text('A hostname.'), To: text('A hostname.') }),
-      'Present if the request has `Protection`. After these moves, a new plan protects the data as one group.',
+      'Present if the request has `Protection`. The deployment starts with these moves, so that it protects the data as one group.',
     ),
   ),
   Placement: Type.Optional(list(text(), 'The services that are kept on one node, and why.')),
@@ -409,10 +419,13 @@ const stackRestoreRequestSchema = Type.Object(
 
 const stackRestorePlanSchema = named('StackRestorePlan', {
   HasVariables: flag('Whether stored variables are put back.'),
-  Revision: optional(integer('The revision to roll back to once the volumes have been restored.')),
+  Revision: optional(integer('The revision that starts once the volumes have been restored.')),
+  Deployment: optional(integer('The number of the new revision that does both. A dry run has none.')),
+  Operation: optional(integer('The operation that restores the volumes, if no revision can start.')),
+  Obstacle: optional(text('Why `Revision` cannot start.')),
   Volumes: list(
     Type.Object({ Name: text(), NodeID: text(), Hostname: text(), Snapshot: text('The ID of its copy on that node.') }),
-    'The volumes that the client must restore.',
+    'The volumes that are restored.',
   ),
   ...warningProperties,
 });
@@ -427,7 +440,7 @@ export const stackOperations = {
   },
   'POST /stacks/{name}/restore': {
     id: 'restoreStack',
-    summary: 'Put back the variables, secrets, configs, volume records and last revision of a removed stack',
+    summary: 'Bring a removed stack back with its variables, secrets, configs and data, and start its last revision',
     permission: ['stack', 'update'],
     request: stackRestoreRequestSchema,
     response: stackRestorePlanSchema,
@@ -528,9 +541,15 @@ export const stackOperations = {
   },
   'DELETE /stacks/{name}': {
     id: 'removeStack',
-    summary: 'Start the removal of a stack. Its volumes stay, unless it is a preview',
+    summary: 'Start the removal of a stack. By default, its volumes stay, unless it is a preview',
     permission: ['stack', 'delete'],
-    query: { ...planQuery, 'forget-volumes': flag('With `true`, the cluster forgets on which nodes the volumes are.') },
+    query: {
+      ...planQuery,
+      volumes: flag(
+        'With `true`, the volumes go to the trash, with the variables. This requires the privilege `containers`.',
+      ),
+      'forget-volumes': flag('With `true`, the cluster forgets on which nodes the volumes are.'),
+    },
     response: planSchema,
   },
 } as const satisfies Operations;

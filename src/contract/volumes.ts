@@ -276,7 +276,7 @@ const restoreRequestSchema = Type.Object(
 );
 export type RestoreRequest = Type.Static<typeof restoreRequestSchema>;
 
-const restorePlanSchema = Type.Object(
+export const restorePlanSchema = Type.Object(
   {
     ID: Type.Optional(text('The ID of the restore. It is absent in a dry run.')),
     NodeID: Type.String(),

@@ -316,6 +316,11 @@ export const controlError = defineErrors({
       `service ${name} is a one-off task of "ruche run", so it cannot be updated; to stop it, remove it`,
   },
   'stack-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
+  'operation-in-progress': {
+    kind: 'conflict',
+    message: ({ kind, hasStack }: { kind: string; hasStack: boolean }) =>
+      `a ${kind} is still in progress: ${hasStack ? 'wait for it with "ruche stack wait", or end it with "ruche stack cancel"' : 'wait for it, and try again'}`,
+  },
   'stack-busy': {
     kind: 'conflict',
     message: ({ name, revision }: { name: string; revision: number }) =>

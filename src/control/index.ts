@@ -103,6 +103,7 @@ export {
 } from './data/backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
 export {
+  approvalOf,
   chooseCopy,
   describeReturn,
   type FailoverObstacle,
@@ -220,7 +221,7 @@ export {
 export { AvailabilityBudget } from './replicas/budget/index.ts';
 export { evictionTime } from './replicas/eviction-pause/index.ts';
 export { drainObstacle, isOnDrained } from './replicas/restart/index.ts';
-export { jobsToRepeat, jobsUndoneIn, jobWarnings } from './replicas/state/index.ts';
+export { isCompletedOneShot, jobsToRepeat, jobsUndoneIn, jobWarnings } from './replicas/state/index.ts';
 export {
   type AttachmentRequest,
   attach,
@@ -278,7 +279,7 @@ export {
   upcomingTemplates,
 } from './services/images/index.ts';
 export { taskCapacity } from './services/reaper/index.ts';
-export { payloadsOf } from './services/rotated/index.ts';
+export { payloadsOf, withRotations } from './services/rotated/index.ts';
 export {
   type AwaitedChange,
   budgetOverride,
@@ -325,10 +326,10 @@ export {
   baseRevision,
   type Caller,
   cancelDeployment,
+  checkRestarts,
   checksBeforeColocation,
   contentOf,
   type DeploymentPlan,
-  decideRotation,
   decideVariableChange,
   describeDataRollback,
   type ExamineNode,
@@ -351,7 +352,10 @@ export {
   manualChanges,
   matchesRevision,
   nextRestoreWrite,
+  nodesWithVolumes,
+  type OperationRequest,
   onlyMoves,
+  operationsInProgress,
   PLAN_STEPS,
   type PlanInputs,
   type PlanRequest,
@@ -361,14 +365,15 @@ export {
   planBaselineExamination,
   planDeployment,
   planResponseExamination,
+  planRotation,
   predictFit,
   previewsOf,
   projectFileUpdates,
   type RotationScope,
-  type RotationStep,
   recordsWrittenBy,
   requireRecord,
   requireStack,
+  restartMembers,
   reusableCredentials,
   type ServiceChange,
   type StartCheck,
@@ -380,6 +385,7 @@ export {
   stackVolumeLocations,
   startObstacles,
   storedLogLine,
+  submitOperation,
   type TagLookup,
   tagLookups,
   taskEffects,
@@ -398,7 +404,7 @@ export {
 } from './stacks/deployment/index.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
 export { type PreviewBudget, previewDiskBudgets, previewEviction } from './stacks/previews/eviction.ts';
-export { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
+export { previewRemovalJob } from './stacks/previews/removal-job.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './stacks/run/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './stacks/visibility/visible-view.ts';
 export { findHold } from './volumes/holds/index.ts';

@@ -30,13 +30,17 @@ import {
   preparationJob,
 } from './services/images/index.ts';
 import {
+  type CompareSnapshots,
+  dataComparisonJob,
   type ExamineNode,
   failureLogJob,
   type LogTailReader,
   releaseSnapshotJob,
   releaseVerdictJob,
+  type StackVolumeIo,
+  volumeRemovalJob,
 } from './stacks/deployment/index.ts';
-import { type PreviewVolumeIo, previewRemovalJob } from './stacks/previews/removal-job.ts';
+import { previewRemovalJob } from './stacks/previews/removal-job.ts';
 import {
   copyReviewJob,
   type ReviewCopies,
@@ -65,13 +69,14 @@ export interface VolumeIo {
   readonly operations: VolumeOperationIo;
   readonly checks: VolumeCheckIo;
   readonly takeSnapshots: TakeSnapshots;
+  readonly compareSnapshots: CompareSnapshots;
   readonly sendHolders: SendHolders;
   readonly reviewCopies: ReviewCopies;
   readonly standby: StandbyIo & { readonly fetch: FetchForTask };
   /** Any manager does this when a node asks for it. See `StandbyRunner.proveAncestry`. */
   readonly proveAncestry: (nodeId: NodeId, signal: AbortSignal) => Promise<boolean>;
   readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
-  readonly previews: PreviewVolumeIo;
+  readonly stackVolumes: StackVolumeIo;
 }
 
 export interface NotificationIo {
@@ -100,11 +105,12 @@ function volumeJobs({
   operations,
   checks,
   takeSnapshots,
+  compareSnapshots,
   sendHolders,
   reviewCopies,
   standby,
   retire,
-  previews,
+  stackVolumes,
 }: VolumeIo): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
@@ -113,6 +119,7 @@ function volumeJobs({
     volumeCheckJob(checks),
     snapshotJob(takeSnapshots),
     releaseSnapshotJob(takeSnapshots),
+    dataComparisonJob(compareSnapshots),
     snapshotHoldJob(sendHolders),
     copyReviewJob(reviewCopies),
     standbySyncJob(standby),
@@ -121,7 +128,8 @@ function volumeJobs({
     imagePrefetchJob((...request) => standby.prepare(...request)),
     preparationJob((...request) => standby.fetch(...request)),
     retirementJob(retire),
-    previewRemovalJob(previews),
+    previewRemovalJob(stackVolumes),
+    volumeRemovalJob(stackVolumes),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

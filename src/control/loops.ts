@@ -7,6 +7,7 @@ import {
   failoverLoop,
   operationCreation,
   planDataRollback,
+  volumeStepCreation,
 } from './data/operations/index.ts';
 import { leaseLoop, standbyLoop } from './data/standby/index.ts';
 import { allocateLoop } from './network/allocator/index.ts';
@@ -46,9 +47,11 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     primaryLoop(),
     rootRotationLoop(),
     featureLevelLoop(),
-    stackLoop((view, { id, stack, snapshot }, now) =>
-      operationCreation(view, id, planDataRollback(view, stack, snapshot), now),
-    ),
+    stackLoop({
+      restoreCreation: (view, { id, stack, snapshot }, now) =>
+        operationCreation(view, id, planDataRollback(view, stack, snapshot), now),
+      stepCreation: volumeStepCreation,
+    }),
     routeTransferLoop(),
     previewHostLoop(),
     runExpiryLoop(),

@@ -1,6 +1,5 @@
 // @slow
 
-/** Every operation that waits for replicas, against every kind of service. */
 import { describe, expect, test } from 'vitest';
 import type { ImageBehavior } from '../../test/support/control/agents.ts';
 import { OperationWorld } from '../../test/support/control/operation-world.ts';
@@ -22,6 +21,8 @@ import {
 } from './index.ts';
 import { rebalanceStart } from './placement/rebalance/index.ts';
 import { runToCompletion } from './runtime/steps.ts';
+/** Every operation that waits for replicas, against every kind of service. */
+import { putIfUnchanged } from './runtime/writes.ts';
 
 const MONITOR_MS = 5_000;
 /** This is longer than the deadline of any operation. */
@@ -637,6 +638,8 @@ describe('a one-shot service that has completed', () => {
     const world = deploySeed();
     world.deploy([db, seed('seed:2')]);
     world.deploy([db]);
+    const { JobResults: _unknown, ...asOfVersion06 } = world.stack;
+    world.commit(putIfUnchanged('stack', asOfVersion06));
     const question = { severity: 'question', code: 'job-repeated', subject: 'shop_seed' };
     expect(world.startRollback(1).questions).toContainEqual(expect.objectContaining(question));
   });

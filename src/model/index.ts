@@ -824,6 +824,15 @@ export {
   MAX_CHECKOUT_BYTES,
   payloadKey,
 } from './stack/checkout.ts';
+export { isSameJobVersion, type JobResult, jobVersionOf } from './stack/job-result.ts';
+export {
+  type OperationMember,
+  type OperationSpec,
+  operationKinds,
+  type RotationSubject,
+  type VolumeStep,
+  type VolumeSteps,
+} from './stack/operation.ts';
 export {
   belongsToPreview,
   DEFAULT_PREVIEW_DISK_BYTES,
@@ -940,10 +949,12 @@ export {
   revisionOrigins,
   type ServiceAction,
   type ServiceProgress,
+  type StackOperation,
   type StackVolumeLocation,
   type StoredStack,
   serviceActions,
   stackId,
+  stackOperationId,
 } from './stack/stack.ts';
 export type { TrashedItem, TrashedObject, TrashedRevision } from './stack/trash.ts';
 export {

@@ -14,7 +14,7 @@ import { destinationKind } from './notification/destination.ts';
 import { secretKind } from './secret/secret.ts';
 import { serviceKind } from './service/kind.ts';
 import { stackRevisionKind } from './stack/revision.ts';
-import { stackKind } from './stack/stack.ts';
+import { stackKind, stackOperationKind } from './stack/stack.ts';
 import { trashedObjectKind } from './stack/trash.ts';
 import { stackVariablesKind } from './stack/variables.ts';
 import { taskKind } from './task/kind.ts';
@@ -62,6 +62,7 @@ const registry = {
   volumeOperation: volumeOperationKind,
   stackVariables: stackVariablesKind,
   trashedObject: trashedObjectKind,
+  operation: stackOperationKind,
 };
 
 type Registry = typeof registry;

@@ -232,8 +232,9 @@ export async function openNodeVolumes(
       standby: runner,
       proveAncestry: (...request) => runner.proveAncestry(...request),
       retire: (...request) => transport.retire(...request),
-      previews: transport,
+      stackVolumes: transport,
       reviewCopies: (nodeId, signal) => reviewCopies(options, nodeId, signal),
+      compareSnapshots: (...request) => transport.compareSnapshots(...request),
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
         const volumes = names.map((Name) => ({ Name, Labels: {} }));

@@ -101,6 +101,8 @@ export class SnapshotHost {
       }
       case 'snapshot-holders':
         return await this.#store.reconcileHolds(request.holders, this.#options.clock.now());
+      case 'snapshot-compare':
+        return await this.#compare(request.ids);
       case 'snapshot-measure': {
         using copy = await this.#open(request.id, signal);
         return await measure(copy.directory, signal);
@@ -227,10 +229,21 @@ export class SnapshotHost {
     const now = wallTime(this.#options.clock);
     // The pool may be about to delete an expired one.
     if (newest.some(({ expiresAt }) => expiresAt <= now)) return undefined;
-    await this.#options.engines.pool.flush();
-    for (const snapshot of newest)
-      if (await hasChangedSince(snapshot.subvolume, this.#store.pathOf(snapshot))) return undefined;
+    if (await this.#hasChanged(newest)) return undefined;
     return await Array.fromAsync(newest, ({ id }) => this.#store.renew(id, now, now + retentionMs));
+  }
+
+  /** A snapshot that is gone proves nothing, so its volume counts as changed. */
+  async #compare(ids: readonly string[]): Promise<boolean> {
+    const snapshots = this.#store.list().filter(({ id }) => ids.includes(id));
+    return snapshots.length < ids.length || (await this.#hasChanged(snapshots));
+  }
+
+  async #hasChanged(snapshots: readonly LocalSnapshot[]): Promise<boolean> {
+    await this.#options.engines.pool.flush();
+    for (const snapshot of snapshots)
+      if (await hasChangedSince(snapshot.subvolume, this.#store.pathOf(snapshot))) return true;
+    return false;
   }
 
   async #create(

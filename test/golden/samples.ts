@@ -351,6 +351,15 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     },
     Internal: { Revision: 1 },
   },
+  operation: {
+    ID: 'operation:1',
+    ...meta,
+    Spec: { Name: 'operation:1' },
+    Operation: { Kind: 'restart', Number: 1, Stacks: ['shop'], Members: [] },
+    History: [{ Number: 1, Origin: 'deploy', CreatedAt: meta.CreatedAt, State: 'deploying' }],
+    Deployment: { Phase: 'rollout', Services: [], TimeoutMs: 300_000, ProgressAt: 1_000 },
+    Internal: { Revision: 1 },
+  },
   stackRevision: {
     ID: 'stack:shop:1',
     ...meta,

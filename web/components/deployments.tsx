@@ -125,7 +125,7 @@ function Outcome({ status }: { status: DeploymentStatus }) {
 
 const rowTones = { idle: 'idle', active: 'busy', done: 'good', failed: 'bad' } as const;
 
-function ProgressTable({
+export function ProgressTable({
   entries,
   ...phase
 }: {

@@ -75,10 +75,6 @@ export function PlanDetails({ plan }: { plan: Plan }) {
     changed.length > 0 && Fit?.State === 'fits' && 'All tasks fit.',
   ].filter((text) => text !== false);
   const unknownFit = Fit?.Reason === undefined ? [] : [`It is unknown whether the tasks fit: ${Fit.Reason}.`];
-  const moves = (plan.DataMoves ?? []).map(
-    ({ Service, From, To }) =>
-      `${Service} has its data on ${From}, so it is not protected as of the same instant as the data on ${To}. To change that, first run: ruche volume move ${Service} ${To}`,
-  );
   const unplaced = (Fit?.Unplaced ?? []).map(({ Service, Reason }) => `The tasks of ${Service} do not fit: ${Reason}`);
   return (
     <>
@@ -118,7 +114,7 @@ export function PlanDetails({ plan }: { plan: Plan }) {
           <Notices tone="warn" texts={repeated} />
         </details>
       )}
-      <Notices tone="warn" texts={[...notes.filter((note) => !repeated.includes(note)), ...moves, ...unknownFit]} />
+      <Notices tone="warn" texts={[...notes.filter((note) => !repeated.includes(note)), ...unknownFit]} />
       <Notices tone="bad" texts={[...plan.DataWarnings, ...unplaced]} />
     </>
   );

@@ -8,6 +8,7 @@ import { LOCAL_SNAPSHOTS } from '../data/volumes.ts';
 import { Action } from './action.tsx';
 import { Ago, Card, Command, Notice, Table } from './basics.tsx';
 import { Restore } from './data-actions.tsx';
+import { RestoreRemovedStack } from './operations.tsx';
 
 /** Each reading asks all nodes. */
 const REFRESH_MS = 30_000;
@@ -38,6 +39,30 @@ export function Trash() {
         <Notice tone="warn">
           The trash of these nodes is not shown: {data.Missing.map(({ Hostname }) => Hostname).join(', ')}.
         </Notice>
+      )}
+      {stacks.some(({ Volumes }) => Volumes.length > 0) && (
+        <Table
+          rows={stacks
+            .filter(({ Volumes }) => Volumes.length > 0)
+            .map((stack) => ({ ID: `${stack.Name}/${stack.RemovedAt}`, ...stack }))}
+          empty="No stack has been removed."
+          columns={{
+            'Removed stack': ({ Name }) => Name,
+            Volumes: ({ Volumes }) => Volumes.join(', '),
+            Removed: ({ RemovedAt }) => <Ago time={RemovedAt} />,
+            Actions: ({ Name, RemovedAt }) => (
+              <Action
+                label="Bring back"
+                subject={`the stack ${Name}`}
+                kind="quiet"
+                denied={denial.operate(Name)}
+                outlivesButton
+              >
+                <RestoreRemovedStack name={Name} removedAt={RemovedAt} />
+              </Action>
+            ),
+          }}
+        />
       )}
       <Table
         // A standby's copy has the ID of its original.

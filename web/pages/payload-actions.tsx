@@ -1,8 +1,9 @@
 import { useState } from 'react';
-import { useLocation } from 'wouter';
 import { Confirm } from '../components/action.tsx';
 import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';
+import { OperationResult } from '../components/operations.tsx';
+import { Notices } from '../components/plan.tsx';
 import { post, send, v1 } from '../data/api.ts';
 import { quote } from '../data/format.ts';
 import { decode, encode, type PayloadKind, referencesTo } from '../data/payloads.ts';
@@ -76,17 +77,23 @@ export function RotatePayload({
   spec: Config['Spec'];
   users: readonly Service[];
 }) {
-  const [, navigate] = useLocation();
   const content = useContent(kind, decode(spec.Data ?? ''));
   const run = async () => {
     const body = { Data: await content.data() };
-    const result = await send(v1(`POST /${kind}s/{id}/rotate`, { id: old.ID, body }));
-    // Leaving the page would close the dialog, which shows the warnings.
-    if (result.Warnings.length === 0) navigate(`/${kind}s`);
-    return result;
+    return await send(v1(`POST /${kind}s/{id}/rotate`, { id: old.ID, body }));
   };
   return (
-    <Confirm verb="Rotate" command={`ruche ${kind} rotate ${quote(old.Name)} ${content.fileName}`} run={run}>
+    <Confirm
+      verb="Rotate"
+      command={`ruche ${kind} rotate ${quote(old.Name)} ${content.fileName}`}
+      run={run}
+      result={({ Operation, Warnings }) => (
+        <>
+          <Notices tone="warn" texts={Warnings} />
+          <OperationResult id={Operation} />
+        </>
+      )}
+    >
       {content.fields}
       <small>This creates a new version. A stack keeps it until the file of the {kind} is edited.</small>
       {users.length > 0 && (

@@ -7,6 +7,7 @@ import { Loading, Notice } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
 import { Entries } from '../components/entries.tsx';
 import { Checkbox } from '../components/fields.tsx';
+import { OperationResult } from '../components/operations.tsx';
 import { get, post, request, send, v1 } from '../data/api.ts';
 import { changeFlags, count, quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -144,15 +145,18 @@ function Update({ service }: FormProps) {
 }
 
 function Restart({ service }: FormProps) {
-  const { ID, Spec, Version } = service;
+  const { ID, Spec } = service;
   return (
     <Confirm
       verb="Restart"
       command={`ruche restart ${Spec.Name}`}
-      run={() => send(v1('POST /services/{id}/restart', { id: ID, query: { version: Version.Index } }))}
+      run={() => send(v1('POST /operations/restart', { body: { Services: [ID] } }))}
+      result={({ Operation }) =>
+        Operation === undefined ? 'The restart has started.' : <OperationResult id={Operation} />
+      }
     >
       All tasks are replaced, in the order and at the pace of the service's update settings. They keep their image, even
-      if its tag has moved.
+      if its tag has moved. The services that depend on it with “restart: true” restart afterward.
     </Confirm>
   );
 }

@@ -5,6 +5,7 @@ import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Logs, Tasks } from '../components/objects.tsx';
+import { RemoveStack } from '../components/operations.tsx';
 import { DataCard } from '../components/protection.tsx';
 import { Findings } from '../components/remedies.tsx';
 import { Traffic } from '../components/traffic.tsx';
@@ -82,6 +83,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
         !denial.operate(stack) && (
           <>
             <UndoActions stack={stack} latest={latest} />
+            <RemoveStack name={stack} />
             <Link className="button" href={`/deploy?name=${encodeURIComponent(stack)}`}>
               Deploy a new revision
             </Link>

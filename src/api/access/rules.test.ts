@@ -41,7 +41,8 @@ function lowestLevel(route: Route): (typeof levels)[number] {
     return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'backupRecord') return 'viewer';
   if (resource === 'snapshot') return 'operator';
-  if (resource === 'volumeOperation') return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
+  if (resource === 'volumeOperation' || resource === 'operation')
+    return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
   const readable = [
     ...stackKinds,
     'system',

@@ -69,9 +69,9 @@ test('the privilege for a secret covers its rotated versions, but not their rota
   expect((await run('shop_reader')).status).toBe(200);
 });
 
-test('a rotation says whether it repeats the current content', async () => {
-  const isRepeat = async () => (await rotate('shop_data')).body.IsRepeat;
-  expect([await isRepeat(), await isRepeat()]).toEqual([undefined, true]);
+test('a repeated request for a rotation makes no other version', async () => {
+  const { body } = await rotate('shop_data');
+  expect((await rotate('shop_data')).body).toMatchObject({ ID: body.ID, Name: 'shop_data.v2' });
 });
 
 test('the audit log has runs and rotations, but neither their values nor the renewals', async () => {

@@ -120,6 +120,16 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     set: Variables.flatMap(({ Name, Value }) => (Value === null ? [] : Name)).join(','),
     removed: Variables.flatMap(({ Name, Value }) => (Value === null ? Name : [])).join(','),
   }),
+  'POST /operations/restart': (body, exchange) => ({
+    ...rotation(body, exchange),
+    tasks: 'restart',
+    dryRun: body.DryRun,
+  }),
+  'POST /operations/restore': ({ Steps = [], Node, DryRun }) => ({
+    snapshots: Steps.flat().join(','),
+    node: Node,
+    dryRun: DryRun,
+  }),
   'POST /secrets/{id}/rotate': rotation,
   'POST /configs/{id}/rotate': rotation,
   'POST /services/{id}/run': ({ Command = [], Entrypoint, User, Node }, { subject }) => ({

@@ -19,6 +19,7 @@ import { ingressHandlers } from './ingress/operations.ts';
 import { logSearchHandlers } from './logs/routes.ts';
 import { notificationHandlers } from './notifications/routes.ts';
 import { openApiDocument } from './openapi.ts';
+import { stackOperationHandlers } from './operations/routes.ts';
 import { rebalanceHandlers } from './rebalance/routes.ts';
 import { registryHandlers } from './registries/routes.ts';
 import { rotationHandlers } from './rotation/routes.ts';
@@ -45,6 +46,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...historyHandlers(ports),
     ...stackHandlers(ports),
     ...rotationHandlers(ports),
+    ...stackOperationHandlers(ports),
     ...runHandlers(ports),
     ...imageHandlers(ports),
     ...registryHandlers(ports),

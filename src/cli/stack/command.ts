@@ -1,11 +1,12 @@
 import type { Command } from 'commander';
 import { formatTimestamp } from '../../base/index.ts';
-import { fetchApi } from '../../client/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import {
   describeRevisionDetails,
   describeRevisionState,
   describeRevisionUser,
   describeSource,
+  type OperationStatus,
   type StackInfo,
   type StackSummary,
   v1,
@@ -16,6 +17,7 @@ import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
 import { alignColumns, printable, printJson, printPlain, printResult, writeOutput } from '../output.ts';
 import { requireStack } from '../project.ts';
+import { followOperation, operationsOfStack, reportOperation } from './operation.ts';
 import { registerPreviews } from './previews.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { failureFields, planAndApply, type SubmitFlags, withSubmitOptions } from './submit.ts';
@@ -52,22 +54,36 @@ export function registerStack(program: Command): void {
   addRollback(stack).action(rollBack);
 
   withConnection(stack.command('wait'))
-    .description('Follow the newest deployment of a stack. Exits with 0 only if it succeeds')
+    .description(
+      'Follow the restart, rotation or restore in progress, or else the newest deployment of a stack. Exits with 0 only if it succeeds',
+    )
     .argument(...optionalStack)
     .option('--json', 'Print the result as JSON')
     .action(async (argument: string | undefined, options: JsonOptions) => {
       const name = await requireStack(argument);
-      const status = await watchDeployment(await resolveDaemon(options), name, undefined, options);
+      const daemon = await resolveDaemon(options);
+      const operations = await operationsOfStack(daemon, name);
+      for (const operation of operations) {
+        const result = await followOperation(daemon, operation, options);
+        reportOperation(operation.Kind, result, options);
+        if (options.json && operation === operations.at(-1)) printJson(result);
+      }
+      if (operations.length > 0) return;
+      const status = await watchDeployment(daemon, name, undefined, options);
       reportResult(name, status, options);
       if (options.json) printJson(status);
     });
 
   withConnection(stack.command('cancel'))
-    .description('End the deployment in progress and roll it back. During a rollback, stop that instead')
+    .description(
+      'End the deployment or other change in progress, and roll it back. During a rollback, stop that instead',
+    )
     .argument(...optionalStack)
     .action(async (argument: string | undefined, options: ConnectionOptions) => {
       const name = await requireStack(argument);
       const daemon = await resolveDaemon(options);
+      const operation = (await operationsOfStack(daemon, name)).at(-1);
+      if (operation !== undefined) return await cancelOperation(daemon, operation);
       const canceled = await fetchApi(daemon, v1('POST /stacks/{name}/cancel', { name }));
       const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;
       const { Revision } = status;
@@ -78,7 +94,7 @@ export function registerStack(program: Command): void {
 
   withConnection(stack.command('rm'))
     .description(
-      'Remove the services, networks, secrets, configs and revisions of a stack. Its volumes and variables stay, unless it is a preview',
+      'Remove the services and networks of a stack. Its volumes and variables stay, unless it is a preview, and so do its secrets and configs if it has volumes',
     )
     .argument(...optionalStack)
     .option('--volumes', 'Also move the volumes of the stack on all nodes to the trash, with its variables')
@@ -88,6 +104,13 @@ export function registerStack(program: Command): void {
     });
 
   registerPreviews(stack);
+}
+
+async function cancelOperation(daemon: DaemonAddress, operation: OperationStatus): Promise<void> {
+  await fetchApi(daemon, v1('POST /operations/{id}/cancel', { id: String(operation.ID) }));
+  const { State, Notes } = (await followOperation(daemon, operation)).Revision;
+  printPlain(`The ${operation.Kind} is canceled.`, ...Notes);
+  if (State === 'rollback-failed') process.exitCode = 1;
 }
 
 /** Registers `ruche rollback`, the short form of `ruche stack rollback`. */

@@ -71,10 +71,9 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
         isRollback = true;
         renderer.close();
         renderer = open();
+        const target = Revision.RollbackTo === undefined ? '' : ` to revision ${Revision.RollbackTo}`;
         const cause = Revision.Failure?.Service === undefined ? '' : `, because ${Revision.Failure.Service} failed`;
-        screen.write(
-          terminalText(`\n${paint('yellow', printable(`Rolling back to revision ${Revision.RollbackTo}${cause}.`))}\n`),
-        );
+        screen.write(terminalText(`\n${paint('yellow', printable(`Rolling back${target}${cause}.`))}\n`));
       }
       if (hasRollback)
         renderer.show(

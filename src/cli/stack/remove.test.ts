@@ -10,12 +10,11 @@ async function removeWithVolumes(outcome: object, overrides: object = {}) {
   const responses: Record<string, unknown> = {
     'DELETE /stacks/shop': { Revision: 2 },
     'GET /stacks/shop/deployment': { Revision, Services: [], Rollback: [], URLs: [] },
-    'GET /nodes': [{ ID: 'n1', Spec: {}, Description: { Hostname: 'node1' } }],
-    'GET /volumes': { Volumes: [{ Name: 'shop_data' }] },
-    'DELETE /volumes/shop_data': {},
+    'GET /volume-records': [{ Name: 'shop_data', Hostname: 'node1', Stack: 'shop' }],
     'GET /local-snapshots': { Snapshots: [], Missing: [] },
     'GET /trashed-stacks': [],
     'GET /networks': [],
+    'GET /operations': [],
     ...overrides,
   };
   const deletions: string[] = [];
@@ -35,9 +34,9 @@ async function removeWithVolumes(outcome: object, overrides: object = {}) {
   return { deletions, output: write.mock.calls.map(([text]) => text).join('') };
 }
 
-test('removes the volumes of a stack after its services, and then their records', async () => {
+test('removes a stack and its volumes with one request', async () => {
   const { deletions, output } = await removeWithVolumes({ State: 'succeeded' });
-  expect(deletions).toEqual(['a dry run', '/stacks/shop', '/volumes/shop_data', '/stacks/shop']);
+  expect(deletions).toEqual(['a dry run', '/stacks/shop']);
   expect(output).toContain('The stack shop is removed.');
   expect(process.exitCode).toBeUndefined();
 });
@@ -50,9 +49,17 @@ test('keeps the volumes and reports no success if the removal of the stack fails
   expect(process.exitCode).toBe(1);
 });
 
-test('names the command that undoes a removal if the volumes of a node cannot be listed', async () => {
-  const removal = removeWithVolumes({ State: 'succeeded' }, { 'GET /volumes': undefined });
-  await expect(removal).rejects.toThrow(/may remain:\s+node1: .*run: ruche restore shop --from-trash/s);
+test('removes nothing through a manager that would leave the volumes', async () => {
+  await expect(removeWithVolumes({}, { 'GET /operations': undefined })).rejects.toMatchObject({
+    code: 'daemon-too-old',
+  });
+});
+
+test('names the command that undoes a removal if the volumes of a node remain', async () => {
+  const Revision = { Number: 2, Origin: 'removal', State: 'succeeded', Notes: [], CreatedAt: TIME };
+  const status = { Revision, Services: [], Rollback: [], URLs: [], VolumeProblems: ['node1 (the node is down)'] };
+  const removal = removeWithVolumes({}, { 'GET /stacks/shop/deployment': status });
+  await expect(removal).rejects.toThrow(/may remain:\s+node1 .*run: ruche restore shop --from-trash/s);
 });
 
 test('recommends a purge only of verified volumes whose names no other stack has in the trash', async () => {

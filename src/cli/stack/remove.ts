@@ -1,8 +1,7 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { formatShellArgument } from '../../base/index.ts';
-import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { isHostPath, type Node, nameOf, parentStackOf, STACK_LABEL } from '../../model/index.ts';
+import { isHostPath, parentStackOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
@@ -10,11 +9,7 @@ import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
 import { fetchTrash, fetchTrashedStacks } from '../volume/trash.ts';
 import { removePreview } from './previews.ts';
-import { describeResult, followDeployment } from './wait.ts';
-
-/** A node removes the containers of a stack a moment after their tasks have stopped. Their volumes are in use until then. */
-const IN_USE_ATTEMPTS = 30;
-const IN_USE_DELAY_MS = 1_000;
+import { followDeployment, reportResult } from './wait.ts';
 
 export interface RemoveFlags {
   readonly volumes?: true;
@@ -37,20 +32,34 @@ export async function removeStack(
     await confirm(`This moves the volumes of ${name} on all nodes to the trash, with its variables. Continue?`);
   else if (givenName === undefined && !yes) await confirm(`Remove the stack ${name}? Its volumes and variables stay.`);
   const before = volumes && (await callApi(daemon, v1('GET /stacks/{name}', { name })));
-  const exists = await runRemoval(daemon, name, false);
-  if (process.exitCode === 1) return;
-  // An earlier removal may have left only volumes, which the cluster does not know about.
-  const deleted = volumes ? await deleteVolumes(daemon, name) : 0;
-  if (!exists && deleted === 0) throw responseError({ status: 404, message: `stack ${name} not found` });
-  if (volumes) await runRemoval(daemon, name, true);
+  const owned = volumes
+    ? (await fetchApi(daemon, v1('GET /volume-records'))).filter(({ Stack }) => Stack === name)
+    : [];
+  const { Revision } = await fetchApi(
+    daemon,
+    v1('DELETE /stacks/{name}', { name, query: { volumes: volumes === true } }),
+  );
+  // A stack without volumes is deleted at the end, so there may be no final status.
+  const status = await followDeployment(daemon, name, Revision);
+  if (status !== undefined && status.Revision.State !== 'succeeded') return reportResult(name, status, {});
+  const problems = status?.VolumeProblems?.map(printable) ?? [];
+  if (problems.length > 0) throw cliError('stack-volumes-remain', { stack: name, problems });
+  for (const { Name, Hostname } of owned.filter(({ Name }) => !isHostPath(Name)))
+    writeOutput(`${printable(`Removed the volume ${Name} on ${Hostname}.`)}\n`);
   writeOutput(`The stack ${name} is removed.\n`);
   if (volumes) await printTrashAdvice(daemon, name);
   if (before?.ok) await printForeignVolumes(daemon, name, before.body.Volumes);
+  await printRemainder(daemon, name);
+}
+
+async function printRemainder(daemon: DaemonAddress, name: string): Promise<void> {
   for (const { Name } of await fetchApi<Array<{ Name: string }>>(daemon, `/networks?filters=${stackFilter(name)}`))
     writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: ruche network rm ${Name}`)}\n`);
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
   for (const { Name, Hostname } of rest.ok ? rest.body.Volumes : [])
     writeOutput(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
+  if (rest.ok && rest.body.History.length > 1)
+    writeOutput('Its secrets, configs and last revision stay with its volumes.\n');
   const variables = await callApi(daemon, v1('GET /stacks/{name}/variables', { name }));
   if (variables.ok && variables.body.some(({ State }) => State !== 'removed'))
     writeOutput(`Its variables stay. To list them, run: ruche env ls -p ${name}\n`);
@@ -94,61 +103,10 @@ function stackFilter(stack: string): string {
   return encodeURIComponent(JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] }));
 }
 
-/** Throws if the last step of a removal with volumes would be refused, as during a restore, so that none of it starts. */
+/** Throws before the prompt if a removal with volumes would be refused, as during a restore. */
 async function checkVolumeRemoval(daemon: DaemonAddress, name: string): Promise<void> {
-  const query = { 'forget-volumes': true, 'dry-run': true };
-  const response = await callApi(daemon, v1('DELETE /stacks/{name}', { name, query }));
-  if (!response.ok && response.status !== 404) throw responseError(response);
-}
-
-/** Returns false if there is no such stack. */
-async function runRemoval(daemon: DaemonAddress, name: string, forgetsVolumes: boolean): Promise<boolean> {
-  const query = { 'forget-volumes': forgetsVolumes };
-  const response = await callApi(daemon, v1('DELETE /stacks/{name}', { name, query }));
-  if (!response.ok && response.status === 404) return false;
-  if (!response.ok) throw responseError(response);
-  const { Revision } = response.body;
-  // A stack without volumes is deleted at the end, so there may be no final status.
-  const status = await followDeployment(daemon, name, Revision);
-  if (status !== undefined && status.Revision.State !== 'succeeded') {
-    writeOutput(`${describeResult(name, status).join('\n')}\n`);
-    process.exitCode = 1;
-  }
-  return true;
-}
-
-/** Moves the volumes with the stack's label on every node to the trash, and returns their number. External ones have no such label. */
-async function deleteVolumes(daemon: DaemonAddress, stack: string): Promise<number> {
-  const filters = stackFilter(stack);
-  const problems: string[] = [];
-  let deleted = 0;
-  for (const node of await fetchApi<Node[]>(daemon, '/nodes')) {
-    const hostname = printable(nameOf('node', node));
-    const listed = await callApi(daemon, `/volumes?node=${node.ID}&filters=${filters}`);
-    if (!listed.ok) problems.push(`${hostname}: ${printable(listed.message)}`);
-    // The cast follows the Engine API format.
-    const { Volumes } = listed.ok ? (listed.body as { Volumes: readonly { Name: string }[] | null }) : { Volumes: [] };
-    for (const { Name } of Volumes ?? []) {
-      const problem = await deleteVolume(daemon, `/volumes/${encodeURIComponent(Name)}?node=${node.ID}&discard=true`);
-      if (problem !== undefined) {
-        problems.push(printable(`${Name} on ${hostname}: ${problem}`));
-        continue;
-      }
-      writeOutput(`Removed the volume ${printable(Name)} on ${hostname}.\n`);
-      deleted++;
-    }
-  }
-  if (problems.length > 0) throw cliError('stack-volumes-remain', { stack, problems });
-  return deleted;
-}
-
-/** Returns the reason if the volume remains. */
-async function deleteVolume(daemon: DaemonAddress, path: string): Promise<string | undefined> {
-  for (let attempt = 1; ; attempt++) {
-    const response = await callApi(daemon, path, { method: 'DELETE' });
-    // Another node may have deleted a volume of a shared driver.
-    if (response.ok || response.status === 404) return undefined;
-    if (response.status !== 409 || attempt === IN_USE_ATTEMPTS) return response.message;
-    await delay(IN_USE_DELAY_MS);
-  }
+  // A manager without operations would remove the stack and leave its volumes.
+  await fetchApi(daemon, v1('GET /operations'));
+  const query = { volumes: true, 'dry-run': true };
+  await fetchApi(daemon, v1('DELETE /stacks/{name}', { name, query }));
 }

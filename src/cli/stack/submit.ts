@@ -8,7 +8,9 @@ import {
   planRisks,
   type StackChange,
   stackChangeRequest,
+  type VolumeOperationInfo,
 } from '../../contract/index.ts';
+import { describeVolumes } from '../../model/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { startIngress } from '../ingress.ts';
@@ -16,9 +18,9 @@ import { detachOnInterrupt } from '../interrupt.ts';
 import { parseSeconds } from '../options.ts';
 import { printable, printJson, terminalText, writeError } from '../output.ts';
 import { confirm } from '../prompt.ts';
-import { planAfterMoves } from './data-moves.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
+import { deploymentReader, followVolumeSteps } from './operation.ts';
 import { reportResult, reportUndoneJobs, screenOf, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */
@@ -97,9 +99,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   const finish = (result: object) => (flags.json ? printJson(result) : undefined);
-  const makePlan = () => send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
-  const isProtected = request.action === 'deploy' && request.body.Protection !== undefined;
-  const planned = isProtected ? await planAfterMoves(daemon, makePlan, flags) : await makePlan();
+  const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
   const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
   const warnings = [...questions.map((question) => `This plan ${question}.`), ...(notes.warnings ?? [])];
   const plan = withRisks((await request.amend?.(planned)) ?? planned, risks);
@@ -131,6 +131,11 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (flags.detach) {
     print(`To follow it, run: ruche stack wait ${name}`);
     return finish(plan);
+  }
+  if (plan.DataMoves?.length) {
+    const report = ({ Volumes, Target }: VolumeOperationInfo) =>
+      print(`Moved ${describeVolumes(Volumes)} to ${Target}.`);
+    await followVolumeSteps(daemon, deploymentReader(daemon, name, plan.Revision), 'move', report, print);
   }
   const status = await watchDeployment(daemon, name, plan.Revision, flags);
   reportResult(name, status, flags);

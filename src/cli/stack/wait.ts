@@ -30,7 +30,7 @@ interface Position {
   after?: number;
 }
 
-interface OutputFlags {
+export interface OutputFlags {
   readonly json?: true;
 }
 
@@ -205,7 +205,7 @@ function describeUrls({ URLs, URLProblems = [] }: DeploymentStatus): string[] {
 }
 
 /** The prefix keeps a container's line from passing for one of this command, or for a command of a CI system. */
-function describeLog({ Revision, FailureLog, FailureLogError }: DeploymentStatus): string[] {
+export function describeLog({ Revision, FailureLog, FailureLogError }: DeploymentStatus): string[] {
   if (FailureLogError !== undefined)
     return [printable(`The log of the failed task is unavailable: ${FailureLogError}`)];
   if (FailureLog === undefined) return [];

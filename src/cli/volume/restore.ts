@@ -2,13 +2,21 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { formatBytes, formatMs } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
-import { describeRestorePlan, describeSnapshot, type RestoreRequest, v1 } from '../../contract/index.ts';
+import {
+  describeRestorePlan,
+  describeSnapshot,
+  type ResponseOf,
+  type RestoreRequest,
+  type VolumeOperationInfo,
+  v1,
+} from '../../contract/index.ts';
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { formatUtcTime, printPlain, writeError } from '../output.ts';
 import { selectedStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
+import { followRestore } from '../stack/operation.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
 import { ownerOfVolume } from './owner.ts';
@@ -77,7 +85,7 @@ export function restoreVolumes(daemon: DaemonAddress, snapshots: readonly Backup
   return restoreState(daemon, { steps: [snapshots], warnings: [] }, { ...flags, at: undefined });
 }
 
-/** Shows the plans of all steps, asks once, and then performs them in turn. */
+/** Shows the plans of all steps, asks once, and then follows them. */
 async function restoreState(
   daemon: DaemonAddress,
   { steps, warnings }: StackState,
@@ -85,35 +93,32 @@ async function restoreState(
   { isWholeStack = false } = {},
 ): Promise<void> {
   if (flags.at !== undefined) requireRecent(steps.flat(), flags.at);
-  const planned = [];
-  for (const snapshots of steps) {
-    const plan = await submit(daemon, snapshots, flags, {
-      ...(flags.node !== undefined && { Node: flags.node }),
-      DryRun: true,
-    });
+  const submit = (options: SubmitOptions) =>
+    steps.length > 1 ? submitSteps(daemon, steps, flags, options) : submitOne(daemon, steps.flat(), flags, options);
+  const { Steps: plans } = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
+  for (const [at, plan] of plans.entries()) {
     // The plan of one step knows nothing of the others, and the state of a stack names the data that all leave out.
     const redundant = isWholeStack
       ? (plan.WarningDetails ?? []).filter(({ Code }) => Code === 'data-not-restored')
       : [];
     const ofStep = plan.Warnings.filter((warning) => !redundant.some(({ Message }) => Message === warning));
-    printPlain(...describeRestorePlan(plan, snapshots), ...ofStep.map((warning) => `Warning: ${warning}.`));
-    planned.push({ snapshots, plan });
+    printPlain(...describeRestorePlan(plan, steps[at] ?? []), ...ofStep.map((warning) => `Warning: ${warning}.`));
   }
   for (const warning of warnings) printPlain(`Warning: ${warning}.`);
   if (flags.dryRun) return;
-  if (planned.some(({ plan }) => plan.NeedsConfirmation) && !flags.yes) await confirm('Restore?');
+  const Confirmed = plans.some(({ NeedsConfirmation }) => NeedsConfirmation);
+  if (Confirmed && !flags.yes) await confirm('Restore?');
 
-  for (const { snapshots, plan } of planned) {
-    const { ID = '' } = await submit(daemon, snapshots, flags, {
-      Node: plan.NodeID,
-      Confirmed: plan.NeedsConfirmation,
-    });
-    await awaitOperation(daemon, 'restore', ID, ({ Volumes, Target, Message, UndoCommand }) => {
-      printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
-      if (Message !== undefined) printPlain(`Warning: ${Message}.`);
-      if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
-    });
-  }
+  const Node = steps.length > 1 ? flags.node : plans[0]?.NodeID;
+  const started = await submit({ ...(Node !== undefined && { Node }), Confirmed });
+  if (started.Operation !== undefined) return await followRestore(daemon, started.Operation, printResult);
+  await awaitOperation(daemon, 'restore', started.Steps[0]?.ID ?? '', printResult);
+}
+
+function printResult({ Volumes, Target, Message, UndoCommand }: VolumeOperationInfo): void {
+  printPlain(`Restored ${describeVolumes(Volumes)} on ${Target}.`);
+  if (Message !== undefined) printPlain(`Warning: ${Message}.`);
+  if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
 }
 
 /** Throws if a snapshot would discard much more than the user has asked for. */
@@ -133,12 +138,27 @@ export function requireRecent(snapshots: readonly BackupSnapshot[], at: string):
   );
 }
 
-async function submit(
+type SubmitOptions = Pick<RestoreRequest, 'Node' | 'DryRun' | 'Confirmed'>;
+type Submitted = Promise<ResponseOf<'POST /operations/restore'>>;
+
+function submitSteps(
+  daemon: DaemonAddress,
+  steps: StackState['steps'],
+  flags: RestoreFlags,
+  options: SubmitOptions,
+): Submitted {
+  const Steps = steps.map((snapshots) => snapshots.map(({ ID }) => ID));
+  const body = { Steps, ...(flags.toStack !== undefined && { Stack: flags.toStack }), ...options };
+  return fetchApi(daemon, v1('POST /operations/restore', { body }), START_OPTIONS);
+}
+
+/** A single step is a volume operation, which is stored on the managers too. */
+async function submitOne(
   daemon: DaemonAddress,
   snapshots: readonly BackupSnapshot[],
   flags: RestoreFlags,
-  options: Omit<RestoreRequest, 'Snapshots'>,
-) {
+  options: SubmitOptions,
+): Submitted {
   const Stack = flags.toStack ?? (flags.as && (await ownerOfVolume(daemon, flags.as, undefined)));
   const body = {
     Snapshots: snapshots.map(({ ID }) => ID),
@@ -147,5 +167,5 @@ async function submit(
     ...(flags.volume !== undefined && { Volumes: flags.volume }),
     ...options,
   };
-  return fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS);
+  return { Steps: [await fetchApi(daemon, v1('POST /volume-operations/restore', { body }), START_OPTIONS)] };
 }

@@ -65,6 +65,7 @@ export interface Finding {
     | 'placement'
     | 'preview-access'
     | 'regrouped'
+    | 'data-moved'
     | 'rotation-kept'
     | 'route'
     | 'service-omitted'

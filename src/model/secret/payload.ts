@@ -1,6 +1,6 @@
 import { type Author, STACK_LABEL } from '../access/grant.ts';
 import { modelError } from '../errors.ts';
-import { bytes, map, string, struct } from '../json/schema.ts';
+import { bool, bytes, map, string, struct } from '../json/schema.ts';
 import type { InternalMeta } from '../meta.ts';
 
 export const driverSchema = struct('Driver', { Name: string(), Options: map(string()) });
@@ -42,7 +42,7 @@ interface PayloadObject {
   readonly Internal: PayloadInternal & { readonly Data?: string };
 }
 
-export const rotationRequestSchema = struct('ruche.RotationRequest', { Data: bytes() });
+export const rotationRequestSchema = struct('ruche.RotationRequest', { Data: bytes(), SkipsRollback: bool() });
 
 export type PayloadIndex = 'stack' | 'replaces' | 'rotationOf';
 

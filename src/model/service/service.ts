@@ -58,9 +58,11 @@ export interface ServiceInternal extends InternalMeta {
   readonly SpecUnfinished?: true;
   /** A manual rollback saved a `PreviousSpec` whose rollout had failed or was unfinished. */
   readonly PreviousSpecUnfinished?: true;
-  /** A rollback or a rotation has changed a one-shot service that had completed. Like a job, it does not run again for that. */
+  /**
+   * These two tell the task loops not to run the current containers, because the stack has a `JobResult` for them. With the
+   * first, the completed tasks stay in their slots. With the second, those are gone, and the service has no slots.
+   */
   readonly KeepsCompletion?: true;
-  /** A one-shot service had completed before its stack was removed, or on the nodes of a lost cluster. It gets no task until its containers change. */
   readonly CompletedBeforeRestore?: true;
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;

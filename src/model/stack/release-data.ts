@@ -38,9 +38,14 @@ export interface PreReleaseSnapshot {
   readonly IsModified?: true;
 }
 
-/** The part of a rollback that restores snapshots. No service is written until it is `done`. */
+/**
+ * The part of a rollback that deals with data. No service is written until it is `done`. After `stopping`, it either
+ * restores the snapshots, or only has the nodes confirm that the volumes still equal them.
+ */
 export interface DataRollback {
-  readonly Phase: 'requested' | 'stopping' | 'restoring' | 'done';
+  readonly Phase: 'requested' | 'stopping' | 'comparing' | 'restoring' | 'done';
+  /** Set if the snapshots must not be restored, because other services have data that refers to these volumes. */
+  readonly OnlyCompares?: true;
   /** The names of the services that stop. */
   readonly Services: readonly string[];
   readonly Remaining: readonly TakenSnapshot[];

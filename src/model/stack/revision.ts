@@ -27,8 +27,6 @@ export interface RevisionService {
   /** The image that the tag stood for. If it is not known at submission, it is added when the deployment ends. */
   readonly Pin?: ImagePin;
   readonly Credentials?: PullCredentials;
-  /** Whether the service had completed when it was removed, if that is known. If so, a rollback creates it without running it. */
-  readonly HadCompleted?: boolean;
 }
 
 export interface RevisionNetwork {

@@ -1,7 +1,10 @@
 import type { Instant } from '../../base/index.ts';
+import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { JobResult } from './job-result.ts';
+import type { OperationSpec, VolumeSteps } from './operation.ts';
 import type { PreviewSettings, PreviewState } from './preview.ts';
 import { parentStackOf } from './preview-name.ts';
 import type { ReleaseBaseline, ReleaseVerdict } from './release-checks.ts';
@@ -96,8 +99,6 @@ export interface ServiceProgress {
   readonly Version?: number;
   /** The service that this deployment removed, whose tasks may still be stopping. */
   readonly RemovedID?: ServiceId;
-  /** The removed service was a one-shot service that had completed. */
-  readonly HadCompleted?: true;
   /** The store time at which the service stopped waiting. Earlier task failures do not count against it. */
   readonly StartedAt?: Instant;
   /** Until this store time, tasks may exit without failing the release, because a dependency may not be up yet. */
@@ -118,6 +119,8 @@ export interface Deployment {
   readonly Services: readonly ServiceProgress[];
   /** The services that an automatic rollback restores or removes. */
   readonly Rollback?: readonly ServiceProgress[];
+  /** The services that an earlier failed release has changed, and this one has not. An automatic rollback skips them. */
+  readonly Leftovers?: readonly string[];
   /** How long the deployment may make no progress, in milliseconds. */
   readonly TimeoutMs: number;
   /** The store time of the last progress. It is absent while the deadline is suspended. */
@@ -136,9 +139,17 @@ export interface Deployment {
   /** The pre-release snapshots. The stored field has an older name. */
   readonly Checkpoints?: readonly PreReleaseSnapshot[];
   readonly Data?: DataRollback;
+  readonly VolumeSteps?: VolumeSteps;
+  /** Makes a removal move the stack's volumes to the trash, once its tasks have stopped. */
+  readonly VolumeRemoval?: VolumeRemoval;
   /** Makes a removal forget where the volumes are, because the user has deleted them. */
   readonly ForgetsVolumes?: true;
 }
+
+export type VolumeRemoval =
+  | { readonly State: 'requested' }
+  /** Each problem names a node on which volumes may remain. The records then stay, so that the removal can be repeated. */
+  | { readonly State: 'done'; readonly Problems: readonly string[] };
 
 /** The node on which a replica last used a local volume. */
 export interface StackVolumeLocation {
@@ -167,12 +178,30 @@ export interface StoredStack extends Meta {
    * anonymous volumes and host paths do not count as data.
    */
   readonly TracksDataSince?: number;
+  /** The results of the stack's jobs and one-shot services, oldest first. Read them with `resultsOf`. */
+  readonly JobResults?: readonly JobResult[];
   /** It is absent if previews of this stack have never been enabled. */
   readonly Previews?: PreviewSettings;
   /** It is set if this stack is a preview. Only such a stack is ever removed automatically. */
   readonly Preview?: PreviewState;
+  /** It is set exactly for the objects in the table `operation`. See `StackOperation`. */
+  readonly Operation?: OperationSpec;
   readonly Internal: InternalMeta;
 }
+
+/**
+ * A restart, a rotation or a restore. It has the form of a stack with one deployment, so the same loop runs it. Its
+ * services are its members, which can be in several stacks or in none. It has no stored revision, because each member
+ * keeps its live spec, and its history has exactly one entry, with its state and its result.
+ */
+export interface StackOperation extends StoredStack {
+  readonly Operation: OperationSpec;
+}
+
+/** Operations are numbered, so two that are decided on the same state conflict when they are committed. */
+export const stackOperationId = (number: number): string => `operation:${number}`;
+
+export const stackOperationKind: Kind<StackOperation> = { level: LEVEL_0_7, indexes: {} };
 
 export const stackId = (name: string): string => `stack:${name}`;
 
@@ -181,6 +210,10 @@ export function isInProgress(state: DeploymentState): boolean {
 }
 
 export const stackKind: Kind<StoredStack, 'parent'> = {
+  features: ({ Deployment }) =>
+    Deployment.VolumeSteps || Deployment.VolumeRemoval
+      ? [{ name: 'moving, restoring or removing the volumes of a stack in one operation', level: LEVEL_0_7 }]
+      : [],
   nameOf: (stack) => stack.Spec.Name,
   indexes: { parent: ({ Spec, Preview }) => Preview && parentStackOf(Spec.Name) },
   events: {

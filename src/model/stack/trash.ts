@@ -1,4 +1,5 @@
 /** What the cluster keeps of a removed stack or volume, beside the data on its nodes. See docs/design/copies.md. */
+
 import type { Instant } from '../../base/index.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeId } from '../ids.ts';
@@ -7,6 +8,7 @@ import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { Secret } from '../secret/secret.ts';
 import type { RemovedRecord } from '../volume/holders.ts';
 import type { VolumeRecord } from '../volume/volume-record.ts';
+import type { JobResult } from './job-result.ts';
 import type { RevisionContent } from './revision.ts';
 import type { RevisionRecord } from './stack.ts';
 import type { StackVariables } from './variables.ts';
@@ -16,6 +18,7 @@ export interface TrashedRevision {
   readonly Record: RevisionRecord;
   readonly Content: RevisionContent;
   readonly TracksDataSince?: number;
+  readonly JobResults?: readonly JobResult[];
 }
 
 export type TrashedItem =

@@ -147,6 +147,7 @@ export type SnapshotRequest =
   | { readonly operation: 'snapshot-list'; readonly includesCopies?: true }
   | { readonly operation: 'snapshot-hold'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-holders'; readonly holders: readonly SnapshotHolder[] }
+  | { readonly operation: 'snapshot-compare'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-measure'; readonly id: string }
   | ({ readonly operation: 'snapshot-read' } & SnapshotReadRequest)
   | ({ readonly operation: 'snapshot-clone'; readonly id: string } & Staging);
@@ -403,6 +404,7 @@ export const resultSchemas = {
   'copy-purge': Type.Array(snapshotIdSchema, { maxItems: MAX_LISTED_SNAPSHOTS }),
   'snapshot-take': snapshotsSchema,
   'snapshot-list': snapshotsSchema,
+  'snapshot-compare': Type.Boolean(),
   'snapshot-measure': sizeSchema,
   'snapshot-clone': receiptSchema,
   'standby-describe': inventorySchema,

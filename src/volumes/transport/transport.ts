@@ -281,6 +281,11 @@ export class VolumeTransport {
     await resultOf(this.#call(nodeId, { operation: 'snapshot-holders', holders }, signal));
   }
 
+  /** Reports whether the volume of any of these snapshots has changed since that was taken. */
+  compareSnapshots(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<boolean> {
+    return this.#result(nodeId, { operation: 'snapshot-compare', ids }, signal);
+  }
+
   /** Returns the disk usage of a local snapshot in bytes. */
   measureSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): Promise<number> {
     return this.#result(nodeId, { operation: 'snapshot-measure', id }, signal);

@@ -202,6 +202,8 @@ test(
     const issuer = certificateIssuer(Date);
     const { certificate, privateKey } = await issuer.issue(await issuer.createCa(), '*.blog.test', 90 * 24 * 3_600_000);
     await rotateTo(`${certificate}\n${privateKey}`);
+    await dialog.getByText('The rotation has succeeded').waitFor();
+    await dialog.getByRole('button', { name: 'Done' }).click();
     await expect
       .poll(() => certificateOf('*.blog.test'), WAIT)
       .toMatchObject({ Source: 'secret:wildcard.v2', State: 'valid' });

@@ -142,12 +142,13 @@ describe('rolling back data', requiresBtrfs, () => {
       await inside('echo row > /data/entry', 'blog_db');
     });
 
-    test('both return by themselves, with the files of the previous release', async () => {
+    test('neither is restored by itself, and rollback --data returns both with the files of the previous release', async () => {
       // The delay lets both services rewrite their data before the first one fails.
       await release('app:2', `trap exit TERM; ${REWRITE}; sleep 10 & wait; exit 1`);
       const { State, Notes } = await failure('blog');
-      expect(State, Notes.join('\n')).toBe('rolled-back');
-      expect(Notes.filter((note) => note.includes('is back as before the release'))).toHaveLength(2);
+      expect(State, Notes.join('\n')).toBe('failed');
+      const [command = ''] = /rollback blog \d+ --data/.exec(JSON.stringify(Notes)) ?? [];
+      await ruche(`${command} --yes`);
       expect(await observe()).toEqual(BEFORE);
     });
 

@@ -126,7 +126,8 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
     status: 0,
     stdout: expect.stringContaining('data stays'),
   });
-  for (const kind of ['service', 'secret', 'config']) expect(await docker(kind, 'ls', '-q')).toBe('');
+  expect(await docker('service', 'ls', '-q')).toBe('');
+  for (const kind of ['secret', 'config']) expect(await docker(kind, 'ls', '-q')).not.toBe('');
   expect((await deploy({})).status).toBe(0);
   expect(await inside('db', 'cat /data/id')).toBe(id);
   expect(await ruche('stack', 'rm', '--volumes', '--yes', 'shop')).toMatchObject({

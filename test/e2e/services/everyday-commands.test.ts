@@ -156,7 +156,7 @@ test('scaling asks before it can split a volume, and changes no service until th
 
 test('a job that is named runs again', async () => {
   expect(await failure('restart migrate')).toContain('Run shop_migrate again');
-  expect(await ruche('restart migrate --yes')).toContain('shop_migrate: 1/1 ready');
+  expect(await ruche('restart migrate --yes')).toMatch(/shop_migrate +completed +1\/1/);
 });
 
 test('the restart of a one-shot service reports a late failure, also when it is retried', async () => {

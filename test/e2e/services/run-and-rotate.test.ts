@@ -166,8 +166,14 @@ describe('one-off tasks and rotations', requiresDockerd, () => {
     expect(await token()).toBe('edited');
   });
 
-  test('a rotation that a service does not survive exits with 1', async () => {
+  test('a rotation that a service does not survive is rolled back, and exits with 1', async () => {
     const { status, stdout } = await sh(`printf broken | ${RUCHE} secret rotate shop_token -`);
-    expect([status, stdout]).toEqual([1, expect.stringContaining('Not all tasks of shop_web run')]);
+    expect([status, stdout]).toEqual([
+      1,
+      expect.stringContaining('the old value of the secret shop_token is still in use'),
+    ]);
+    for (const key of ['web', 'docker'])
+      expect(await ok(`${RUCHE} exec shop_${key} cat /run/secrets/token`)).toBe('edited');
+    expect(await deploy(1)).toContain('is unchanged');
   });
 });

@@ -79,13 +79,14 @@ describe('a stack with x-ruche', requiresBtrfs, () => {
     const unconfirmed = await tryRuche(`deploy --pull never -f ${file}`);
     expect(unconfirmed).toMatchObject({
       status: 1,
-      stderr: expect.stringContaining('shop_db moves from node3 to node2'),
+      stdout: expect.stringContaining('shop_db first moves from node3 to node2'),
     });
-    expect(unconfirmed.stderr).toMatch(/The plan for stack shop on \S+ follows the move/);
     expect((await volumes()).map(({ Hostname }) => Hostname)).toEqual(['node2', 'node3']);
     expect(await status()).toContain('the data of shop_app is protected separately from that of shop_db');
 
-    expect(JSON.parse(await deploy('--yes --json')).DataMoves).toEqual([]);
+    expect(JSON.parse(await deploy('--yes --json')).DataMoves).toEqual([
+      { Service: 'shop_db', From: 'node3', To: 'node2' },
+    ]);
     await expect.poll(states, POLL).toEqual(['node2 current', 'node2 current']);
     for (const service of ['shop_app', 'shop_db']) await expectNoLostWrite(service);
     expect(await status()).not.toMatch(/unlike|separately/);

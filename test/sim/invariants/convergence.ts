@@ -51,7 +51,7 @@ export function convergence(world: World): string | undefined {
   const supportedLevel = Math.min(...[...world.hosts.values()].map(({ version }) => version.NewestLevel));
   const level = view.cluster()?.Internal.FeatureLevel;
   if (level !== supportedLevel) return `the feature level is ${level}, but all nodes support ${supportedLevel}`;
-  for (const { Spec, Deployment } of view.list('stack'))
+  for (const { Spec, Deployment } of [...view.list('stack'), ...view.list('operation')])
     if (Deployment.Phase !== 'ended') return `stack ${Spec.Name} is still deployed: ${JSON.stringify(Deployment)}`;
   const [operation] = activeOperations(view);
   if (operation !== undefined) return `volume operation ${operation.ID} is still ${operation.Status.Phase}`;

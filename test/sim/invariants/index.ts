@@ -33,6 +33,7 @@ import { oneImagePerVersion } from './one-image-per-version.ts';
 import { oneTaskPerSlot } from './one-task-per-slot.ts';
 import { oneWriterPerSlot } from './one-writer-per-slot.ts';
 import { onlyFailuresUseAttempts } from './only-failures-use-attempts.ts';
+import { operationsAreSound } from './operations-are-sound.ts';
 import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
 import { placementMatchesSpec } from './placement-matches-spec.ts';
 import { previewsLeaveNothing } from './previews-leave-nothing.ts';
@@ -113,6 +114,7 @@ export const invariants: readonly Invariant[] = [
   readsAreCurrent,
   featureLevelSupported,
   stacksMatchRevisions,
+  operationsAreSound,
   previewsLeaveNothing,
   canariesStaySmall,
   scheduledRunsStartOnce,

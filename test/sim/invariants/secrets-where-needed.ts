@@ -1,7 +1,7 @@
 import { isTerminal, type TaskId, taskIdOf } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
-import { secretContent } from '../workload/secrets.ts';
+import { ROTATED, secretContent } from '../workload/secrets.ts';
 import type { Host } from '../world/host.ts';
 import type { Invariant } from './invariant.ts';
 
@@ -38,7 +38,7 @@ export const secretsWhereNeeded: Invariant = {
         const mounts = host.engine.container(id)?.create.HostConfig?.Mounts ?? [];
         for (const [index, { Target = '' }] of mounts.filter(({ Type }) => Type !== 'volume').entries()) {
           const content = Buffer.from(host.files.filesByTask.get(taskId)?.[index]?.bytes ?? []).toString();
-          if (content !== secretContent(Target.replace('/run/secrets/', '')))
+          if (content !== secretContent(Target.replace('/run/secrets/', '')) && !content.startsWith(ROTATED))
             world.fail(name, `task ${taskId} starts on ${host.name} with "${content}" in ${Target}`);
         }
       },

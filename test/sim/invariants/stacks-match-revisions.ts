@@ -1,3 +1,4 @@
+import { withRotations } from '../../../src/control/index.ts';
 import {
   isJob,
   KEPT_REVISIONS,
@@ -33,6 +34,7 @@ export const stacksMatchRevisions: Invariant = {
           problem = findEarlyWrite(view, changed.before, changed.after);
         if (changed.table === 'stack' && changed.after !== undefined)
           problem = checkPhaseChange(world, view, changed.before, changed.after);
+        if (changed.table === 'stack' && changed.after === undefined) world.count('branch stack forgotten');
         if (problem !== undefined) world.fail(name, problem);
       }
     },
@@ -46,7 +48,18 @@ export const stacksMatchRevisions: Invariant = {
 };
 
 function contentOf(view: View, stack: StoredStack, number = 0): RevisionContent | undefined {
-  return view.get('stackRevision', stackRevisionId(stack.Spec.Name, number))?.Internal.Content;
+  const content = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number))?.Internal.Content;
+  return content && withRotations(view, content);
+}
+
+/** Reports whether an operation is changing a stack, or a rotation has stopped halfway and said so. */
+function isChangedByOperation(view: View, { Spec, History }: StoredStack): boolean {
+  const since = Date.parse(History.at(-1)?.CreatedAt ?? '');
+  return [...view.list('operation')].some(({ Operation, Deployment, CreatedAt }) => {
+    if (!Operation.Stacks.includes(Spec.Name)) return false;
+    const isIncomplete = Operation.Kind === 'rotation' && Deployment.Result === 'rollback-failed';
+    return Deployment.Phase !== 'ended' || (isIncomplete && Date.parse(CreatedAt) >= since);
+  });
 }
 
 function servicesOf(view: View, stack: StoredStack): Service[] {
@@ -73,6 +86,7 @@ function findMismatch(view: View, stack: StoredStack): string | undefined {
     return record.Failure?.Message && record.Notes?.length ? undefined : `${subject} gives no reason`;
   const expected = record.State === 'succeeded' ? record.Number : record.RollbackTo;
   if (record.Origin !== 'removal' && Current !== expected) return `${subject} calls revision ${Current} current`;
+  if (isChangedByOperation(view, stack)) return undefined;
   const desired = (contentOf(view, stack, expected)?.Services ?? []).map((service) => describe(service.Spec)).sort();
   const actual = servicesOf(view, stack).map((service) => describe(service.Spec));
   return `${actual.sort()}` === `${desired}` ? undefined : `${subject} has ${actual} instead of ${desired}`;
@@ -116,7 +130,7 @@ function findEarlyWrite(view: View, before: Service | undefined, service: Servic
   const stack = view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''));
   const record = stack?.History.at(-1);
   if (stack === undefined || record === undefined || before?.Version.Index === Version.Index) return undefined;
-  if (UpdateStatus?.State === 'rollback_started') return undefined;
+  if (UpdateStatus?.State === 'rollback_started' || isChangedByOperation(view, stack)) return undefined;
   const isRollback = record.State === 'rolling-back' || record.Origin === 'rollback';
   if (isRollback) return JobStatus === undefined || JobStatus.IsSkipped ? undefined : `a rollback runs ${Spec.Name}`;
   const desired = contentOf(view, stack, record.Number)?.Services.find((each) => each.Spec.Name === Spec.Name);

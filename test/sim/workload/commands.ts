@@ -1,7 +1,8 @@
 /**
- * Runs a user's commands for volumes, always with `--yes`. Each one sends the same requests as the CLI, to the real API
+ * Runs a user's commands for volumes and stacks, always with `--yes`. Each one sends the same requests as the CLI, to the real API
  * handlers.
  */
+
 import { parseArgs } from 'node:util';
 import { type Random, RucheError, sleep } from '../../../src/base/index.ts';
 import {
@@ -12,15 +13,15 @@ import {
   isLeftBehind,
   trashedStacks,
 } from '../../../src/control/index.ts';
-import { hasOperationEnded, stackId } from '../../../src/model/index.ts';
+import { stackId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import type { StackAction } from '../plan/request.ts';
+import { applyFault } from '../faults/apply.ts';
 import { ms, pick, randomStream } from '../virtual/index.ts';
 import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
 import { DATA_STACK, findDataHost } from './data.ts';
-import { sendStackAction } from './stacks.ts';
+import { ROTATED } from './secrets.ts';
 
 /** A user stops waiting for a deployment or a restore after this long. */
 const TIMEOUT_MS = 40_000;
@@ -37,6 +38,8 @@ const FLAGS = {
   volumes: { type: 'boolean' },
   'from-trash': { type: 'boolean' },
   'accept-data-loss': { type: 'boolean' },
+  /** Not an option of the CLI: the leader dies when it has committed this many steps of the command's work. */
+  'leader-dies-at': { type: 'string' },
 } as const;
 
 interface Session {
@@ -56,7 +59,9 @@ const commands: Readonly<Record<string, (session: Session, args: Arguments) => P
   'volume cancel': cancelOperation,
   'node replace': replaceNode,
   'stack rm': removeStackWithVolumes,
-  restore: restoreFromTrash,
+  restore: (session, args) => (args.values['from-trash'] ? restoreFromTrash(session) : restoreInSteps(session)),
+  restart,
+  'secret rotate': rotateSecret,
   status: followAdvice,
 };
 
@@ -81,6 +86,8 @@ export async function runCommand(world: World, template: string): Promise<void> 
   world.trace.record('client', `ruche ${line}`);
   const random = randomStream(world.scenario.seed, `command ${line} ${world.timeline.now}`);
   const label = args.values.purge ? `${name} --purge` : name;
+  const fatalStep = args.values['leader-dies-at'];
+  if (fatalStep !== undefined) killLeaderAtStep(world, Number(fatalStep));
   try {
     await command({ world, server, random, api: openVolumeApi(world, server, random) }, args);
     world.count(`branch ruche ${label} succeeded`);
@@ -89,6 +96,34 @@ export async function runCommand(world: World, template: string): Promise<void> 
     world.trace.record('client', `ruche ${line}: ${error.message}`);
     world.count(`response to ruche ${label}: ${error.code}`);
   }
+}
+
+/** A step is a commit that changes a stack or an operation. The client dies too, because it talks to a manager that is gone. */
+function killLeaderAtStep(world: World, step: number): void {
+  let steps = 0;
+  world.observers.push({
+    onCommit({ changes }) {
+      if (!changes.some(({ table }) => table === 'stack' || table === 'operation') || ++steps !== step) return;
+      world.count('branch leader died at a step');
+      world.timeline.after(0, () => applyFault(world, { kind: 'crash', node: 'leader', forMs: 3_000 }));
+    },
+  });
+}
+
+async function restart({ api }: Session, { positionals: Services }: Arguments): Promise<void> {
+  await api.handlers['POST /operations/restart'](api.request(), { Services, Repeats: true, TimeoutSeconds: 40 });
+}
+
+async function rotateSecret({ api }: Session, { positionals: [name, content = ''] }: Arguments): Promise<void> {
+  await api.handlers['POST /secrets/{id}/rotate'](api.request(name), { Data: btoa(`${ROTATED}${content}`) });
+}
+
+/** Restores the newest snapshot of each volume of the data stack, each in a step of its own. */
+async function restoreInSteps({ api }: Session): Promise<void> {
+  const { Snapshots } = (await api.handlers['GET /local-snapshots'](api.request())).body;
+  const own = Snapshots.filter(({ Stack, Local }) => Stack === DATA_STACK && Local?.TrashedAt === undefined);
+  const Steps = Array.from(new Map(own.map(({ Volume, ID }) => [Volume, [ID]])).values());
+  await api.handlers['POST /operations/restore'](api.request(), { Steps, Confirmed: true });
 }
 
 /** Runs one of the commands that the status recommends for a volume, if there is any. */
@@ -145,47 +180,32 @@ async function replaceNode({ api }: Session, { positionals: [host], values }: Ar
 
 async function removeStackWithVolumes(session: Session): Promise<void> {
   const { server, api } = session;
-  const { signal } = api.request();
-  await changeStack(session, { kind: 'remove', stack: DATA_STACK });
-
-  const failures: unknown[] = [];
-  const emptyNode = async (nodeId: Parameters<typeof api.volumes.listVolumes>[0]) => {
-    const volumes = await api.volumes.listVolumes(nodeId, false, signal);
-    for (const { Name } of volumes.filter(({ Stack }) => Stack === DATA_STACK))
-      await discarding(session, [Name], () => api.volumes.forgetVolume(nodeId, { Name, Labels: {} }, true, signal));
-  };
-  for (const { ID } of [...server.manager.view().list('node')])
-    await emptyNode(ID).catch((error: unknown) => failures.push(error));
-  if (failures.length > 0) throw failures[0];
-
   const names = Array.from(server.manager.view().find('volumeRecord', 'stack', DATA_STACK), ({ Name }) => Name);
-  await discarding(session, names, () =>
-    changeStack(session, { kind: 'remove', stack: DATA_STACK, forgetsVolumes: true }),
-  );
+  await discarding(session, names, async () => {
+    await api.handlers['DELETE /stacks/{name}'](api.request(DATA_STACK, 'volumes=true'));
+    await waitForDeployment(session);
+  });
+  if (server.manager.view().get('stack', stackId(DATA_STACK))) throw userError('volumes remain');
 }
 
 async function restoreFromTrash(session: Session): Promise<void> {
   const { world, server, api } = session;
   const RemovedAt = trashedStacks(server.manager.view(), DATA_STACK).at(-1)?.removedAt ?? '';
-  const { Volumes, Revision } = await api.restoreStack(DATA_STACK, { RemovedAt, DryRun: false });
-  for (const { NodeID, Snapshot } of Volumes) {
-    const body = { Snapshots: [Snapshot], Node: NodeID, Confirmed: true };
-    const { ID = '' } = (await api.handlers['POST /volume-operations/restore'](api.request(), body)).body;
-    const findRestore = (view: View) => findOperation(view, ID);
-    await waitUntil(session, (view) => [findRestore(view) ?? []].flat().every(hasOperationEnded));
-    if (findRestore(server.manager.view())?.Status.Phase !== 'complete') throw userError('the restore has failed');
+  await api.handlers['POST /stacks/{name}/restore'](api.request(DATA_STACK), { RemovedAt });
+  await waitForDeployment(session);
+  const { Started = [] } = server.manager.view().get('stack', stackId(DATA_STACK))?.Deployment.VolumeSteps ?? {};
+  for (const id of Started) {
+    if (findOperation(server.manager.view(), id)?.Status.Phase !== 'complete')
+      throw userError('the restore has failed');
     world.count('branch volume of a removed stack restored');
   }
-  if (Revision !== undefined) await changeStack(session, { kind: 'rollback', stack: DATA_STACK, revision: Revision });
 }
 
-/** Sends a request for the stack, and waits for its deployment. A stack that does not exist needs no removal. */
-async function changeStack(session: Session, action: StackAction): Promise<void> {
-  const { world, server, random } = session;
-  const response = await sendStackAction(server, action, random, world);
-  if (response === 'object-not-found' && action.kind === 'remove') return;
-  if (response !== 'done') throw userError(response);
-  await waitUntil(session, (view) => (view.get('stack', stackId(DATA_STACK))?.Deployment.Phase ?? 'ended') === 'ended');
+function waitForDeployment(session: Session): Promise<void> {
+  return waitUntil(
+    session,
+    (view) => (view.get('stack', stackId(DATA_STACK))?.Deployment.Phase ?? 'ended') === 'ended',
+  );
 }
 
 async function waitUntil({ server, api }: Session, condition: (view: View) => boolean): Promise<void> {

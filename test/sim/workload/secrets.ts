@@ -29,6 +29,11 @@ export function secretsOf({ secret }: ServiceParams): Pick<ContainerSpec, 'Secre
   return secret === undefined ? {} : { Secrets: [{ SecretID: secret, SecretName: secret, File: { Name: secret } }] };
 }
 
+/** The start of each content that a rotation supplies. */
+export const ROTATED = 'rotated ';
+/** A container with this content exits immediately. */
+export const WRONG_CONTENT = `${ROTATED}wrong`;
+
 /** Returns the content of the named secret. */
 export function secretContent(name: string): string {
   return `the secret ${name}`;

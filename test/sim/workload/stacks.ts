@@ -58,6 +58,23 @@ export function generateStackActions({ workload, faultPhaseMs }: SizedPlan, seed
     const services = members.map((each) => (each === broken ? { ...each, params: { ...each.params, image } } : each));
     events.push({ atMs, stack: { kind: 'deploy', stack, services } });
   }
+  return [...events, ...generateOperations(seed, faultPhaseMs, stackEveryMs)];
+}
+
+/** Generates restarts and rotations, which race with the deployments and with each other. */
+function generateOperations(seed: number, untilMs: number, everyMs: number): ScenarioEvent[] {
+  const random = randomStream(seed, 'stack operations');
+  const events: ScenarioEvent[] = [];
+  for (let atMs = 5_000; atMs < untilMs; atMs += 1 + random.below(2 * everyMs)) {
+    const stack = pick(random, STACKS) ?? '';
+    const commands = [
+      `restart ${stack}_web ${stack}_db`,
+      `restart ${stack}_migrate`,
+      `secret rotate ${stack}_key ${atMs}`,
+      `secret rotate ${stack}_key wrong`,
+    ];
+    events.push({ atMs, command: pick(random, commands) ?? '' });
+  }
   return events;
 }
 

@@ -157,8 +157,14 @@ export class ClusterData {
       reviewCopies: (nodeId, review, signal) =>
         call(nodeId, signal, ({ data }) => data.copies.review({ ...review, now: review.now * TRASH_SCALE }, signal)),
     };
-    const previews: VolumeIo['previews'] = {
+    const stackVolumes: VolumeIo['stackVolumes'] = {
       list: (nodeId, _withSizes, signal) => call(nodeId, signal, ({ data }) => data.listVolumes()),
+      forget: (nodeId, { Name }, _deletesData, signal) =>
+        call(nodeId, signal, async (host) => {
+          if (isInUse(host, Name)) throw new Error(`${Name} is in use`);
+          if (host.data.volumes.has(Name)) await host.data.copies.removeVolume(Name, true, signal);
+          await host.data.marks.forget(Name, signal);
+        }),
       deletePreviewVolume: (nodeId, { Name }, signal) =>
         call(nodeId, signal, async (host) => {
           if (isInUse(host, Name)) throw new Error(`${Name} is in use`);
@@ -279,12 +285,13 @@ export class ClusterData {
       operations,
       backups,
       takeSnapshots,
+      compareSnapshots: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.hasChangedSince(ids)),
       sendHolders,
       reviewCopies: (nodeId, signal) => reviewCopies({ manager, transport: copyTransport }, nodeId, signal),
       standby,
       proveAncestry: (...request) => standby.proveAncestry(...request),
       retire: syncs.retire,
-      previews,
+      stackVolumes,
     };
   }
 }

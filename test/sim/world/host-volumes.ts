@@ -284,6 +284,14 @@ export class HostVolumes {
     });
   }
 
+  /** Reports whether the volume of any of these snapshots has other entries now. */
+  hasChangedSince(ids: readonly string[]): boolean {
+    return ids.some((id) => {
+      const { volume, entries } = this.pool.require(id);
+      return entries.join() !== this.open(volume).entries.join();
+    });
+  }
+
   /** Like `takeSnapshots`, but it returns the previous ones if no volume has changed. */
   takeIfChanged(group: SnapshotGroup): SimulatedLocalSnapshot[] {
     const history = [...this.pool.snapshots.values()].filter(

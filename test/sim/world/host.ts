@@ -1,12 +1,20 @@
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
-import type { EndpointRecord, NodeId, NodeRole, RucheVersion, TaskId } from '../../../src/model/index.ts';
+import {
+  type EndpointRecord,
+  type NodeId,
+  type NodeRole,
+  type RucheVersion,
+  type TaskId,
+  taskIdOf,
+} from '../../../src/model/index.ts';
 import type { HostState, RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
 import { SimulatedEngine } from '../../support/engine/simulated/index.ts';
 import { SimulatedDisk } from '../../support/wal/simulated/index.ts';
 import { createClock, type Micros, Process, type Timeline, WALL_START } from '../virtual/index.ts';
+import { WRONG_CONTENT } from '../workload/secrets.ts';
 import { AgentFile } from './agent-disk.ts';
 import type { SimulatedCertificate } from './certificates.ts';
 import type { EventFilter } from './engine-link.ts';
@@ -115,7 +123,12 @@ export class Host {
       };
       const engine = new SimulatedEngine({
         clock,
-        behaviorFor: (create, container) => containerBehavior(create, container, seed),
+        behaviorFor: (create, container) => {
+          const taskId = taskIdOf(create.Labels ?? {});
+          const files = (taskId && this.files.filesByTask.get(taskId)) || [];
+          const isBroken = files.some(({ bytes }) => Buffer.from(bytes).toString() === WRONG_CONTENT);
+          return isBroken ? { exitAfterMs: 200, exitCode: 1 } : containerBehavior(create, container, seed);
+        },
         description: describeHardware(name),
         onEvent: (event) => {
           if (event.kind === 'created')

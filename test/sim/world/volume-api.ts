@@ -1,27 +1,41 @@
-/** Runs the real API handlers for volumes on a simulated manager. Only the calls to the nodes are simulated. */
-import { type ApiPorts, restoreStack, type VolumesPort, volumeHandlers } from '../../../src/api/index.ts';
+/** Runs the real API handlers for volumes and stacks on a simulated manager. Only the calls to the nodes are simulated. */
+
+import {
+  type ApiPorts,
+  rotationHandlers,
+  stackHandlers,
+  stackOperationHandlers,
+  type VolumesPort,
+  volumeHandlers,
+} from '../../../src/api/index.ts';
 import { baseError, type Clock, type Random, sleep } from '../../../src/base/index.ts';
-import type { RequestOf } from '../../../src/contract/index.ts';
-import type { NodeId } from '../../../src/model/index.ts';
+import type { NodeId, NodeQuery } from '../../../src/model/index.ts';
 import { volumeDataError } from '../../../src/volumes/index.ts';
 import { createClock } from '../virtual/index.ts';
 import type { Server } from '../workload/client.ts';
 import { isInUse } from './cluster-data.ts';
 import type { Host } from './host.ts';
+import { simulatedExamination } from './leader-jobs.ts';
 import type { World } from './world.ts';
 
 const MAX_LATENCY_MS = 300;
 
-type Handlers = ReturnType<typeof volumeHandlers>;
-type Exchange = Parameters<Handlers['POST /volume-operations/{id}/cancel']>[0];
+const handlersOf = (ports: ApiPorts) => ({
+  ...volumeHandlers(ports),
+  ...stackHandlers(ports),
+  ...stackOperationHandlers(ports),
+  ...rotationHandlers(ports),
+});
+
+type Handlers = ReturnType<typeof handlersOf>;
+type Exchange = Parameters<Handlers['POST /volume-operations/{id}/cancel']>[0] &
+  Parameters<Handlers['DELETE /stacks/{name}']>[0];
 
 export interface VolumeApi {
   readonly handlers: Handlers;
-  readonly volumes: Pick<VolumesPort, 'listVolumes' | 'forgetVolume'>;
   readonly clock: Clock;
   /** Returns the request of an administrator, with the parameter in its path and the flags in its query. */
   request(parameter?: string, query?: string): Exchange;
-  restoreStack(name: string, body: RequestOf<'POST /stacks/{name}/restore'>): ReturnType<typeof restoreStack>;
 }
 
 /** Returns the API of one manager. If that manager is killed, its pending requests never settle. */
@@ -34,19 +48,14 @@ export function openVolumeApi(world: World, { manager, process }: Server, random
     update: (build: Parameters<typeof manager.update>[0]) => process.receive(manager.update(build)),
   };
   const volumes = simulatedVolumesPort(world, clock, random);
-  // The handlers for volumes use no other ports, and no other fields of a request.
-  const ports = { clock, random, volumes, swarm: { manager: () => managerPort } } as unknown as ApiPorts;
+  const examiner = { examineNode: async (_nodeId: NodeId, query: NodeQuery) => simulatedExamination(query) };
+  // These handlers use no other ports, and no other fields of a request.
+  const ports = { clock, random, volumes, examiner, swarm: { manager: () => managerPort } } as unknown as ApiPorts;
   const request = (parameter = '', query = '') => {
     const fields = { signal: new AbortController().signal, queryParams: new URLSearchParams(query) };
-    return { ...fields, param: () => parameter } as unknown as Exchange;
+    return { ...fields, caller: { kind: 'socket' }, param: () => parameter } as unknown as Exchange;
   };
-  return {
-    handlers: volumeHandlers(ports),
-    volumes,
-    clock,
-    request,
-    restoreStack: (name, body) => restoreStack(ports, request(name), body),
-  };
+  return { handlers: handlersOf(ports), clock, request };
 }
 
 function simulatedVolumesPort(world: World, clock: Clock, random: Random) {

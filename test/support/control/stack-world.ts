@@ -3,13 +3,18 @@ import { expect } from 'vitest';
 import {
   acceptStackRequest,
   cancelDeployment,
+  checkRestarts,
   type DeploymentPlan,
   latestRecord,
+  type OperationRequest,
   type PlanRequest,
   planBaselineExamination,
   planDeployment,
+  planRotation,
+  restartMembers,
   type Submission,
   servicesOfStack,
+  submitOperation,
   unrestrictedCaller,
   type VolumeInputs,
 } from '../../../src/control/index.ts';
@@ -25,6 +30,7 @@ import {
   type Service,
   type ServiceSpec,
   STACK_LABEL,
+  type StackOperation,
   type StackRequest,
   type StoredStack,
   stackId,
@@ -140,6 +146,44 @@ export class StackWorld extends World {
   remove(): void {
     this.submit({ kind: 'removal', stack: 'shop' });
     this.run(30);
+  }
+
+  /** The newest restart, rotation or restore. */
+  get lastOperation(): StackOperation {
+    const all = [...this.view.list('operation')].sort((a, b) => a.Operation.Number - b.Operation.Number);
+    return all.at(-1) ?? expect.unreachable('no operation');
+  }
+
+  startRestart(...keys: string[]): void {
+    const members = restartMembers(this.view, { requested: keys.map((key) => this.named(key)) });
+    checkRestarts(this.view, members, true, { now: this.clock.now(), random: this.random });
+    this.startOperation({ subject: { Kind: 'restart' }, members });
+  }
+
+  /** Rotates the first secret. */
+  startRotation(value: string, skipsRollback = false): void {
+    const [member = expect.unreachable()] = this.view.list('secret');
+    const options = { now: this.clock.now(), random: this.random, skipsRollback, authorize: () => undefined };
+    const { operation } = planRotation(this.view, 'secret', member, btoa(value), options);
+    if (typeof operation !== 'number') this.startOperation(operation);
+  }
+
+  startOperation(request: OperationRequest): void {
+    const inputs = { now: this.clock.now(), random: this.random, user: 'alice' };
+    const running = this.examine?.(
+      planBaselineExamination(this.view, submitOperation(this.view, request, inputs).changes),
+    );
+    this.apply([submitOperation(this.view, request, { ...inputs, running }).transaction]);
+  }
+
+  /** Runs the cluster until the newest operation ends, and calls `eachSecond` on the way. */
+  finishOperation(eachSecond?: () => void): RevisionRecord {
+    for (let seconds = 0; this.lastOperation.Deployment.Phase !== 'ended'; seconds++) {
+      expect(seconds, JSON.stringify(this.lastOperation.Deployment)).toBeLessThan(700);
+      this.run(1);
+      eachSecond?.();
+    }
+    return latestRecord(this.lastOperation);
   }
 
   cancel(): void {

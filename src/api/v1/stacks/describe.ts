@@ -118,9 +118,11 @@ export function describeRevisionChanges(
   return { ...(base && { From: base.Number }), Services };
 }
 
-export function describeDeployment(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
+/** Describes what the deployment of a stack and that of an operation have in common. */
+export function describeSteps(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
   const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
   const advice = deployment?.Phase === 'rollout' ? adviseMembers(view, stack) : undefined;
+  const { VolumeSteps: steps, VolumeRemoval: removal } = deployment ?? {};
   return {
     Index: stack.Internal.Revision,
     Revision: describeRecord(record),
@@ -129,8 +131,18 @@ export function describeDeployment(view: View, stack: StoredStack, record: Revis
     ),
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
+    ...(steps && { VolumeSteps: { Started: [...steps.Started], Remaining: steps.Remaining.length } }),
+    ...(removal?.State === 'done' && { VolumeProblems: [...removal.Problems] }),
     ...(advice && { Advice: { Message: advice.message, StartPeriodSeconds: Math.ceil(advice.startPeriodMs / 1_000) } }),
     ...describeFailureLog(deployment),
+    URLs: [],
+  };
+}
+
+export function describeDeployment(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
+  const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
+  return {
+    ...describeSteps(view, stack, record),
     ...(deployment !== undefined && describeFailureHint(view, stack, record)),
     ...(deployment !== undefined && record.State === 'succeeded' && describeWarnings(view, stack, deployment)),
     ...(deployment !== undefined && record.State === 'succeeded'

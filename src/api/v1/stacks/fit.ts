@@ -29,6 +29,7 @@ export function fitChecker(ports: ApiPorts): FitChecker {
   return async (plan, decision, signal) => {
     if (plan.Unchanged || decision.proposed.origin === 'removal') return plan;
     const unknown = (Reason: string): Plan => ({ ...plan, Fit: { State: 'unknown', Reason, Unplaced: [] } });
+    if (plan.DataMoves?.length) return unknown('data moves to another node first');
     const newTasks = plan.Changes.reduce((sum, { Tasks }) => sum + Tasks.Started + Tasks.Replaced, 0);
     if (newTasks > MAX_NEW_TASKS) return unknown(`the deployment starts more than ${MAX_NEW_TASKS} tasks`);
     try {

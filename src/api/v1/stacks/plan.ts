@@ -46,6 +46,7 @@ export function fingerprintOf({ proposed, submission }: DeploymentPlan): string 
     Networks.map(({ ID, Name, Spec }) => (Spec === undefined ? ID : Name)),
     Payloads.map(({ ID, Name, External }) => (External ? ID : Name)),
     ...(proposed.restores ?? []).map(({ IDs }) => IDs),
+    ...(proposed.dataMoves ?? []),
   ];
   return hash('sha256', JSON.stringify(inputs)).slice(0, 32);
 }

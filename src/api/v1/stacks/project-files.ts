@@ -54,7 +54,7 @@ export async function checkProjectFiles(
   { isDryRun, ...policy }: FilePolicy & { readonly isDryRun: boolean },
   signal: AbortSignal,
 ): Promise<Finding[]> {
-  const { view, stack } = proposed;
+  const { stack, viewBeforeMoves: view = proposed.view } = proposed;
   const read = ({ kind, id }: PayloadFile) => {
     const stored = view.get(kind, id);
     return Buffer.from(stored === undefined ? '' : payloadOf(stored).Data, 'base64');

@@ -35,6 +35,16 @@ async function finish() {
   return expect.unreachable('the deployment did not end');
 }
 
+/** Advances the clock until no operation is in progress. */
+async function finishOperations() {
+  for (let step = 0; step < 200; step++) {
+    if ((await api.root('GET', '/ruche/v1/operations')).length === 0) return;
+    api.clock.advance(1_000);
+    await nextTurn();
+  }
+  expect.unreachable('the operation did not end');
+}
+
 async function deployAsRoot(body: object) {
   await api.root('POST', `${SHOP}/deploy`, body);
   expect(await finish()).toMatchObject({ State: 'succeeded' });
@@ -267,6 +277,7 @@ test("an operator's rotation does not replace the file of a service that gains p
   const rotate = '/ruche/v1/configs/shop_init/rotate';
   await deployAsRoot(project('original'));
   expect((await api.send(operator, 'POST', rotate, { Data: btoa('by olga') })).status).toBe(200);
+  await finishOperations();
   await expect(plan(project('original', hostRoot))).rejects.toThrow(/olga supplied the config shop_init.v2.*bind:\//);
 
   const kept = [expect.stringContaining('keeps the content of its rotation')];
@@ -274,6 +285,7 @@ test("an operator's rotation does not replace the file of a service that gains p
   const optedOut = expect.stringContaining('no longer run in user namespaces, because of the bind mount of /');
   expect((await plan(project('by olga', hostRoot))).Warnings).toEqual([optedOut]);
   await api.root('POST', rotate, { Data: btoa('by root') });
+  await finishOperations();
   expect((await plan(project('original', hostRoot))).Warnings).toEqual([...kept, optedOut]);
 });
 
@@ -283,7 +295,10 @@ test('a file with retired content never brings back a rotation that a deployment
     Configs: [{ Name: 'shop_init', Labels, Data: btoa(content) }],
   });
   const plan = (content: string) => api.root('POST', `${SHOP}/deploy?dry-run=true`, project(content));
-  const rotate = (content: string) => api.root('POST', '/ruche/v1/configs/shop_init/rotate', { Data: btoa(content) });
+  const rotate = async (content: string) => {
+    await api.root('POST', '/ruche/v1/configs/shop_init/rotate', { Data: btoa(content) });
+    await finishOperations();
+  };
   await deployAsRoot(project('first'));
   await rotate('hotfix');
   await deployAsRoot(project('second'));

@@ -6,6 +6,7 @@ import {
   contentOf,
   ingressNetwork,
   latestRecord,
+  nodesWithVolumes,
   requireRecord,
   requireStack,
   warningsAbout,
@@ -27,10 +28,12 @@ import { authorOf } from '../../access/author-rules.ts';
 import { authorizeRollback } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
+import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { readProtection } from '../volumes/protection.ts';
@@ -90,7 +93,7 @@ export function stackHandlers(ports: ApiPorts) {
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
     'GET /trashed-stacks': async (exchange) => json(listTrashedStacks(await viewOf(exchange))),
-    'POST /stacks/{name}/restore': (exchange, body) => restoreStack(ports, exchange, body).then(json),
+    'POST /stacks/{name}/restore': (exchange, body) => restoreStack(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/cancel': (exchange) => cancel(ports, exchange).then(json),
     'DELETE /stacks/{name}': (exchange) => remove(ports, submit, exchange).then(json),
   } satisfies Handlers;
@@ -174,6 +177,9 @@ async function cancel(ports: ApiPorts, exchange: Exchange) {
 
 async function remove(ports: ApiPorts, submit: Submit, exchange: Exchange<ParameterOf<'DELETE /stacks/{name}'>>) {
   const forgetsVolumes = booleanParameter(exchange, 'forget-volumes');
+  const removesVolumes = booleanParameter(exchange, 'volumes');
+  if (removesVolumes && exchange.identity?.permissions.allows('containers') === false)
+    throw denied('removing the volumes of a stack requires the admin role or the privilege containers');
   const name = exchange.param('name');
   const view = await consistentView(ports.swarm, exchange.signal);
   // A stack of `docker stack deploy` has no record, so its objects are enough.
@@ -182,8 +188,18 @@ async function remove(ports: ApiPorts, submit: Submit, exchange: Exchange<Parame
   );
   const hasVariables = view.get('stackVariables', stackVariablesId(name)) !== undefined;
   // A label can have any value, but only a valid name can be stored.
-  if (!(hasObjects || hasVariables) || !STACK_NAME.test(name)) requireStack(view, name);
-  return submit(exchange, { request: { kind: 'removal', stack: name, forgetsVolumes } });
+  const exists = hasObjects || hasVariables || view.get('stack', stackId(name)) !== undefined;
+  const isFound = exists || (removesVolumes && (await hasVolumes(ports, view, name, exchange.signal)));
+  if (!isFound || !STACK_NAME.test(name)) requireStack(view, name);
+  return submit(exchange, { request: { kind: 'removal', stack: name, forgetsVolumes, removesVolumes } });
+}
+
+/** An earlier removal may have left only volumes, of which the cluster need not have records. */
+async function hasVolumes(ports: ApiPorts, view: View, stack: string, signal: AbortSignal): Promise<boolean> {
+  if ([...view.find('volumeRecord', 'stack', stack)].length > 0) return true;
+  const nodes = nodesWithVolumes(view, stack).filter(({ isReady }) => isReady);
+  const lists = await Promise.all(nodes.map(({ nodeId }) => requireVolumes(ports).listVolumes(nodeId, false, signal)));
+  return lists.flat().some(({ Stack }) => Stack === stack);
 }
 
 /** A proxy reloads at most once per second. A node that takes longer than this, in milliseconds, delays no client. */
@@ -230,7 +246,7 @@ async function waitForProxies({ swarm }: ApiPorts, { Revision: { EndedAt } }: De
 }
 
 /** Resolves when an object changes, when `MAX_DEPLOYMENT_WAIT_MS` have passed, or when the signal aborts. */
-async function nextChange({ swarm, clock }: ApiPorts, id: string, signal: AbortSignal): Promise<void> {
+export async function nextChange({ swarm, clock }: ApiPorts, id: string, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
   const { promise, resolve } = Promise.withResolvers<void>();
   const wake = () => resolve();

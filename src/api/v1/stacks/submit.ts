@@ -23,6 +23,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import { checkDeployedCertificates } from '../../manager/route-certificates.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
+import { planDataMoves } from './data-moves.ts';
 import { checkDataRollback } from './data-rollback.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
@@ -31,7 +32,7 @@ import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 export interface SubmitRequest {
   readonly request: PlanRequest;
   /** What the handler has gathered from the request, the registries and the nodes. */
-  readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings' | 'acceptedStatus'>;
+  readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings' | 'acceptedStatus' | 'volumeSteps'>;
   readonly timeoutSeconds?: number | undefined;
   /** Examines the running release, so that the new one can be compared with it. */
   readonly comparesRelease?: boolean;
@@ -99,11 +100,11 @@ async function submit(
   // Only the operators of a stack get this far, and they can inspect its services anyway.
   const showsValues = booleanParameter(exchange, 'show-values');
   const timeoutMs = timeoutSeconds ? timeoutSeconds * 1_000 : undefined;
-  const decide = (view: View, now: Instant, running?: PlanInputs['running']): DeploymentPlan => {
+  const decide = (view: View, now: Instant, gathered?: Pick<PlanInputs, 'running' | 'volumeSteps'>): DeploymentPlan => {
     if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
     const decided = planDeployment(view, request, {
       ...inputs,
-      running,
+      ...gathered,
       now,
       random,
       timeoutMs,
@@ -123,13 +124,16 @@ async function submit(
     checkDeployedCertificates(draft.proposed.view, specs, requireManager(swarm).storeNow());
   }
   const running = comparesRelease ? await examineRunningRelease(ports, draft, signal) : undefined;
-  const planned =
-    running === undefined ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), running);
+  const moves = await planDataMoves(ports, exchange, draft);
+  const gathered = { running, ...(moves.steps.length > 0 && { volumeSteps: moves.steps }) };
+  const isComplete = running === undefined && moves.steps.length === 0;
+  const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
   // These checks read files and snapshots on the nodes, which only an authorized request may do.
   const plan = withFindings(described, [
+    ...moves.findings,
     ...(filePolicy ? await checkProjectFiles(ports, planned, { ...filePolicy, isDryRun }, signal) : []),
     ...findingsAbout('question', described.Stack, {
       'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
@@ -148,7 +152,7 @@ async function submit(
   await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
   const commitRevision = () =>
     commit(swarm, signal, 'the stack', (view, now) => {
-      const decided = decide(view, now, running);
+      const decided = decide(view, now, gathered);
       if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
       // The response must describe what is deployed. From here on, the loop notices changes by others.
       if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();

@@ -1,6 +1,15 @@
 /** Lists and restores removed stacks. See docs/design/copies.md. */
-import { compareText, formatList, formatShellArgument, formatTimestamp } from '../../../base/index.ts';
-import type { RequestOf, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
+
+import {
+  compareText,
+  formatList,
+  formatShellArgument,
+  formatTimestamp,
+  type Instant,
+  messageOf,
+  RucheError,
+} from '../../../base/index.ts';
+import type { RequestOf, RestorePlanInfo, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
 import {
   allOf,
   allTrashedStacks,
@@ -11,28 +20,36 @@ import {
   keptVolumeWarnings,
   mayBeSameHost,
   nextRestoreWrite,
+  StagedView,
   timeOfDay,
   trashedRecordsOf,
   trashedStacks,
   volumesRemovedLater,
   type Warning,
   warning,
+  withoutHiddenNames,
 } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
   describeCopyOrigin,
   describeUnverified,
+  describeVolumes,
   isSetAside,
+  LEVEL_0_7,
   newestCopy,
   restoreCommand,
   type VolumeRecord,
+  type VolumeStep,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { requireFeature, type View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { commit, consistentView } from '../../manager/manager-access.ts';
+import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { listLocalSnapshots } from '../volumes/local-snapshots.ts';
+import { prepareRestore } from '../volumes/restores.ts';
 import { warningFields } from '../warnings.ts';
+import { startOperation } from './start-operation.ts';
+import type { Submit } from './submit.ts';
 
 export function listTrashedStacks(view: View): TrashedStackInfo[] {
   return allTrashedStacks(view)
@@ -46,13 +63,14 @@ export function listTrashedStacks(view: View): TrashedStackInfo[] {
 }
 
 /**
- * Puts back what the store had of a removed stack, and says which copies have its data. This grants nothing that the
- * stack's operators lacked before the removal. The restores and the rollback that follow are authorized as usual.
+ * Puts back what the store had of a removed stack, which grants nothing that its operators lacked before the removal. It
+ * then submits one rollback, whose first steps restore the volumes. Those steps and the rollback are authorized as usual.
  *
  * @throws {RucheError} `stack-conflict` if the stack exists again, or if the node of a volume does not respond.
  */
 export async function restoreStack(
   ports: ApiPorts,
+  submit: Submit,
   exchange: Exchange,
   { RemovedAt, DryRun }: RequestOf<'POST /stacks/{name}/restore'>,
 ): Promise<StackRestorePlan> {
@@ -92,13 +110,10 @@ export async function restoreStack(
   const records = choices.flatMap(({ record, copy }) => (copy === undefined ? [] : record));
   const removedLater = volumesRemovedLater(view, removal, Snapshots);
 
-  let isComplete = nextRestoreWrite(view, removal, records, { now: view.storeTime, random }) === undefined;
-  while (!DryRun && !isComplete)
-    await commit(swarm, exchange.signal, 'the stack', (latest, now) => {
-      const write = nextRestoreWrite(latest, removal, records, { now, random });
-      isComplete = write === undefined;
-      return write ?? allOf([]);
-    });
+  const nextWrite = (state: View, now: Instant) => nextRestoreWrite(state, removal, records, { now, random });
+  const restored = new StagedView(view);
+  for (let write = nextWrite(restored, view.storeTime); write; write = nextWrite(restored, view.storeTime))
+    restored.add(write);
 
   const [revision] = itemsOf(removal, 'revision');
   const copies = [...choices.flatMap(({ copy }) => copy ?? []), ...removedLater];
@@ -114,12 +129,66 @@ export async function restoreStack(
     warning('data-at-risk', name, `${Hostname} does not respond, and its trash may have newer data of the stack`),
   );
   const gaps = [...losses, ...doubts, ...keptVolumeWarnings(view, removal, copies)];
-  return {
+  const restores = await Array.fromAsync(copies, (copy) =>
+    prepareRestore(ports, exchange, { Node: copy.NodeID }, { view: restored, snapshots: [copy] }),
+  );
+  const risks = restores.flatMap(({ plan }) => (plan.NeedsConfirmation ? describeRisks(name, plan) : []));
+  const plan = {
     HasVariables: itemsOf(removal, 'stackVariables').length > 0,
     ...(revision && { Revision: revision.Record.Number }),
     Volumes: Volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Hostname, b.Hostname)),
-    ...warningFields([...gaps, ...(gaps.length > 0 ? describeClaims(name, Unverified) : [])]),
+    ...warningFields([...gaps, ...(gaps.length > 0 ? describeClaims(name, Unverified) : []), ...risks]),
   };
+  if (DryRun) return plan;
+
+  const steps = restores.map(({ step }) => step);
+  if (steps.length > 0) requireFeature(view, { name: 'restoring the data of a removed stack', level: LEVEL_0_7 });
+  for (let isComplete = false; !isComplete; )
+    await commit(swarm, exchange.signal, 'the stack', (latest, now) => {
+      const write = nextWrite(latest, now);
+      isComplete = write === undefined;
+      return write ?? allOf([]);
+    });
+  return { ...plan, ...(await startRestored(ports, submit, exchange, plan.Revision, steps)) };
+}
+
+/** Starts the revision after its data. If that is refused, as when another stack has its port by now, the data still returns. */
+async function startRestored(
+  ports: ApiPorts,
+  submit: Submit,
+  exchange: Exchange,
+  revision: number | undefined,
+  steps: readonly VolumeStep[],
+): Promise<Pick<StackRestorePlan, 'Deployment' | 'Operation' | 'Obstacle'>> {
+  const stack = exchange.param('name');
+  const restoreData = async () => {
+    const request = { subject: { Kind: 'restore' }, members: [], stacks: [stack], steps } as const;
+    return steps.length === 0 ? {} : { Operation: await startOperation(ports, exchange, () => request) };
+  };
+  if (revision === undefined) return await restoreData();
+  try {
+    // This endpoint has none of the query parameters of a plan, so they keep their defaults.
+    const plan = await submit(exchange as Parameters<Submit>[0], {
+      request: { kind: 'rollback', stack, revision },
+      inputs: { volumeSteps: steps },
+    });
+    return { Deployment: plan.Revision };
+  } catch (error) {
+    if (!(error instanceof RucheError) || error.kind === 'unavailable' || error.kind === 'internal') throw error;
+    const permissions = exchange.identity?.permissions;
+    const shown = permissions ? withoutHiddenNames(error, requireManager(ports.swarm).view(), permissions) : error;
+    return { ...(await restoreData()), Obstacle: messageOf(shown) };
+  }
+}
+
+/** Describes a restore that does more than fill an empty volume. */
+function describeRisks(stack: string, { Volumes, Hostname, Services, Warnings }: RestorePlanInfo): Warning[] {
+  const replaced = Volumes.filter(({ Exists }) => Exists).map(({ Name }) => Name);
+  const effects = [
+    ...(replaced.length > 0 ? [`this replaces the data in ${describeVolumes(replaced)} on ${Hostname}`] : []),
+    ...(Services.length > 0 ? [`this stops ${formatList(Services)}, which then gets the restored data`] : []),
+  ];
+  return [...effects, ...Warnings].map((message) => warning('data-at-risk', stack, message));
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { RestorePlanInfo, RestoreRequest } from '../../../contract/index.ts';
 import {
+  approvalOf,
   knowsLastGeneration,
   operationCreation,
   planRestore,
@@ -14,6 +15,7 @@ import {
   nameOf,
   newId,
   type Permissions,
+  type VolumeStep,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
@@ -121,24 +123,41 @@ async function copiesForGenerations(
   return [...Snapshots, ...Unverified];
 }
 
-async function startRestore(ports: ApiPorts, exchange: Exchange, request: RestoreRequest) {
-  const { swarm } = ports;
+/** What a restore of several steps has already gathered, and what its other steps do. */
+interface RestoreContext {
+  readonly view: View;
+  readonly snapshots: readonly BackupSnapshot[];
+  readonly companions?: readonly string[];
+}
+
+/** Returns the snapshots of each list of IDs or their prefixes. */
+export async function findSnapshots(ports: ApiPorts, exchange: Exchange, lists: readonly (readonly string[])[]) {
+  const available = await candidatesFor(ports, exchange, lists.flat());
+  return lists.map((prefixes) => prefixes.map((prefix) => findSnapshot(available, prefix, prefixes)));
+}
+
+/** Plans and authorizes one restore. `decide` does that again on a later state, and `step` lets the leader do it. */
+export async function prepareRestore(
+  ports: ApiPorts,
+  exchange: Exchange,
+  request: Omit<RestoreRequest, 'Snapshots'>,
+  { view: initial, snapshots, companions }: RestoreContext,
+) {
   const { signal, identity } = exchange;
-  const available = await candidatesFor(ports, exchange, request.Snapshots);
-  const snapshots = request.Snapshots.map((prefix) => findSnapshot(available, prefix, request.Snapshots));
-  const initial = await consistentView(swarm, signal);
   const copies = await copiesForGenerations(ports, exchange, initial, snapshots);
   const decide = (view: View, nodeReference: string | undefined) => {
     for (const snapshot of snapshots) authorizeReading(view, exchange, snapshot);
     if (request.Name !== undefined) authorizeVolumeName(identity?.permissions, request.Name);
     const node = nodeReference === undefined ? undefined : findObject(view, 'node', nodeReference);
-    const restore = { snapshots, node, name: request.Name, stack: request.Stack, volumes: request.Volumes, copies };
+    const { Name: name, Stack: stack, Volumes: volumes } = request;
+    const restore = { snapshots, node, name, stack, volumes, copies, companions };
     if (request.Stack !== undefined) authorizeOtherStack(view, identity?.permissions, restore, request.Stack);
     const plan = planRestore(view, restore);
     return authorizeOperation(view, identity?.permissions, plan);
   };
 
-  const { spec, services, restarted, moved, warnings } = decide(initial, request.Node);
+  const decided = decide(initial, request.Node);
+  const { spec, services, restarted, moved, warnings } = decided;
   const newerCopies = await newerCopyWarnings(ports, exchange, initial, replacementsOf(initial, spec, snapshots));
   const doubts = snapshots
     .filter(({ Local }) => Local?.IsUnverified)
@@ -163,8 +182,32 @@ async function startRestore(ports: ApiPorts, exchange: Exchange, request: Restor
     ...warningFields([...risks, ...warnings]),
     NeedsConfirmation: services.length > 0 || risks.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
+  const step: VolumeStep = {
+    Kind: 'restore',
+    Snapshots: snapshots,
+    ...(copies && { Copies: newestGenerations(snapshots, copies) }),
+    ...(companions && { Companions: companions }),
+    ...(request.Stack !== undefined && { Stack: request.Stack }),
+    ...approvalOf(decided),
+  };
+  return { plan, step, decide, stack: spec.Stack };
+}
+
+/** Returns the copy with the highest generation for the record of each snapshot. */
+function newestGenerations(snapshots: readonly BackupSnapshot[], copies: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const newestFirst = copies.toSorted((a, b) => (b.Local?.Generation ?? 0) - (a.Local?.Generation ?? 0));
+  const recordIds = snapshots.flatMap(({ VolumeIDs = [] }) => VolumeIDs);
+  return recordIds.flatMap((id) => newestFirst.find(({ VolumeIDs }) => VolumeIDs?.includes(id)) ?? []);
+}
+
+async function startRestore(ports: ApiPorts, exchange: Exchange, request: RestoreRequest) {
+  const { swarm } = ports;
+  const { signal } = exchange;
+  const snapshots = (await findSnapshots(ports, exchange, [request.Snapshots])).flat();
+  const context = { view: await consistentView(swarm, signal), snapshots };
+  const { plan, decide } = await prepareRestore(ports, exchange, request, context);
   const ID = newId(ports.random);
-  const name = `${Volumes.map(({ Name }) => Name)} on ${plan.Hostname}`;
+  const name = `${plan.Volumes.map(({ Name }) => Name)} on ${plan.Hostname}`;
   exchange.subject = { id: request.DryRun ? undefined : ID, name };
   if (request.DryRun) return json(plan);
   await commit(swarm, signal, 'the restore', (view, now) => {

@@ -17,7 +17,7 @@ import { createTask, isReplicated } from '../../replicas/tasks/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { isScheduledJob, momentOf, withResult } from '../../services/cron/index.ts';
-import { stopDeployment } from '../../stacks/deployment/index.ts';
+import { allDeployments, putDeployment, stopDeployment } from '../../stacks/deployment/index.ts';
 import { findVolumeLocations } from '../../volumes/records/index.ts';
 import { nodeRemoval } from '../members/index.ts';
 import {
@@ -118,11 +118,8 @@ function* interruptions(view: View, context: WriteContext): Generator<Transactio
       job = withResult(job, run, { State: 'canceled', Message: INTERRUPTION }, momentOf(view, now));
     yield putIfUnchanged('service', job);
   }
-  for (const stack of [...view.list('stack')].filter(isBeingDeployed))
-    yield putIfUnchanged(
-      'stack',
-      stopDeployment(stack, { Message: INTERRUPTION }, 'The services stay as they were saved.'),
-    );
+  for (const stack of allDeployments(view).filter(isBeingDeployed))
+    yield putDeployment(stopDeployment(stack, { Message: INTERRUPTION }, 'The services stay as they were saved.'));
 }
 
 /** Removes what points to the original. The jobs for backups, certificates and schedules check `isRehearsal` instead. */

@@ -39,5 +39,6 @@ export { findOriginal, knowsLastGeneration, planRestore, type RestorePlan, resto
 export { planDataRollback } from './rollback-plan.ts';
 export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';
+export { approvalOf, volumeStepCreation } from './step-plan.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

@@ -7,7 +7,8 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
-import { formatList } from '../../../base/index.ts';
+
+import { formatList, formatShellArgument } from '../../../base/index.ts';
 import {
   areOfOneBackup,
   type BackupSnapshot,
@@ -56,6 +57,7 @@ import {
   volumeMountsOn,
   writersOfRecord,
 } from '../../volumes/records/index.ts';
+import { poolHealthOf } from '../standby/index.ts';
 import { arrivalObstacle } from './capacity.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
 import { impossible } from './errors.ts';
@@ -88,6 +90,8 @@ export interface RestoreRequest {
    * the record of a snapshot.
    */
   readonly copies?: readonly BackupSnapshot[] | undefined;
+  /** The names of the volumes that other steps of the same request bring to the node. */
+  readonly companions?: readonly string[] | undefined;
 }
 
 export interface RestorePlan extends OperationPlan {
@@ -175,7 +179,14 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   }));
   const source = sourceOf(view, first, snapshots);
   requireOwner(name, stack, request.stack);
-  const plan = planReplacement(view, replicas, { source, node, origins, stack, volumes });
+  const plan = planReplacement(view, replicas, {
+    source,
+    node,
+    origins,
+    stack,
+    volumes,
+    companions: request.companions,
+  });
 
   const nodesOfUsers = new Set(users.flatMap(({ nodeId }) => view.get('node', nodeId ?? '') ?? []));
   if (plan.services.length > 0 || nodesOfUsers.size === 0) return plan;
@@ -297,6 +308,7 @@ function planDump(
     source,
     node,
     origins: [replica],
+    companions: request.companions,
     stack,
     volumes: names.map((name) => ({
       name,
@@ -339,6 +351,7 @@ interface Replacement {
   /** The replicas that the data belongs to. */
   readonly origins: readonly Replica[];
   readonly stack: string | undefined;
+  readonly companions?: RestoreRequest['companions'];
   readonly volumes: ReadonlyArray<{
     readonly name: string;
     /** Whether it belongs to the stack, whatever its name is. */
@@ -380,7 +393,7 @@ function nodeOfData(view: View, { key, nodeId }: Replica, names: readonly string
 function planSwap(
   view: View,
   replicas: readonly Replica[],
-  { source, node, origins, stack, volumes }: Replacement,
+  { source, node, origins, stack, volumes, companions = [] }: Replacement,
 ): RestorePlan {
   const names = volumes.map(({ name }) => name);
   if (node.Status.State !== 'ready')
@@ -406,6 +419,13 @@ function planSwap(
   const movedKeys = moved.map(({ key }) => key);
   const obstacle = arrivalObstacle(view, node, movedKeys);
   if (obstacle !== undefined) throw impossible(`${obstacle}; choose another node with --node`);
+
+  checkGroupStaysTogether(
+    view,
+    writers.filter((writer) => !local.includes(writer)),
+    node,
+    [...names, ...companions],
+  );
 
   const users = [...local, ...moved];
   if (users.length > MAX_HELD_SLOTS)
@@ -476,8 +496,32 @@ function staleReaderWarning(view: View, reader: Replica): Warning {
 }
 
 /**
- * Warns about services that the restore separates from their group. It moves only the replicas of the restored volumes
- * to its node, and the others stay with their own data.
+ * Throws if replicas would leave working data of their group behind. Data that is unreachable or damaged does not count,
+ * because a group then has to be restored piece by piece, and it does not work until that is done anyway.
+ *
+ * @param arriving The names of the volumes that come to the node.
+ */
+function checkGroupStaysTogether(view: View, moved: readonly Replica[], node: Node, arriving: readonly string[]): void {
+  const isWorking = ({ NodeID, Problem }: VolumeRecord) => {
+    const owner = view.get('node', NodeID);
+    return Problem === undefined && owner?.Status.State === 'ready' && poolHealthOf(owner) === undefined;
+  };
+  for (const replica of moved) {
+    const own = [...view.find('volumeRecord', 'slot', replica.key)].filter(({ NodeID }) => NodeID !== node.ID);
+    const group = new Set(own.flatMap((record) => findGroup(view, record).records));
+    const left = [...group].filter((record) => !arriving.includes(record.Name) && isWorking(record));
+    const [first] = left;
+    if (first === undefined) continue;
+    const name = nameOfReplica(replica);
+    const problem = `${name} would leave ${describeVolumes(left.map(({ Name }) => Name))} of its group on ${hostnameOfData(view, first)}`;
+    throw impossible(
+      `${problem}; keep the data on that node, restore the whole group, or move it first: ruche volume move ${formatShellArgument(name)} ${nameOf('node', node)}`,
+    );
+  }
+}
+
+/**
+ * Warns about services of the group whose data is still to be restored, because its node or its disk has failed.
  */
 function separationWarnings(view: View, moved: readonly Replica[], node: Node): Warning[] {
   const services = moved.map(({ service }) => service);

@@ -4,6 +4,7 @@ import { toReplicas, web } from '../../../../test/support/control/specs.ts';
 import { job, service } from '../../../../test/support/control/stack-world.ts';
 import { type Node, nameOf, oldCopiesOf } from '../../../model/index.ts';
 import { dependentServices } from '../../cluster/recovery/index.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
 import { findOperation } from '../../volumes/records/index.ts';
 import { operationCreation, planRestore } from './index.ts';
 
@@ -192,4 +193,20 @@ test('a restore on another node also moves the sharers of a renamed service that
   world.run(10);
   const { moved } = planRestore(world.view, { snapshots, node: target, name: undefined });
   expect(moved.toSorted()).toEqual(['shop_audit.1', 'shop_db.1']);
+});
+
+test('a restore on another node takes its whole group, or is refused while the rest of the data works', () => {
+  const app = stateful('app', 'shop_files', { labels: { 'ruche.placement.with': 'db' } });
+  const { world, nodeOf, plan } = deploy(db, app);
+  for (const record of [...world.view.list('volumeRecord')])
+    world.commit(putIfUnchanged('volumeRecord', { ...record, State: 'marked' }));
+  const node = world.addNode();
+  expect(() => plan(undefined, node)).toThrow('shop_db.1 would leave volume shop_files of its group');
+
+  const ofDatabase = world.snapshot('db', 'files');
+  const snapshots = [ofDatabase, { ...world.snapshot('app', 'files'), Volume: 'shop_files', Service: 'shop_db' }];
+  expect(planRestore(world.view, { snapshots, node, name: undefined }).moved).toHaveLength(2);
+
+  world.loseNode(nodeOf('db').ID);
+  expect(planRestore(world.view, { snapshots: [ofDatabase], node, name: undefined }).moved).toEqual(['shop_db.1']);
 });

@@ -3,6 +3,7 @@ import {
   configReferences,
   effectiveTaskSpec,
   isTerminal,
+  type PayloadKind,
   REQUEST_FINISH_MS,
   STACK_LABEL,
   secretReferences,
@@ -58,8 +59,17 @@ function mustLeave(view: View, task: Task): boolean {
 function usesRotatedPayload(view: View, { ServiceID, Internal }: Task): boolean {
   const container = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
   return (
-    secretReferences(container).some(({ id }) => [...view.find('secret', 'replaces', id)].length > 0) ||
-    configReferences(container).some(({ id }) => [...view.find('config', 'replaces', id)].length > 0)
+    secretReferences(container).some(({ id }) => isRotated(view, 'secret', id)) ||
+    configReferences(container).some(({ id }) => isRotated(view, 'config', id))
+  );
+}
+
+/** A successor names the versions that it replaces only when its rotation has ended. Until then, the operation does. */
+function isRotated(view: View, kind: PayloadKind, id: string): boolean {
+  if ([...view.find(kind, 'replaces', id)].length > 0) return true;
+  return [...view.list('operation')].some(
+    ({ Operation, Deployment }) =>
+      Operation.Kind === 'rotation' && Deployment.Phase !== 'ended' && Operation.Replaced.some(({ ID }) => ID === id),
   );
 }
 

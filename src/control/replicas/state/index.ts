@@ -7,16 +7,18 @@ export { describePreparation, describeReplica, describeTask, describeWait, type 
 export { findDisconnection, findDisconnections } from './disconnected.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';
 export {
-  classifyRetry,
   completionsOf,
   findEarlyCompletion,
   hasSkippedRun,
   isCompletedOneShot,
+  isKnownOneShot,
   jobsToRepeat,
   jobsUndoneIn,
   jobWarnings,
   staysCompleted,
+  withoutRepetition,
 } from './jobs.ts';
 export { findLastKill } from './kills.ts';
+export { lastOutcomeOf, mayComplete, withJobResults } from './results.ts';
 export { replicasOf, slotsOf } from './service.ts';
 export { isSettled, isUp, MAX_FAILED_STARTS, type Observation, type ReplicaState, replicaState } from './state.ts';

@@ -1,24 +1,20 @@
 /** A one-shot service that has completed counts as a job. Ruche repeats neither by itself after a loss of data. */
+
 import type { Instant } from '../../../base/index.ts';
 import {
   type Branch,
   clockOffsetMs,
   endedOnItsOwn,
-  hasCompleted,
-  hasHttpRoutes,
-  haveSameContainers,
-  type ImagePin,
   isAncestorAt,
   isJob,
+  isSameJobVersion,
   isScheduled,
-  labelValue,
+  type JobResult,
+  jobVersionOf,
   parentStackOf,
-  pinDigest,
   pinOf,
-  restartPolicy,
   runningSince,
   type Service,
-  type ServiceSpec,
   STACK_LABEL,
   stackId,
   type Task,
@@ -26,18 +22,14 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
-import { isOutdated, newestOf } from '../tasks/index.ts';
-import { isCompletion, monitorPeriodMs, wasStable } from './exits.ts';
+import { isOutdated, slotKeyOf } from '../tasks/index.ts';
+import { monitorPeriodMs, wasStable } from './exits.ts';
+import { isResultOf, lastOutcomeOf, mayComplete, resultsOf, type ServiceVersion, versionOf } from './results.ts';
 import { replicasOf, slotsOf } from './service.ts';
 
 /** The time of a snapshot is rounded down to a second. */
 const SNAPSHOT_ROUNDING_MS = 1_000;
 const END_OF_TIME = Date.UTC(9999, 0);
-
-interface ServiceVersion {
-  readonly Spec: ServiceSpec;
-  readonly Pin?: ImagePin | undefined;
-}
 
 /** Returns the tasks with which the replicas of a service have completed. */
 export function completionsOf(view: View, service: Service): Task[] {
@@ -55,37 +47,42 @@ export function isCompletedOneShot(view: View, service: Service): boolean {
   return completed > 0 && completed >= slotsOf(view, service).desired;
 }
 
-/**
- * Classifies an update that has replaced a task which had already ended, in a service that may complete. The spec of a
- * one-shot service is like that of a server, so only the task history can distinguish them. Reads all tasks of the service.
- *
- * @returns `one-shot` if an earlier task has completed, `unknown` if none has, and nothing for any other update.
- */
-export function classifyRetry(view: View, service: Service): 'one-shot' | 'unknown' | undefined {
-  const { Spec } = service;
-  const restartsAlways = restartPolicy(Spec.TaskTemplate ?? {}).condition === 'any';
-  const mayComplete = !restartsAlways || labelValue(Spec, 'ruche.may-complete');
-  if (!mayComplete || hasHttpRoutes(Spec.Labels)) return undefined;
-
-  const replaced = [...view.tasksOfService(service.ID)].filter((task) => isOutdated(view, service, task));
-  const lastRun = newestOf(replaced.filter((task) => endedOnItsOwn(task) || runningSince(task) !== undefined));
-  if (lastRun === undefined || !endedOnItsOwn(lastRun)) return undefined;
-  return replaced.some((task) => isCompletion(view, service, task)) ? 'one-shot' : 'unknown';
+/** Reports whether the present version of a service is known to complete, so that a change of it must wait for that. */
+export function isKnownOneShot(view: View, service: Service): boolean {
+  if (!mayComplete(service.Spec)) return false;
+  const results = resultsOf(view, service).filter(isResultOf(versionOf(service)));
+  return results.findLast(({ Outcome }) => Outcome !== 'failed')?.Outcome === 'completed';
 }
 
 /**
- * Reports whether a rollback treats a service as a job, and so does not run it. Only the last tasks of the older
- * version tell that. The present version may be a one-shot service that has failed, or a server whose bad release has
- * exited with code 0.
+ * Reports whether a rollback treats a service as a job, and so does not run it. Only the result of the older version
+ * tells that. The present version may be a one-shot service that has failed, or a server whose bad release has exited
+ * with code 0.
+ *
+ * @param live The service with that name, if it exists.
  */
-export function staysCompleted(view: View, live: Service, { Spec, Pin }: ServiceVersion): boolean {
-  if (isJob(live.Spec)) return false;
-  const hasOlderVersion = (task: Task) => hasRunVersion(view, task, { Spec, Pin });
-  const lastRuns = slotsOf(view, live).slots.flatMap((tasks) => newestOf(tasks.filter(hasOlderVersion)) ?? []);
-  const restartsAlways = restartPolicy(Spec.TaskTemplate ?? {}).condition === 'any';
-  const isDone = (task: Task) =>
-    restartsAlways ? hasCompleted(Spec, task) : isCompletion(view, { ...live, Spec }, task);
-  return lastRuns.length > 0 && lastRuns.every(isDone);
+export function staysCompleted(view: View, live: Service | undefined, version: ServiceVersion): boolean {
+  if (isJob(version.Spec) || !mayComplete(version.Spec)) return false;
+  if (lastOutcomeOf(view, live, version) !== 'completed') return false;
+  // A task that still runs has no result yet.
+  const hasVersion = ({ ServiceID, Internal }: Task) => {
+    const template = view.template(ServiceID, Internal.SpecVersion);
+    return isSameJobVersion(
+      jobVersionOf(template?.Spec, pinOf(template?.Image)),
+      jobVersionOf(version.Spec.TaskTemplate, version.Pin),
+    );
+  };
+  const tasks = live === undefined ? [] : [...view.tasksOfService(live.ID)];
+  return !tasks.some((task) => task.Status.State === 'running' && hasVersion(task));
+}
+
+/** Returns a one-shot service with the instruction not to run its present version, which has a result already. */
+export function withoutRepetition(view: View, service: Service): Service {
+  const tasks = [...view.tasksOfService(service.ID)].filter(({ DesiredState }) => DesiredState !== 'remove');
+  const slots = [...Map.groupBy(tasks, slotKeyOf).values()];
+  const hasTasks = slots.length > 0 && slots.every((slot) => slot.some(({ Status }) => Status.State === 'complete'));
+  const flag = hasTasks ? { KeepsCompletion: true as const } : { CompletedBeforeRestore: true as const };
+  return { ...service, Internal: { ...service.Internal, ...flag } };
 }
 
 /**
@@ -93,37 +90,18 @@ export function staysCompleted(view: View, live: Service, { Spec, Pin }: Service
  * version is still in place, because that has completed. The rotation of a secret skips a run too, but it leaves nothing to redo.
  */
 export function hasSkippedRun(view: View, live: Service, version: ServiceVersion): boolean {
-  if (!isSkipped(live) || isScheduled(live.Spec)) return false;
-  const last = newestOf([...view.tasksOfService(live.ID)]);
-  if (last?.Status.State !== 'complete') return false;
-  const { Secrets = [], Configs = [] } = containerOf(view, last);
-  const { TaskTemplate } = version.Spec;
-  const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Secrets, Configs };
-  const Spec = { ...version.Spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
-  return !hasRunVersion(view, last, { Spec, Pin: version.Pin });
+  const { Spec, JobStatus, Internal } = live;
+  const isSkipped = isJob(Spec) ? JobStatus?.IsSkipped : (Internal.KeepsCompletion ?? Internal.CompletedBeforeRestore);
+  if (!isSkipped || isScheduled(Spec)) return false;
+  const last = resultsOf(view, live).at(-1);
+  return last?.Outcome === 'completed' && !isResultOf(version)(last);
 }
 
-function isSkipped({ Spec, JobStatus, Internal }: Service): boolean {
-  return (isJob(Spec) ? JobStatus?.IsSkipped : Internal.KeepsCompletion) === true;
-}
-
-/** Returns the tasks that have completed the present version of a job. After a rollback, they belong to an earlier run. */
-function completionsOfVersion(view: View, service: Service): Task[] {
-  if (!isSkipped(service) && completionsOf(view, service).length === 0) return [];
-  const version = { Spec: service.Spec, Pin: pinOf(service.Internal.Image) };
-  const completed = [...view.tasksOfService(service.ID)].filter(({ Status }) => Status.State === 'complete');
-  return completed.filter((task) => hasRunVersion(view, task, version));
-}
-
-function hasRunVersion(view: View, task: Task, { Spec, Pin }: ServiceVersion): boolean {
-  const pin = pinOf(view.template(task.ServiceID, task.Internal.SpecVersion)?.Image);
-  if (Pin !== undefined && pin !== undefined && pinDigest(pin) !== pinDigest(Pin)) return false;
-  const ContainerSpec = containerOf(view, task);
-  return haveSameContainers({ ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec } }, Spec);
-}
-
-function containerOf(view: View, { ServiceID, Internal }: Task) {
-  return view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
+/** Returns the runs in which the present version of a job has completed. After a rollback, they are earlier ones. */
+function completionsOfVersion(view: View, service: Service): JobResult[] {
+  const results = resultsOf(view, service).filter(isResultOf(versionOf(service)));
+  const isServer = results.at(-1)?.Outcome === 'kept-running' || view.taskTotals(service.ID).running > 0;
+  return isServer && !isJob(service.Spec) ? [] : results.filter(({ Outcome }) => Outcome === 'completed');
 }
 
 /**
@@ -155,10 +133,8 @@ export function findEarlyCompletion(view: View, service: Service, since: Instant
 export function jobsToRepeat(view: View, users: readonly Service[], savedAt?: number): string[] {
   const stacks = new Set(users.flatMap(({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? []));
   const services = [...users, ...[...stacks].flatMap((stack) => [...view.find('service', 'stack', stack)])];
-  const isLater = ({ Internal }: Task) => savedAt === undefined || Internal.AppliedAt + clockOffsetMs(view) > savedAt;
-  const jobs = services
-    .filter(runsOnce)
-    .filter((service) => [...completionsOf(view, service), ...completionsOfVersion(view, service)].some(isLater));
+  const isLater = ({ At }: JobResult) => savedAt === undefined || At + clockOffsetMs(view) > savedAt;
+  const jobs = services.filter(runsOnce).filter((service) => completionsOfVersion(view, service).some(isLater));
   return [...new Set(jobs.map(({ Spec }) => Spec.Name ?? ''))].sort();
 }
 
@@ -168,19 +144,26 @@ export function jobsToRepeat(view: View, users: readonly Service[], savedAt?: nu
  *
  * @param since A time of day in milliseconds since the epoch. What was discarded earlier is left out.
  */
-export function jobsUndoneIn(view: View, { Stack, Claims, Branches = [] }: VolumeRecord, since: number): string[] {
+export function jobsUndoneIn(view: View, { ID, Stack, Claims, Branches = [] }: VolumeRecord, since: number): string[] {
   // Data from elsewhere discards nothing in a new or unused volume, and that of a preview is disposable.
   const isInUse = Claims.length > 0 && parentStackOf(Stack) === undefined;
   const discardsData = ({ From, Generation }: Branch) => From !== undefined || (isInUse && Generation > 1);
   const recent = Branches.filter((branch) => discardsData(branch) && Date.parse(branch.At) >= since);
   if (Stack === undefined || recent.length === 0) return [];
   const timestamp = (time: number) => new Date(time).toISOString();
-  const isInData = (time: number, at = END_OF_TIME) => isAncestorAt(Branches, { Time: timestamp(time) }, timestamp(at));
-  const wasInData = (time: number) => recent.some(({ At }) => isInData(time, Date.parse(At) - 1));
-  const survives = (time: number) => isInData(time) || isInData(time - SNAPSHOT_ROUNDING_MS);
+  const isInData = ({ At, Data }: JobResult, { at = END_OF_TIME, slackMs = 0 } = {}) => {
+    const Generation = Data?.[ID];
+    const state = {
+      Time: timestamp(At + clockOffsetMs(view) - slackMs),
+      ...(Generation !== undefined && { Generation }),
+    };
+    return isAncestorAt(Branches, state, timestamp(at));
+  };
+  const wasInData = (result: JobResult) => recent.some(({ At }) => isInData(result, { at: Date.parse(At) - 1 }));
+  const survives = (result: JobResult) => isInData(result) || isInData(result, { slackMs: SNAPSHOT_ROUNDING_MS });
   const isUndone = (service: Service) => {
-    const times = completionsOfVersion(view, service).map(({ Internal }) => Internal.AppliedAt + clockOffsetMs(view));
-    return times.some(wasInData) && !times.some(survives);
+    const results = completionsOfVersion(view, service);
+    return results.some(wasInData) && !results.some(survives);
   };
   const jobs = [...view.find('service', 'stack', Stack)].filter(runsOnce).filter(isUndone);
   return jobs.map(({ Spec }) => Spec.Name ?? '').sort();

@@ -10,11 +10,11 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
-  classifyRetry,
   describePreparation,
   describeReplica,
   describeWait,
   isCleanExit,
+  isKnownOneShot,
   isSettled,
   isUp,
   type ReplicaState,
@@ -104,8 +104,7 @@ function outcomeOf(
     return { state: 'failed', message: `a task has failed (${describeReplica(view, failed).message})` };
   if (replicas.length !== desired || !replicas.every(isSettled)) return { state: 'waiting', message: wait };
   const isComplete = replicas.every(({ state }) => state === 'completed');
-  const retry = kind === 'update' && !isComplete ? classifyRetry(view, service) : undefined;
-  if (!isComplete && (kind === 'repeat' || retry === 'one-shot'))
+  if (!isComplete && (kind === 'repeat' || (kind === 'update' && isKnownOneShot(view, service))))
     return { state: 'waiting', message: 'waiting for the tasks to complete' };
   // The user may go on to copy a volume or to turn off a machine.
   const leftovers = findLeftovers(view, service, kind);
@@ -115,8 +114,6 @@ function outcomeOf(
   if (missingPrimary !== undefined) return { state: 'waiting', message: missingPrimary };
   const unconfirmed = describeUnconfirmedStop(view, leftovers);
   if (unconfirmed !== undefined) return unconfirmed;
-  if (retry === 'unknown')
-    return { state: 'succeeded', message: 'still running; if it runs only once, check its result with "ruche ps"' };
   if (replicas.every(isUp)) return { state: 'succeeded' };
   return { state: 'succeeded', message: 'a replica that exits at intervals is between two runs' };
 }

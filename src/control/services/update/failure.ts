@@ -24,7 +24,13 @@ import {
   hostPreconditions,
   proxyPortPreconditions,
 } from '../../network/ingress/index.ts';
-import { describeTask, type Explanation, isFailedStart, staysCompleted } from '../../replicas/state/index.ts';
+import {
+  describeTask,
+  type Explanation,
+  isFailedStart,
+  staysCompleted,
+  withoutRepetition,
+} from '../../replicas/state/index.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { isStackRollback, rolloutDeadlineMs } from './deployment.ts';
@@ -172,7 +178,7 @@ export function handleFailures(
 function withKeptCompletion(view: View, service: Service, previous: ServiceSpec): Service {
   const version = { Spec: previous, Pin: pinOf(service.Internal.PreviousImage) };
   if (!hasComposeStartup(previous) || !staysCompleted(view, service, version)) return service;
-  return { ...service, Internal: { ...service.Internal, KeepsCompletion: true } };
+  return withoutRepetition(view, service);
 }
 
 /** Returns the secrets, configs and networks of a spec. Only the current spec protects them from removal. */

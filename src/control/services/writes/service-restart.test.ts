@@ -104,7 +104,7 @@ describe('the restart of a service whose last task has failed', () => {
     expect(progress().state).toBe(state);
   });
 
-  test('succeeds with a warning if none has completed, and a later restart of that server has none', () => {
+  test('succeeds like that of a server if none has completed', () => {
     const world = new StackWorld();
     world.agents.setBehavior('job:1', { exitsAfterMs: 20_000, exitCode: 1 });
     world.deploy([once]);
@@ -113,7 +113,7 @@ describe('the restart of a service whose last task has failed', () => {
     world.agents.setBehavior('job:1', {});
     const afterCrash = restartAndFollow(world);
     world.run(15);
-    expect(afterCrash()).toMatchObject({ state: 'succeeded', message: expect.stringContaining('still running') });
+    expect(afterCrash()).toEqual({ state: 'succeeded', ready: 1, desired: 1 });
     const whileRunning = restartAndFollow(world);
     world.run(15);
     expect(whileRunning()).toEqual({ state: 'succeeded', ready: 1, desired: 1 });

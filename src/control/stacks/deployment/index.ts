@@ -1,18 +1,21 @@
 /**
  * Deploys stacks. See docs/decisions/61-stack-deployments.md. Each folder imports only from those that are listed after it.
  *
+ * - `operations/` plans restarts and rotations, which the same loop runs without a new revision.
  * - `plan/` decides what a request will change. Start with `plan-deployment.ts`, and its list of steps in `steps.ts`.
  * - `rollout/` is the leader's loop. It updates the services in order, watches them, and rolls a failed release back.
  * - `comparison/` compares a release with the one before it: whether it listens, responds and serves its visitors.
  * - `revisions/` reads stored revisions, and compares them with the live services.
  *
- * Two other changes to a stack need no deployment: `variables.ts` stores the variables of `ruche env`, and `rotation.ts` rotates a
- * secret or a config. `trash.ts` brings a removed stack back.
+ * `variables.ts` stores the variables of `ruche env`, and `trash.ts` brings a removed stack back.
  */
 
 export { planBaselineExamination, planResponseExamination } from './comparison/baseline.ts';
 export { type ExamineNode, examineServices } from './comparison/examine.ts';
 export { releaseVerdictJob } from './comparison/verdict.ts';
+export { checkRestarts, restartMembers } from './operations/restart.ts';
+export { planRotation, type RotationScope } from './operations/rotation.ts';
+export { type OperationRequest, submitOperation } from './operations/submit-operation.ts';
 export { inputAuthors, usedStoredVariables } from './plan/checkout/input-authors.ts';
 export { withoutVariables } from './plan/checkout/kept-variables.ts';
 export { manualChanges, onlyMoves, taskEffects } from './plan/effects/change-effects.ts';
@@ -54,6 +57,7 @@ export type { FoundVolume, VolumeInventory } from './plan/volumes/existing-volum
 export { seededMounts } from './plan/volumes/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
+export { allDeployments, operationsInProgress, putDeployment } from './revisions/deployments.ts';
 export {
   baseRevision,
   contentOf,
@@ -65,14 +69,21 @@ export {
 } from './revisions/lookup.ts';
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';
-export { stackVolumeLocations } from './revisions/stack-volumes.ts';
+export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volumes.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
+export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
 export { cancelDeployment, describeDataRollback, stopDeployment } from './rollout/fail-deployment.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './rollout/failure-log.ts';
 export { stackLoop } from './rollout/loop.ts';
-export { recordsWrittenBy, releaseSnapshotJob } from './rollout/release-snapshots.ts';
+export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
-export { decideRotation, type RotationScope, type RotationStep } from './rotation.ts';
+export {
+  emptyNodes,
+  type NodeVolumes,
+  nodesWithVolumes,
+  type StackVolumeIo,
+  volumeRemovalJob,
+} from './rollout/volume-removal.ts';
 export { keptVolumeWarnings, nextRestoreWrite, trashExpiryLoop, trashPurge, volumesRemovedLater } from './trash.ts';
 export { decideVariableChange, variableSources, variableStatuses, variablesAndRemovals } from './variables.ts';

@@ -11,6 +11,7 @@ import {
   trashedRecordsOf,
   trashedStacks,
 } from '../../volumes/records/index.ts';
+import { baseRevision } from './revisions/lookup.ts';
 import { keptVolumeWarnings, nextRestoreWrite, trashPurge, volumesRemovedLater } from './trash.ts';
 import { decideVariableChange } from './variables.ts';
 
@@ -161,9 +162,37 @@ test('a generated password does not replace one that the remaining volumes of a 
   expect(generate('NEW')).toMatchObject({ changed: ['NEW'], warnings: [] });
 
   world.wait(TRASH_MS + 3_600_000);
-  expect(generate('FROM_FILE').warnings).toEqual([expect.stringContaining('may have a value for FROM_FILE')]);
+  expect(generate('FROM_FILE').warnings).toEqual([expect.stringContaining('not stored')]);
   world.removeWithVolumes();
   expect(generate('FROM_FILE')).toMatchObject({ changed: ['FROM_FILE'], warnings: [] });
+});
+
+test('the secrets and the last revision stay for as long as the volumes, and a rotation is not undone', () => {
+  const world = new TrashWorld();
+  world.deployWith('older');
+  world.deployWith('leaked');
+  world.startRotation('new key');
+  world.finishOperation();
+  for (const _time of ['first', 'second']) {
+    world.remove();
+    world.wait(2 * TRASH_MS);
+  }
+  expect([world.credentials, world.removals]).toEqual([['leaked', 'new key'], []]);
+  expect(baseRevision(world.view, 'shop')?.number).toBe(2);
+
+  expect(world.release([database], 'leaked')).toBe('succeeded');
+  expect(world.credentials).toEqual(['leaked', 'new key']);
+});
+
+test('volumes that are removed long after their stack go to the trash with its secrets', () => {
+  const world = new TrashWorld();
+  world.deployWith('first');
+  world.remove();
+  world.wait(2 * TRASH_MS);
+  world.removeWithVolumes();
+  expect(world.credentials).toEqual([]);
+  world.restore();
+  expect(world.credentials).toEqual(['first', 'first key']);
 });
 
 test('an earlier removal is not restored while its volumes have the data of a later run', () => {
@@ -238,7 +267,7 @@ test('the seven days count from the removal of the volumes', () => {
   world.wait(TRASH_MS / 2);
   world.removeWithVolumes();
   world.wait(TRASH_MS);
-  expect(world.removals[0]?.objects).toHaveLength(4);
+  expect(world.removals.map(trashedRecordsOf)).toMatchObject([[{ Name: 'shop_data' }]]);
   world.wait(3_600_000);
   expect(world.removals).toEqual([]);
 });

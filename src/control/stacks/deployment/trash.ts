@@ -201,7 +201,7 @@ function nextObjectWrite(view: View, removal: TrashedStack): Transaction | undef
 function historyWrite(
   view: View,
   { name, removedAt }: TrashedStack,
-  { Record: release, Content, TracksDataSince }: TrashedRevision,
+  { Record: release, Content, TracksDataSince, JobResults }: TrashedRevision,
   { now }: WriteContext,
 ): Transaction | undefined {
   const stored = view.get('stack', stackId(name));
@@ -216,6 +216,7 @@ function historyWrite(
     History: [release, removal],
     Deployment: { Phase: 'ended', Services: [], TimeoutMs: DEFAULT_TIMEOUT_MS, Result: 'succeeded' },
     ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...(JobResults && { JobResults }),
     ...(stored?.Previews && { Previews: stored.Previews }),
     Internal: { Revision: 0 },
   };

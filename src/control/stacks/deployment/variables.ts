@@ -160,7 +160,7 @@ function revertWarning({ Name }: StackVariable): string {
 function runningVariables(view: View, stack: string, base: RevisionContent | undefined) {
   const live = [...servicesOfStack(view, stack).values()];
   const hasOnlyVolumes = live.length === 0 && stackVolumeLocations(view, stack).length > 0;
-  const content = hasOnlyVolumes ? removedRevision(view, stack) : base;
+  const content = hasOnlyVolumes && !base?.Services.length ? removedRevision(view, stack) : base;
   const services = hasOnlyVolumes ? (content?.Services ?? []) : live;
   const assignments = services.flatMap(({ Spec }) => Spec.TaskTemplate?.ContainerSpec?.Env ?? []);
   const ofServices = assignments.flatMap((assignment) => /^([^=]+)=./s.exec(assignment)?.[1] ?? []);
@@ -172,7 +172,7 @@ function runningVariables(view: View, stack: string, base: RevisionContent | und
   };
 }
 
-/** Returns the revision that ran before a stack was last removed, unless it has expired from the trash. */
+/** A stack that version 0.6 has removed has its last revision only in the trash, until it expires there. */
 function removedRevision(view: View, stack: string): RevisionContent | undefined {
   return trashedStacks(view, stack)
     .flatMap((removal) => itemsOf(removal, 'revision'))

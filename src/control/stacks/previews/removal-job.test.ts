@@ -24,6 +24,7 @@ let nodeError: Error | undefined;
 
 const job = previewRemovalJob({
   list: () => (nodeError === undefined ? Promise.resolve(volumes) : Promise.reject(nodeError)),
+  forget: () => expect.unreachable(),
   async deletePreviewVolume(_nodeId, { Name }) {
     volumes = volumes.filter((volume) => volume.Name !== Name);
   },

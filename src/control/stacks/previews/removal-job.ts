@@ -5,31 +5,30 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. A mark is
  * a small file in which a node notes the record and the generation of one of its volumes.
  */
-import { formatList, type Instant, messageOf, Semaphore, sanitizeLine } from '../../../base/index.ts';
+import { formatList, type Instant, messageOf, sanitizeLine } from '../../../base/index.ts';
 import {
   clockOffsetMs,
   type Meta,
-  type NodeId,
-  nameOf,
   parentStackOf,
-  STACK_LABEL,
   type StoredStack,
   stackId,
   stackRevisionId,
-  VOLUME_CLAIM_LABEL,
-  type VolumeReference,
 } from '../../../model/index.ts';
 import type { Change, Changed, Transaction, View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
 import { serviceRemoval } from '../../services/writes/index.ts';
-import { activeOperations, changedOperation, hasVolumeHost } from '../../volumes/records/index.ts';
+import { activeOperations, changedOperation } from '../../volumes/records/index.ts';
 import {
+  emptyNodes,
   isRemoved,
   isUndeployedPreview,
   latestRecord,
+  type NodeVolumes,
+  nodesWithVolumes,
   planDeployment,
+  type StackVolumeIo,
   stacksWithPreparations,
   unrestrictedCaller,
 } from '../deployment/index.ts';
@@ -42,20 +41,9 @@ import { stackOf } from '../deployment/stack-of.ts';
 const ORPHAN_GRACE_MS = 3_600_000;
 /** A removal is repeated after this time if objects remain, such as a network that a stopping task still used. */
 const REPEAT_DELAY_MS = 30_000;
-const MAX_CONCURRENT_NODES = 16;
 const MAX_ERROR_CHARACTERS = 400;
 
 const LABELED_TABLES = ['service', 'network', 'secret', 'config'] as const;
-
-export interface PreviewVolumeIo {
-  list(
-    nodeId: NodeId,
-    withSizes: boolean,
-    signal: AbortSignal,
-  ): Promise<ReadonlyArray<{ Name: string; Stack?: string }>>;
-  /** Succeeds if the volume does not exist. */
-  deletePreviewVolume(nodeId: NodeId, volume: VolumeReference, signal: AbortSignal): Promise<void>;
-}
 
 type Step =
   /** Submits the revision that removes the services, networks, secrets and configs. */
@@ -65,15 +53,7 @@ type Step =
   /** Deletes the volumes, and then forgets the preview. */
   | { readonly kind: 'delete-volumes'; readonly stack: string; readonly nodes: readonly NodeVolumes[] };
 
-interface NodeVolumes {
-  readonly nodeId: NodeId;
-  readonly hostname: string;
-  readonly isReady: boolean;
-  /** The names of the volumes that the cluster has recorded there. */
-  readonly recorded: readonly string[];
-}
-
-export function previewRemovalJob(io: PreviewVolumeIo): LeaderJob<Step, void> {
+export function previewRemovalJob(io: StackVolumeIo): LeaderJob<Step, void> {
   return {
     name: 'preview-removal',
     timeoutMs: 600_000,
@@ -88,7 +68,9 @@ export function previewRemovalJob(io: PreviewVolumeIo): LeaderJob<Step, void> {
       return step?.kind === 'delete-volumes' ? 0 : step?.dueAt;
     },
     async perform(step, signal) {
-      if (step.kind === 'delete-volumes') await deleteVolumes(io, step.stack, step.nodes, signal);
+      if (step.kind !== 'delete-volumes') return;
+      const failures = await emptyNodes(io, step, (...request) => io.deletePreviewVolume(...request), signal);
+      if (failures.length > 0) throw new Error(`its volumes cannot be deleted on ${formatList(failures)}`);
     },
     record(view, name, outcome, context) {
       const step = nextStep(view, name);
@@ -138,7 +120,8 @@ function nextStep(view: View, name: string): Step | undefined {
   if (stack.Preview === undefined) return undefined;
   if (!isRemoved(stack)) return removalStep(view, name, stack.Preview.ExpiresAt);
   if (stack.Deployment.Phase !== 'ended') return undefined;
-  if (objectsOf(view, name).length === 0) return { kind: 'delete-volumes', stack: name, nodes: nodesOf(view, name) };
+  if (objectsOf(view, name).length === 0)
+    return { kind: 'delete-volumes', stack: name, nodes: nodesWithVolumes(view, name) };
   const { CreatedAt, EndedAt = CreatedAt } = latestRecord(stack);
   return removalStep(view, name, Date.parse(EndedAt) - clockOffsetMs(view) + REPEAT_DELAY_MS);
 }
@@ -168,44 +151,9 @@ function entriesOf(view: View, table: 'imageUpload' | 'registryLogin', name: str
   return [...view.list(table)].filter(({ Spec }) => Spec.Stack === name);
 }
 
-/**
- * Returns the nodes on which to delete a preview's volumes. Some volumes have no record, so all ready nodes are
- * included. A node that is not ready is included only if it has recorded data, and the removal then waits for it.
- */
-function nodesOf(view: View, name: string): NodeVolumes[] {
-  const records = [...view.find('volumeRecord', 'stack', name)];
-  return [...view.list('node')].filter(hasVolumeHost).flatMap((node) => {
-    const recorded = records.filter(({ NodeID }) => NodeID === node.ID).map(({ Name }) => Name);
-    const isReady = node.Status.State === 'ready';
-    if (!isReady && recorded.length === 0) return [];
-    return { nodeId: node.ID, hostname: nameOf('node', node), isReady, recorded: recorded.sort() };
-  });
-}
-
 function removalSubmission(view: View, name: string, { now, random }: WriteContext): Transaction | undefined {
   const inputs = { now, random, caller: unrestrictedCaller('(expiry)') };
   return planDeployment(view, { kind: 'removal', stack: name }, inputs).submission.transaction;
-}
-
-/** Deletes the volumes on all nodes that respond, and then throws if any node has failed. */
-async function deleteVolumes(io: PreviewVolumeIo, stack: string, nodes: readonly NodeVolumes[], signal: AbortSignal) {
-  const permits = new Semaphore(MAX_CONCURRENT_NODES);
-  // These labels make the node refuse a volume that belongs to anyone else.
-  const Labels = { [STACK_LABEL]: stack, [VOLUME_CLAIM_LABEL]: 'true' };
-  const deleteOn = async ({ nodeId, isReady, recorded }: NodeVolumes) => {
-    if (!isReady) throw new Error('the node is not ready');
-    const volumes = await io.list(nodeId, false, signal);
-    const own = volumes.filter(({ Stack }) => Stack === stack).map(({ Name }) => Name);
-    // Also send the recorded volumes that the node does not list, so that it drops the marks that it still has for
-    // them.
-    const missing = recorded.filter((name) => !volumes.some(({ Name }) => Name === name));
-    for (const Name of [...own, ...missing]) await io.deletePreviewVolume(nodeId, { Name, Labels }, signal);
-  };
-  const results = await Promise.allSettled(nodes.map((node) => permits.run(() => deleteOn(node), signal)));
-  const failures = results.flatMap((result, at) =>
-    result.status === 'rejected' ? `${nodes[at]?.hostname} (${messageOf(result.reason)})` : [],
-  );
-  if (failures.length > 0) throw new Error(`its volumes cannot be deleted on ${formatList(failures)}`);
 }
 
 function recordError(stack: StoredStack, error: unknown): Transaction | undefined {

@@ -4,6 +4,7 @@
  *
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
+
 import { type Instant, messageOf } from '../../../../base/index.ts';
 import {
   COMPARE_LABEL,
@@ -29,8 +30,8 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
-import { putIfUnchanged } from '../../../runtime/writes.ts';
-import { nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { allDeployments, changedDeployments, findDeployment, putDeployment } from '../revisions/deployments.ts';
+import { nameOfSpec, servicesOf } from '../revisions/lookup.ts';
 import { BRIEF_TIMEOUT_MS, hasResponded, hasWorked } from './baseline.ts';
 import { entryPointsOf, routesOfSpecs } from './entry-points.ts';
 import {
@@ -82,7 +83,7 @@ export function needsVerdict({ Deployment }: StoredStack): boolean {
 
 /**
  * Examines the entry points of each release that waits for its verdict, in rounds, until they work or have failed for too
- * long. A key is the ID of a stack.
+ * long. A key is the ID of a stack or an operation.
  */
 export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<ExaminationPlan, Examinations> {
   return {
@@ -90,10 +91,10 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
     timeoutMs: ROUND_TIMEOUT_MS,
     backoff: { initialMs: ROUND_INTERVAL_MS, maxMs: ROUND_INTERVAL_MS },
     concurrency: MAX_CONCURRENT_STACKS,
-    keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
-    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
+    keys: (view) => allDeployments(view).map(({ ID }) => ID),
+    changedKeys: changedDeployments,
     input(view, id) {
-      const stack = view.get('stack', id);
+      const stack = findDeployment(view, id);
       if (stack === undefined || pendingVerdict(stack) === undefined) return undefined;
       const subjects = subjectsOf(view, stack);
       const canFail = subjects.some(({ baseline }) => baseline.EntryPoints.some(hasResponded));
@@ -102,7 +103,7 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
     dueAt: (_view, _id, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : lastSuccessAt + ROUND_INTERVAL_MS),
     perform: (plan, signal) => examineServices(plan, examineNode, signal),
     record(view, id, outcome, { now }) {
-      const stack = view.get('stack', id);
+      const stack = findDeployment(view, id);
       const pending = stack && pendingVerdict(stack);
       if (stack === undefined || pending === undefined) return undefined;
       const Verdict: ReleaseVerdict =
@@ -110,7 +111,7 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
           ? nextVerdict(view, stack, pending, outcome.result, now)
           : { State: 'passed', Warnings: [`the routes and ports were not checked: ${messageOf(outcome.error)}`] };
       if (equalCanonical(Verdict, pending)) return undefined;
-      return putIfUnchanged('stack', { ...stack, Deployment: { ...stack.Deployment, Verdict } });
+      return putDeployment({ ...stack, Deployment: { ...stack.Deployment, Verdict } });
     },
   };
 }
@@ -120,7 +121,7 @@ function pendingVerdict({ Deployment: { Phase, Rollback, Verdict } }: StoredStac
 }
 
 function subjectsOf(view: View, stack: StoredStack): ComparedService[] {
-  const live = servicesOfStack(view, stack.Spec.Name);
+  const live = servicesOf(view, stack);
   const neighbors = routesOfSpecs(Array.from(live.values(), ({ Spec }) => Spec));
   return stack.Deployment.Services.flatMap(({ Name, Baseline: baseline }) => {
     const service = live.get(Name);
@@ -215,7 +216,7 @@ function currentRegression(
  * work until its database is updated, or fail until then.
  */
 function updatedAt(view: View, stack: StoredStack, pending: PendingVerdict): Instant {
-  const live = servicesOfStack(view, stack.Spec.Name);
+  const live = servicesOf(view, stack);
   let latest = 0;
   for (const { Name, Action, StartedAt = 0 } of stack.Deployment.Services) {
     if (Action === 'none') continue;

@@ -1,6 +1,13 @@
 /** What a plan needs apart from the store. The caller gathers all of it beforehand, so that planning does no I/O. */
 
-import type { Author, NetworkSpec, NodeId, RevisionContent, StackRequest } from '../../../../model/index.ts';
+import type {
+  Author,
+  NetworkSpec,
+  NodeId,
+  RevisionContent,
+  StackRequest,
+  VolumeStep,
+} from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
 import type { Examinations } from '../comparison/examine.ts';
@@ -32,6 +39,8 @@ interface RemovalRequest {
   readonly stack: string;
   /** Whether the records of the stack's volumes are deleted too. */
   readonly forgetsVolumes?: boolean | undefined;
+  /** Whether the volumes go to the trash first. It implies the deletion of their records. */
+  readonly removesVolumes?: boolean | undefined;
 }
 
 export type PlanRequest = DeployRequest | RollbackRequest | RemovalRequest;
@@ -93,6 +102,8 @@ export interface PlanInputs extends WriteContext {
   readonly running?: Examinations | undefined;
   /** An HTTP status that does not fail the release, because the user has declared it as intended. */
   readonly acceptedStatus?: number | undefined;
+  /** The moves or restores that come first. The caller has authorized them. A deployment needs one for each of its `dataMoves`. */
+  readonly volumeSteps?: readonly VolumeStep[] | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
   readonly findings?: readonly Finding[];
 }

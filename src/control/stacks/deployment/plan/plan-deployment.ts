@@ -13,6 +13,7 @@ import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
 import { repeatedNotes } from './submission/findings.ts';
 import { decideSubmission, type Submission } from './submission/submit.ts';
+import { describeFailoverGaps } from './volumes/failover-gaps.ts';
 import { describeLostProtections } from './volumes/protection.ts';
 
 /** What a request would do, and the state on which that was decided. */
@@ -52,6 +53,8 @@ export function planDeployment(
     running: inputs.running,
     acceptedStatus: inputs.acceptedStatus,
     forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
+    removesVolumes: request.kind === 'removal' && request.removesVolumes,
+    volumeSteps: inputs.volumeSteps,
     authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
   });
   const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), findings);
@@ -113,7 +116,11 @@ function copyRevision(
 function dataQuestions({ view, stack, origin }: ProposedRevision, { changes }: Submission): Finding[] {
   return findingsAbout('question', stack, {
     'data-left-behind': dataLeftBehind(view, stack, changes),
-    'data-at-risk': [...dataAtRisk(view, stack, changes), ...describeLostProtections(changes)],
+    'data-at-risk': [
+      ...dataAtRisk(view, stack, changes),
+      ...describeLostProtections(changes),
+      ...describeFailoverGaps(view, changes),
+    ],
     'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
   });
 }

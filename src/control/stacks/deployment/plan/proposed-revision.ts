@@ -92,6 +92,8 @@ export interface ProposedRevision {
   readonly inherited?: readonly InheritedInput[];
   /** The moves that would bring the data of `x-ruche` to one node. It is set only if the request has that key. */
   readonly dataMoves?: readonly DataMove[];
+  /** If there are such moves, `view` has the data where it will be after them. This view has it where it is now. */
+  readonly viewBeforeMoves?: View;
   /** The names of the services whose `ruche.placement.node` the plan has chosen, and not the user. */
   readonly derivedNodes?: ReadonlySet<string>;
 }

@@ -73,11 +73,24 @@ export function contentOf(view: View, stack: StoredStack, number: number): Revis
   return withRotations(view, revision.Internal.Content);
 }
 
-/** Returns the revision that a new one builds on. That is the running one, or the latest if none has succeeded yet. */
+/**
+ * Returns the revision that last used the stack's data. A release that was rolled back must not return, because it could
+ * damage the data again. A failed one that has stayed must, because an older image may be unable to read what it has written.
+ */
+export function lastRunningRecord({ History }: StoredStack): RevisionRecord | undefined {
+  const latest = History.findLast(({ Origin }) => Origin !== 'removal');
+  if (latest?.State !== 'rolled-back') return latest;
+  return History.find((record) => record.Number === latest.RollbackTo) ?? latest;
+}
+
+/**
+ * Returns the revision that a new one builds on. That is the running one, or the latest if none has succeeded yet. After
+ * a removal that has left the volumes in place, it is the one that last used them.
+ */
 export function baseRevision(view: View, name: string): { number: number; content: RevisionContent } | undefined {
   const stack = view.get('stack', stackId(name));
   if (stack === undefined) return undefined;
-  const number = stack.Current ?? latestRecord(stack).Number;
+  const number = stack.Current ?? (lastRunningRecord(stack) ?? latestRecord(stack)).Number;
   return { number, content: contentOf(view, stack, number) };
 }
 
@@ -98,4 +111,11 @@ export function deployedReplicas(view: View, stack: StoredStack, number: number)
   if (source !== undefined) return deployedReplicas(view, stack, source.Number);
   const { Services } = contentOf(view, stack, number);
   return Object.fromEntries(Services.map(({ Spec }) => [nameOfSpec(Spec), desiredReplicas(Spec)]));
+}
+
+/** Returns the services that a deployment covers, by name. Those of an operation are its members that still exist. */
+export function servicesOf(view: View, { Spec, Operation }: StoredStack): ReadonlyMap<string, Service> {
+  if (Operation === undefined) return servicesOfStack(view, Spec.Name);
+  const services = Operation.Members.flatMap(({ ID }) => view.get('service', ID) ?? []);
+  return new Map(services.map((service) => [nameOfSpec(service.Spec), service]));
 }

@@ -15,6 +15,7 @@ import {
   type StackVolumeLocation,
   serviceModeKind,
   type Task,
+  type VolumeRecord,
   volumeAffinityOf,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
@@ -36,6 +37,12 @@ export function stackVolumeLocations(view: View, stack: string): readonly StackV
       if (own.length === 0) return [{ ...location, Service: '', Slot: Released?.Slot ?? 0 }];
       return own.map(({ ServiceID, Slot = 0 }) => ({ ...location, Service: names.get(ServiceID) ?? '', Slot }));
     });
+}
+
+/** Returns the records of the data that a stack's services write to. An external volume counts, although it names no stack. */
+export function recordsWrittenBy(view: View, stack: string): VolumeRecord[] {
+  const services = [...view.find('service', 'stack', stack)];
+  return [...new Set(services.flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)]))];
 }
 
 /** Reports whether two versions of a service have different images, and write to the same local volume. */

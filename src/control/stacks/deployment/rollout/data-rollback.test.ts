@@ -10,6 +10,7 @@ import { planDataRollback, snapshotHoldJob } from '../../../data/operations/inde
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { listOperations } from '../../../volumes/records/index.ts';
+import { dataComparisonJob } from './data-comparison.ts';
 import { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
 
 const container = {
@@ -24,11 +25,14 @@ const web = (image: string) =>
     UpdateConfig: { Order: 'start-first', Parallelism: 1 },
   });
 const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
+const comparisonJob = dataComparisonJob(() => expect.unreachable());
 const holdJob = snapshotHoldJob(() => expect.unreachable());
 
 /** The ID of each snapshot lists the images that were running when it was taken. */
 class DataWorld extends SiteWorld {
   failingJob: LeaderJob | undefined;
+  /** What a node finds when it compares volumes with their snapshots. */
+  hasChangedData = false;
 
   constructor(services = [db('db:1')]) {
     super();
@@ -61,6 +65,7 @@ class DataWorld extends SiteWorld {
     const record = super.finish(() => {
       this.attempt(snapshotJob, [`[${this.startedImages}]`]);
       this.attempt(operationJob, {});
+      this.attempt(comparisonJob, this.hasChangedData);
       eachSecond?.();
     });
     expect(this.view.count('volumeHold')).toBe(0);
@@ -158,17 +163,30 @@ test.each([
   expect(world.restored).toEqual([]);
 });
 
-test('the plan, the result and a later outage say that a migration of another volume stays', () => {
-  const Mounts = [{ ...container.Mounts[0], Source: 'shop_files' }];
-  const app = (image: string) =>
-    service('app', image, {
-      container: { Mounts },
-      Labels: { 'ruche.volume.snapshots': '1h', 'ruche.http.host': 'a.test', 'ruche.http.port': '80' },
-    });
+const app = (image: string) =>
+  service('app', image, {
+    container: { Mounts: [{ ...container.Mounts[0], Source: 'shop_files' }] },
+    Labels: { 'ruche.volume.snapshots': '1h', 'ruche.http.host': 'a.test', 'ruche.http.port': '80' },
+  });
+
+test.each([
+  ['has changed', undefined],
+  ['may have changed', comparisonJob],
+])('a release that %s its volume stops if another service has data too', (reason, failingJob) => {
+  const world = new DataWorld([db('db:1'), app('app:1')]);
+  Object.assign(world, { hasChangedData: true, failingJob });
+  const { State, Notes = [] } = world.deploy([db('db:1'), app('unready:1')]);
+  expect([State, world.restored, world.images.app]).toEqual(['failed', [], 'unready:1']);
+  expect(Notes.join()).toContain(`the release ${reason} volume shop_files`);
+  expect(Notes.join()).toMatch(/"ruche rollback shop 1".*"ruche rollback shop 1 --data"/);
+});
+
+test('a release that has left its volume unchanged is rolled back without a restore, and a migration stays', () => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
   const notes = world.start([db('db:1'), app('unready:1')]).notes.map(({ message }) => message);
-  expect(notes).toContainEqual(expect.stringContaining('changed in volume shop_data, such as a migration, stays'));
+  expect(notes).toContainEqual(expect.stringContaining('unless it has changed volume shop_files'));
   expect(world.finish().Notes).toContainEqual(expect.stringMatching(/does not undo .* in volume shop_data/));
+  expect([world.record.State, world.restored, world.images.app]).toEqual(['rolled-back', [], 'app:1']);
 
   const { ID } = world.named('app');
   const FailingRoutes = httpRoutes(world.named('app').Spec.Labels).map(({ Name }) => ({ ServiceID: ID, Name }));

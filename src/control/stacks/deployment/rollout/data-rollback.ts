@@ -44,6 +44,7 @@ interface Step extends WriteContext {
 export function advanceDataRollback(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
   if (data.Phase === 'requested') return holdServices(stack, data, step);
   if (data.Phase === 'stopping') return awaitStop(stack, data, step);
+  if (data.Phase === 'comparing') return withPause(stack, 'checking whether the release has changed the data');
   return data.OperationID === undefined ? startRestore(stack, data, step) : awaitRestore(stack, data, step);
 }
 
@@ -64,7 +65,7 @@ function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): Sto
   const objections = describeUnusable(stack, data.Services);
   if (objections.length > 0) return fail(objections.reduce(withNote, stack), 'it could have discarded writes');
   if (holdStatus(view, stack.ID)?.stopping.length) return withPause(stack, 'stopping the tasks to restore the data');
-  return withDeployment(stack, { Data: { ...data, Phase: 'restoring' } });
+  return withDeployment(stack, { Data: { ...data, Phase: data.OnlyCompares ? 'comparing' : 'restoring' } });
 }
 
 function startRestore(stack: StoredStack, data: DataRollback, step: Step): StoredStack {

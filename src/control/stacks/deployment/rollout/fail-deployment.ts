@@ -1,4 +1,5 @@
 /** Decides what follows when a deployment fails or is canceled: a rollback, or a stop with a note that explains why. */
+
 import { formatList, type Instant } from '../../../../base/index.ts';
 import {
   type DataRollback,
@@ -6,10 +7,14 @@ import {
   type DeploymentState,
   describeVolumes,
   desiredReplicas,
+  hasFeatureLevel,
   isJob,
   isScheduled,
+  LEVEL_0_7,
+  type OperationSpec,
   type PreReleaseSnapshot,
   type RevisionContent,
+  type ServiceProgress,
   type StoredStack,
   volumesOfSnapshot,
 } from '../../../../model/index.ts';
@@ -17,12 +22,17 @@ import type { Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { staysCompleted } from '../../../replicas/state/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
-import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { compareStack, matches, type ServiceChange } from '../revisions/compare.ts';
+import { putDeployment } from '../revisions/deployments.ts';
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
 import { adviseMembers } from './cluster-members.ts';
-import { describeUnusable, observePreReleaseSnapshots, withoutSnapshotsOfWorkers } from './pre-release-snapshots.ts';
+import {
+  describeUnusable,
+  hasOtherData,
+  observePreReleaseSnapshots,
+  withoutSnapshotsOfWorkers,
+} from './pre-release-snapshots.ts';
 import { initialProgress, withDeployment } from './progress.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
@@ -33,10 +43,16 @@ const MAX_NOTES = 10;
  * the services as they are.
  */
 export function failDeployment(view: View, failed: StoredStack, failure: DeploymentFailure, now: Instant): StoredStack {
-  const advice = adviseMembers(view, failed);
+  const { VolumeSteps } = failed.Deployment;
+  if (VolumeSteps !== undefined && VolumeSteps.Remaining.length > 0) {
+    const abandoned = withDeployment(failed, { VolumeSteps: { Remaining: [], Started: VolumeSteps.Started } });
+    return failDeployment(view, abandoned, failure, now);
+  }
+  if (failed.Operation !== undefined) return failOperation(failed, failed.Operation, failure, now);
+  const members = adviseMembers(view, failed);
   const isAboutMembers =
-    advice !== undefined && (failure.Service === undefined || advice.names.includes(failure.Service));
-  const stack = isAboutMembers ? withNote(failed, advice.message) : failed;
+    members !== undefined && (failure.Service === undefined || members.names.includes(failure.Service));
+  const stack = isAboutMembers ? withNote(failed, members.message) : failed;
   const { RollbackTo, State, Origin } = latestRecord(stack);
   const { Name } = stack.Spec;
   if (Origin === 'rollback')
@@ -49,17 +65,19 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     const entry = started.get(name);
     return entry !== undefined && entry.State !== 'waiting' && entry.Action !== 'none';
   };
+  const { Leftovers = [] } = stack.Deployment;
   // A service that the deployment has not touched is left alone even if it is broken.
-  const changes = compareStack(view, Name, contentOf(view, stack, RollbackTo), { now, runsJobs: false }).filter(
-    ({ name, live, desired, hasOtherFiles }) =>
-      wasWritten(name) || hasOtherFiles || desired === undefined || !matches(live, desired),
-  );
+  const changes = compareStack(view, Name, contentOf(view, stack, RollbackTo), { now, runsJobs: false })
+    .filter(({ name }) => !Leftovers.includes(name))
+    .filter(({ name, live, desired, hasOtherFiles }) => {
+      return wasWritten(name) || hasOtherFiles || desired === undefined || !matches(live, desired);
+    });
   const unsafe = changes.filter(
     ({ name, live, desired }) =>
       started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
   );
   const observed = withoutSnapshotsOfWorkers(view, observePreReleaseSnapshots(view, stack), now);
-  const Data = automaticDataRollback(observed);
+  const Data = automaticDataRollback(view, observed);
   const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
   const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
   if (unprotected.length > 0) {
@@ -67,6 +85,10 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data.`;
     return stopDeployment(explained, failure, `${note} ${describeManualRollback(stack)}`);
   }
+
+  // Nodes of version 0.6 cannot compare a volume with its snapshot.
+  if (Data?.OnlyCompares && !hasFeatureLevel(view, LEVEL_0_7))
+    return stopDeployment(explained, failure, describeChangedData(stack, Data, 'may have changed'));
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
   const Rollback = changes.map((change) => {
@@ -83,8 +105,39 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   );
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
-  const advised = describeRemainingData(stack, Data, Rollback.length > 0).reduce(withNote, noted);
+  const advice = [...describeRemainingData(stack, Data, Rollback.length > 0), ...describeLeftovers(stack)];
+  const advised = advice.reduce(withNote, noted);
   return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
+}
+
+/** Only a rotation has something to undo. Its rollback covers the services that it has written. */
+function failOperation(stack: StoredStack, operation: OperationSpec, Failure: DeploymentFailure, now: Instant) {
+  if (latestRecord(stack).State === 'rolling-back') return stopDeployment(stack, Failure, '');
+  if (operation.Kind !== 'rotation' || operation.SkipsRollback)
+    return withResult(withLatestRecord(stack, { Failure }), 'failed');
+  const written = stack.Deployment.Services.filter(
+    ({ Action, StartedAt }) => Action !== 'none' && StartedAt !== undefined,
+  );
+  const Rollback = written.map(({ Name, Action, Desired, FailingBefore }): ServiceProgress => {
+    return { Name, Action, State: 'waiting', Ready: 0, Desired, ...(FailingBefore !== undefined && { FailingBefore }) };
+  });
+  return withDeployment(withLatestRecord(stack, { State: 'rolling-back', Failure }), { Rollback, ProgressAt: now });
+}
+
+function describeLeftovers(stack: StoredStack): string[] {
+  const { Leftovers } = stack.Deployment;
+  if (Leftovers === undefined) return [];
+  const command = `ruche rollback ${stack.Spec.Name} ${latestRecord(stack).RollbackTo}`;
+  return [
+    `Only the changes of this release are undone. An earlier failed release has changed ${formatList(Leftovers)}. To undo that too, run "${command}".`,
+  ];
+}
+
+/** Says why a release stays, although it has snapshots from just before its new tasks started. */
+export function describeChangedData(stack: StoredStack, data: DataRollback, verb: string): string {
+  const volumes = describeVolumes(data.Remaining.flatMap(volumesOfSnapshot));
+  const reason = `the release ${verb} ${volumes}, and restoring only that could leave it inconsistent with the data of other services`;
+  return `The stack was not rolled back, because ${reason}. ${describeManualRollback(stack)}`;
 }
 
 /**
@@ -101,7 +154,7 @@ function describeRemainingData(stack: StoredStack, restore: DataRollback | undef
       `The rollback does not undo what the release has changed in ${describeVolumes(left)}, such as a migration.`,
       command,
     ];
-  if (restore === undefined) return [];
+  if (restore === undefined || restore.OnlyCompares) return [];
   return [
     `The rollback does not undo what ${formatList(restore.Services)} changed in other services, such as a database.`,
   ];
@@ -144,14 +197,21 @@ export function noRollbackWarnings(
  * Returns the restore that an automatic rollback may do, if any. It covers only the data of services whose new tasks
  * never became ready, and therefore accepted no writes. The snapshot of any other service has already left the state
  * `taken`. One that no task has modified needs no restore.
+ *
+ * A new version can move an upload and update the database row that names it, and then crash. Restoring only its own
+ * volume would leave that row without its file. If another service has data, the rollback therefore restores nothing, and
+ * continues only if the volumes turn out to be unchanged.
  */
-function automaticDataRollback({ Deployment: { Checkpoints = [] } }: StoredStack): DataRollback | undefined {
+function automaticDataRollback(view: View, { Spec, Deployment }: StoredStack): DataRollback | undefined {
+  const { Checkpoints = [] } = Deployment;
   const usable = Checkpoints.flatMap(({ Service, Snapshot, IsModified }) =>
     IsModified && Snapshot.State === 'taken' ? { Service, Snapshot } : [],
   );
   if (usable.length === 0) return undefined;
+  const hasNeighbors = usable.some(({ Snapshot }) => hasOtherData(view, Spec.Name, Snapshot));
   return {
     Phase: 'requested',
+    ...(hasNeighbors && { OnlyCompares: true }),
     Services: usable.map(({ Service }) => Service),
     Remaining: usable.map(({ Snapshot }) => Snapshot),
   };
@@ -175,11 +235,21 @@ export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, n
  * @throws {RucheError} `stack-conflict` if the result of the deployment is already decided.
  */
 export function cancelDeployment(view: View, stack: StoredStack, user: string | undefined, now: Instant): Transaction {
-  const { Phase, Data } = stack.Deployment;
+  const { Phase, Data, VolumeSteps } = stack.Deployment;
   if (Phase !== 'rollout') {
     const state = Phase === 'ended' ? 'has already ended' : 'is only cleaning up';
-    const reason = `revision ${latestRecord(stack).Number} of stack ${stack.Spec.Name} ${state}, so it cannot be canceled`;
+    const subject = stack.Operation
+      ? `the ${stack.Operation.Kind}`
+      : `revision ${latestRecord(stack).Number} of stack ${stack.Spec.Name}`;
+    const reason = `${subject} ${state}, so it cannot be canceled`;
     throw controlError('stack-conflict', { reason });
+  }
+  const [step] = VolumeSteps?.IsRunning ? VolumeSteps.Remaining : [];
+  if (step !== undefined) {
+    const command = `ruche volume ${step.Kind} --cancel ${VolumeSteps?.Started.at(-1)}`;
+    throw controlError('stack-conflict', {
+      reason: `a ${step.Kind} of data is running; to end it and the steps after it, run: ${command}`,
+    });
   }
   if (Data?.Phase === 'restoring') {
     const advice = Data.OperationID === undefined ? '' : `, or run: ruche volume restore --cancel ${Data.OperationID}`;
@@ -188,7 +258,7 @@ export function cancelDeployment(view: View, stack: StoredStack, user: string | 
     });
   }
   const Message = user === undefined ? 'it was canceled' : `it was canceled by ${user}`;
-  return putIfUnchanged('stack', failDeployment(view, stack, { Message }, now));
+  return putDeployment(failDeployment(view, stack, { Message }, now));
 }
 
 export function describeJobs(names: readonly string[]): string {

@@ -1,10 +1,11 @@
 /** Saves the last log lines of the task that has failed a deployment, before the rollback deletes that task. */
+
 import { type Instant, sanitizeLine } from '../../../../base/index.ts';
 import { compareStates, type FailureLog, type StoredStack, type Task, type TaskId } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
-import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { describeResolutionFailure } from '../../../services/images/index.ts';
+import { allDeployments, changedDeployments, findDeployment, putDeployment } from '../revisions/deployments.ts';
 import { latestRecord } from '../revisions/lookup.ts';
 import { withDeployment } from './progress.ts';
 
@@ -38,7 +39,7 @@ export function awaitsFailureLog({ Deployment: { FailureLog } }: StoredStack, no
 }
 
 /**
- * Copies the last lines of a failed task into its stack, where they outlive the rollback. A key is the ID of a stack.
+ * Copies the last lines of a failed task into its stack, where they outlive the rollback. A key is the ID of a stack or an operation.
  */
 export function failureLogJob(read: LogTailReader): LeaderJob<Task, readonly string[]> {
   const requestedTask = (stack: StoredStack | undefined): TaskId | undefined =>
@@ -48,19 +49,19 @@ export function failureLogJob(read: LogTailReader): LeaderJob<Task, readonly str
     timeoutMs: READ_TIMEOUT_MS,
     backoff: { initialMs: 1_000, maxMs: 10_000 },
     concurrency: MAX_CONCURRENT_READS,
-    keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
-    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
-    input: (view, id) => view.get('task', requestedTask(view.get('stack', id)) ?? ''),
+    keys: (view) => allDeployments(view).map(({ ID }) => ID),
+    changedKeys: changedDeployments,
+    input: (view, id) => view.get('task', requestedTask(findDeployment(view, id)) ?? ''),
     dueAt: () => 0,
     perform: (task, signal) => read(task, FAILURE_LOG_LINES, signal),
     record(view, id, outcome) {
-      const stack = view.get('stack', id);
+      const stack = findDeployment(view, id);
       if (stack === undefined || requestedTask(stack) === undefined) return undefined;
       const FailureLog: FailureLog =
         outcome.kind === 'succeeded'
           ? { State: 'read', Lines: outcome.result.slice(-FAILURE_LOG_LINES).map(storedLogLine) }
           : { State: 'unavailable', Reason: describeResolutionFailure(outcome.error) };
-      return putIfUnchanged('stack', withDeployment(stack, { FailureLog }));
+      return putDeployment(withDeployment(stack, { FailureLog }));
     },
   };
 }

@@ -1,17 +1,29 @@
 import { messageOf, unreachable } from '../../../../base/index.ts';
-import { equalCanonical, type StoredStack } from '../../../../model/index.ts';
-import type { Transaction, View } from '../../../../store/index.ts';
+import {
+  equalCanonical,
+  isTerminal,
+  type ServiceId,
+  type StoredStack,
+  stackId,
+  type Task,
+} from '../../../../model/index.ts';
+import type { Changed, Transaction, View } from '../../../../store/index.ts';
+import { withJobResults } from '../../../replicas/state/index.ts';
 import type { Loop, LoopContext } from '../../../runtime/loop.ts';
 import { eachInSteps } from '../../../runtime/steps.ts';
 import { type Decision, QUARANTINE_MS, settled, Worklist } from '../../../runtime/worklist.ts';
+import { allDeployments, changedDeployments, findDeployment, isOperation } from '../revisions/deployments.ts';
+import { stackOfSpec } from '../revisions/lookup.ts';
 import { advanceDataRollback, type RestoreCreation, releaseServices } from './data-rollback.ts';
+import { endOperation } from './end-operation.ts';
 import { failDeployment } from './fail-deployment.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
 import { observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { withPause } from './progress.ts';
 import { awaitedSnapshot } from './release-snapshots.ts';
-import { cleanUp, recordCompletions, removeServices } from './remove-and-clean-up.ts';
+import { cleanUp, removeServices } from './remove-and-clean-up.ts';
 import { RolloutStep } from './update-services.ts';
+import { advanceVolumeSteps, type StepCreation } from './volume-steps.ts';
 import { Batch } from './write-batch.ts';
 
 /**
@@ -25,17 +37,25 @@ const STEP_INTERVAL_MS = 100;
  */
 const INTERVAL_PER_TASK_MS = 0.1;
 
+/** The planners of volume operations. They are passed in, because they are in a layer above this one. */
+export interface VolumeCreations {
+  readonly restoreCreation: RestoreCreation;
+  readonly stepCreation: StepCreation;
+}
+
 /**
- * Creates the loop that advances deployments. All progress is in the store, so a new leader can continue them. It runs
+ * Creates the loop that advances deployments and operations. All progress is in the store, so a new leader can continue them. It runs
  * apart from the loops that create and update tasks, because those expect a service to be committed before they see it.
  */
-export function stackLoop(restoreCreation: RestoreCreation): Loop {
+export function stackLoop(creations: VolumeCreations): Loop {
   const stacks = new Worklist<string>('stack');
   /** Why the Raft log rejected the last step of a stack. */
   const rejections = new Map<string, string>();
+  /** The IDs of the services of which a task has ended, so that their stacks may have a new result. */
+  const exited = new Set<ServiceId>();
 
   const decide = (view: View, id: string, context: LoopContext): Decision => {
-    const stored = view.get('stack', id);
+    const stored = findDeployment(view, id);
     const rejection = rejections.get(id);
     rejections.delete(id);
     if (stored === undefined) return settled;
@@ -43,12 +63,14 @@ export function stackLoop(restoreCreation: RestoreCreation): Loop {
     // reported, and the step is tried again later.
     if (rejection !== undefined && stored.Deployment.Phase !== 'rollout')
       return { transactions: [], recheckAt: context.now + QUARANTINE_MS };
+    // The results commit with the step, so they are stored before a step removes their tasks.
+    const current = isOperation(stored) ? stored : withJobResults(view, stored);
     const batch = new Batch(view);
     releaseServices(view, stored, batch);
     const { next: advanced, scanned = 0 } =
       rejection === undefined
-        ? advance(view, stored, batch, context, restoreCreation)
-        : { next: failDeployment(view, stored, { Message: rejection }, context.now) };
+        ? advance(view, current, batch, context, creations)
+        : { next: failDeployment(view, current, { Message: rejection }, context.now) };
     const next = advanced && requestFailureLog(view, advanced, context.now);
     const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
     const isIdle = isUnchanged && stored.Deployment.Phase === 'ended';
@@ -62,14 +84,22 @@ export function stackLoop(restoreCreation: RestoreCreation): Loop {
   return {
     name: 'stack',
     start(view) {
-      for (const state of [stacks, rejections]) state.clear();
-      return eachInSteps(view.list('stack'), ({ ID }) => stacks.mark(ID));
+      for (const state of [stacks, rejections, exited]) state.clear();
+      return eachInSteps(allDeployments(view), ({ ID }) => stacks.mark(ID));
     },
-    dependsOn: ({ table }) => table === 'stack',
-    mark({ changes }) {
-      for (const { table, id } of changes) if (table === 'stack') stacks.mark(id);
+    dependsOn: (changed) => changed.table === 'stack' || changed.table === 'operation' || hasTaskEnded(changed),
+    mark(commit) {
+      for (const id of changedDeployments(commit)) stacks.mark(id);
+      for (const changed of commit.changes) if (hasTaskEnded(changed)) exited.add(changed.after.ServiceID);
     },
     reconcile(view, context) {
+      for (const id of exited) {
+        const service = view.get('service', id);
+        // A deployment in progress is examined at intervals anyway, and a run has no result while a task of it runs.
+        const stack = view.get('stack', stackId((service && stackOfSpec(service.Spec)) ?? ''));
+        if (stack?.Deployment.Phase === 'ended' && view.taskTotals(id).running === 0) stacks.mark(stack.ID);
+      }
+      exited.clear();
       const out: Transaction[] = [];
       stacks.decide(context, out, (id) => decide(view, id, context));
       return out;
@@ -83,18 +113,24 @@ export function stackLoop(restoreCreation: RestoreCreation): Loop {
   };
 }
 
+function hasTaskEnded(changed: Changed): changed is Changed & { readonly after: Task } {
+  if (changed.table !== 'task' || changed.after === undefined) return false;
+  return isTerminal(changed.after.Status.State) && changed.before?.Status.State !== changed.after.Status.State;
+}
+
 function advance(
   view: View,
   stack: StoredStack,
   batch: Batch,
   context: LoopContext,
-  restoreCreation: RestoreCreation,
+  { restoreCreation, stepCreation }: VolumeCreations,
 ): { readonly next: StoredStack | undefined; readonly scanned?: number } {
-  const { Phase, Data, Rollback } = stack.Deployment;
+  const { Phase, Data, Rollback, VolumeSteps } = stack.Deployment;
   if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
-  if (recordCompletions(view, stack, batch)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
+      if (VolumeSteps !== undefined && VolumeSteps.Remaining.length > 0)
+        return { next: advanceVolumeSteps(stack, VolumeSteps, { ...context, view, batch, stepCreation }) };
       if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };
       if (Data !== undefined && Data.Phase !== 'done')
         return { next: advanceDataRollback(stack, Data, { ...context, view, batch, restoreCreation }) };
@@ -105,7 +141,11 @@ function advance(
     case 'removal':
       return { next: removeServices(view, stack, batch, context.now) };
     case 'cleanup':
-      return { next: cleanUp(view, stack, batch, context.now) };
+      return {
+        next: isOperation(stack)
+          ? endOperation(view, stack, batch, context.now)
+          : cleanUp(view, stack, batch, context.now),
+      };
     case 'ended':
       return { next: stack };
     default:

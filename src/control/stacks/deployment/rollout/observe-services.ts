@@ -1,4 +1,5 @@
 /** Decides whether each service that a deployment has started is done, has failed or is still rolling out. */
+
 import type { Instant } from '../../../../base/index.ts';
 import {
   COMPARE_LABEL,
@@ -14,6 +15,7 @@ import { matches, matchesDuringDeployment } from '../revisions/compare.ts';
 import { observeService, type Readiness } from '../revisions/readiness.ts';
 import { mayHaveConvertedData } from '../revisions/stack-volumes.ts';
 import { faultAfterRollback, faultAfterUpdate, unrelatedFault } from './health-baseline.ts';
+import { memberReadiness } from './operation-members.ts';
 import { withState } from './progress.ts';
 import { desiredOf, mayRecover, RECOVERY_WAIT_MS, type RolloutState } from './rollout-state.ts';
 import { withConversion } from './volume-conversions.ts';
@@ -39,7 +41,7 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
   if (!hasWrittenSpec(state, Name)) return { entry: withState(entry, 'failed', describeFailedUpdate(view, live)) };
 
   const version = Action === 'none' || Action === 'restart' ? 'current' : 'new';
-  const observed = observeService(view, live, { since: StartedAt, now, version });
+  const observed = withMemberRules(state, entry, live, observeService(view, live, { since: StartedAt, now, version }));
   const isCompared = state.kind === 'release' && Action === 'update' && labelValue(live.Spec, COMPARE_LABEL);
   const ofTasks = isCompared ? withEarlyCompletion(view, live, observed, StartedAt) : observed;
   const readiness = withConversion(view, live, ofTasks, StartedAt);
@@ -58,6 +60,13 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
     entry.HasTouchedData ?? olderVersionsOf(state, Name).some((older) => mayHaveConvertedData(view, live, older));
   const judged = withState(counted, resultOf(state, readiness) ?? entry.State, readiness);
   return { entry: { ...judged, ...(hasTouchedData && { HasTouchedData: true }) }, readiness };
+}
+
+function withMemberRules(state: RolloutState, entry: ServiceProgress, live: Service, readiness: Readiness): Readiness {
+  const { Operation: operation } = state.stack;
+  if (operation === undefined || entry.Action === 'none') return readiness;
+  const isRollback = state.kind === 'automatic-rollback';
+  return memberReadiness(state.view, { operation, entry, live, isRollback }, readiness, state.now);
 }
 
 /** Fails a service that was a server or a worker until this release, and now exits immediately. */
@@ -82,6 +91,8 @@ function toleratedFault(state: RolloutState, entry: ServiceProgress, live: Servi
   const { view, stack, now } = state;
   const hasFailed = readiness.state === 'failed';
   if (readiness.state === 'settled') return undefined;
+  // An operation answers for each service that it writes.
+  if (stack.Operation !== undefined && entry.Action !== 'none') return undefined;
   if (entry.Action === 'restart' && !hasFailed && mayRecover(state, entry)) return undefined;
   const { Services, Rollback } = stack.Deployment;
   const undone = Rollback && Services.find(({ Name }) => Name === entry.Name);
@@ -108,6 +119,7 @@ export function isMonitoringRemoval({ stack, kind, now }: RolloutState): boolean
 export function wasChangedByOthers(state: RolloutState, entry: ServiceProgress): boolean {
   const { Name, State, Action, Version, RemovedID } = entry;
   const live = state.live.get(Name);
+  if (state.stack.Operation !== undefined) return live === undefined;
   if (State === 'failed' || hasRolledBackItself(live)) return false;
   const hasReleasedPorts = Version === undefined && RemovedID === undefined;
   if (Action === 'remove') return live !== undefined && !hasReleasedPorts && live.Version.Index !== Version;

@@ -34,7 +34,7 @@ import { isAssigned } from '../../../replicas/tasks/index.ts';
 import { findLockHolder } from '../../../volumes/records/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { stackOfSpec } from '../revisions/lookup.ts';
-import { mayHaveStarted } from '../revisions/stack-volumes.ts';
+import { mayHaveStarted, recordsWrittenBy } from '../revisions/stack-volumes.ts';
 import { writtenVolumes } from '../revisions/volume-handover.ts';
 import { withDeployment } from './progress.ts';
 
@@ -83,18 +83,21 @@ export function planPreReleaseSnapshots(
     const { SpecVersion } = live.Internal;
     const EarlierTasks = Array.from(view.tasksOfService(live.ID), ({ ID }) => ID);
     preReleaseSnapshots.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
-    notes.push(describeAutomaticRollback(name, Snapshot, snapshots));
+    notes.push(describeAutomaticRollback(view, live, Snapshot));
   }
   return { preReleaseSnapshots, notes };
 }
 
-/** Users count a database as the data of the application that migrates it, so the note names what is not rolled back. */
-function describeAutomaticRollback(name: string, own: ReleaseSnapshot, all: readonly ReleaseSnapshot[]): string {
-  const restored = volumesOfSnapshot(own);
-  const others = all.flatMap(volumesOfSnapshot).filter((volume) => !restored.includes(volume));
-  const rollback = `If ${name} fails before it is ready, it is rolled back automatically, together with`;
-  if (others.length === 0) return `${rollback} its data.`;
-  return `${rollback} ${describeVolumes(restored)}. What it has changed in ${describeVolumes(others)}, such as a migration, stays.`;
+function describeAutomaticRollback(view: View, { Spec }: Service, own: ReleaseSnapshot): string {
+  const rollback = `If ${Spec.Name} fails before it is ready, it is rolled back automatically`;
+  if (!hasOtherData(view, stackOfSpec(Spec) ?? '', own)) return `${rollback}, together with its data.`;
+  return `${rollback}, unless it has changed ${describeVolumes(volumesOfSnapshot(own))}. The deployment then stops, because other services have data too.`;
+}
+
+/** Reports whether the services of a stack write to any data that a snapshot does not cover. */
+export function hasOtherData(view: View, stack: string, { Volumes }: ReleaseSnapshot): boolean {
+  const covered = new Set(Volumes.map(({ RecordID }) => RecordID));
+  return recordsWrittenBy(view, stack).some(({ ID, State }) => State !== 'new' && !covered.has(ID));
 }
 
 /**

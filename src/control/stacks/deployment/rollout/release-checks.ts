@@ -15,7 +15,7 @@ import type { Transaction, View } from '../../../../store/index.ts';
 import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { latestRecord } from '../revisions/lookup.ts';
-import { describeManualRollback, stopDeployment, withNote } from './fail-deployment.ts';
+import { describeManualRollback, failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
 import { withActiveProgress, withDeployment, withState } from './progress.ts';
 
 /** Returns a service with another check for its new tasks, or without one. */
@@ -59,6 +59,7 @@ function hasOldTask(view: View, service: Service): boolean {
  * @returns The updated stack, and whether the release has passed.
  */
 export function applyVerdict(
+  view: View,
   stack: StoredStack,
   now: Instant,
 ): { readonly next: StoredStack; readonly hasPassed: boolean } {
@@ -77,11 +78,10 @@ export function applyVerdict(
   if (Verdict.State === 'pending') return { next: explained, hasPassed: false };
 
   const { Service: name, Message, TaskID } = Verdict.Regression;
-  const note = explainNextSteps(stack, name);
-  return {
-    next: stopDeployment(explained, { Service: name, Message, ...(TaskID && { TaskID }) }, note),
-    hasPassed: false,
-  };
+  const failure = { Service: name, Message, ...(TaskID && { TaskID }) };
+  // An operation brings no new version that could have migrated the data, so it can be rolled back.
+  if (stack.Operation !== undefined) return { next: failDeployment(view, explained, failure, now), hasPassed: false };
+  return { next: stopDeployment(explained, failure, explainNextSteps(stack, name)), hasPassed: false };
 }
 
 function explainNextSteps(stack: StoredStack, failing: string): string {

@@ -30,6 +30,7 @@ import {
   type TakeSnapshots,
 } from '../../../volumes/records/index.ts';
 import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
+import { recordsWrittenBy } from '../revisions/stack-volumes.ts';
 import { withNote } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
 import { findDisturbance, isPreReleaseSnapshotDue, snapshotRequest, unusable } from './pre-release-snapshots.ts';
@@ -66,12 +67,6 @@ export function planSnapshots(view: View, stack: string): ReleaseSnapshot[] {
     const disturbance = findDisturbance(view, request);
     return disturbance === undefined ? request : unusable(request, disturbance);
   });
-}
-
-/** Returns the records of the data that a stack's services write to. An external volume counts, although it names no stack. */
-export function recordsWrittenBy(view: View, stack: string): VolumeRecord[] {
-  const services = [...view.find('service', 'stack', stack)];
-  return [...new Set(services.flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)]))];
 }
 
 /** Returns the line of a plan about the volumes with snapshots that `planSnapshots` has left out, if there are any. */

@@ -4,28 +4,32 @@
  */
 import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
 import {
-  haveSameContainers,
+  type DeploymentState,
   isHostPath,
   pinOf,
   type RevisionContent,
   type RevisionRecord,
-  type RevisionService,
-  type Service,
   type ServiceProgress,
   type StoredStack,
-  serviceModeKind,
   stackRevisionId,
   stackVariablesId,
   type VolumeRecord,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
-import { dependentsOf, isCompletedOneShot } from '../../../replicas/state/index.ts';
+import { dependentsOf } from '../../../replicas/state/index.ts';
 import { timeOfDay } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
 import { payloadRemoval, serviceRemoval, unusedNetworkRemoval } from '../../../services/writes/index.ts';
 import { recordRemoval, servicesOfRecord } from '../../../volumes/records/index.ts';
-import { matchesDuringDeployment, specFor } from '../revisions/compare.ts';
-import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
+import { matchesDuringDeployment } from '../revisions/compare.ts';
+import {
+  contentOf,
+  lastRunningRecord,
+  latestRecord,
+  nameOfSpec,
+  servicesOfStack,
+  withLatestRecord,
+} from '../revisions/lookup.ts';
 import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import { withNote, withResult } from './fail-deployment.ts';
 import { withKillNotes } from './kill-notes.ts';
@@ -58,40 +62,21 @@ export function removeServices(view: View, stack: StoredStack, batch: Batch, now
       return withState(entry, 'waiting', { message: `waiting for ${formatList(dependents)} to stop` });
     if (batch.isFull) return entry;
     batch.add(serviceRemoval(batch.view, live, now));
-    const stopping = { ...withState(entry, 'rolling', { message: 'the tasks are stopping' }), RemovedID: live.ID };
-    return isCompletedOneShot(view, live) ? { ...stopping, HadCompleted: true } : stopping;
+    return { ...withState(entry, 'rolling', { message: 'the tasks are stopping' }), RemovedID: live.ID };
   });
   const updated = withActiveProgress(stack, entries);
   const stopping = entries.filter(({ State }) => State === 'waiting' || State === 'rolling').map(({ Name }) => Name);
-  const result = latestRecord(stack).State === 'rolling-back' ? 'rolled-back' : 'succeeded';
+  const result = resultOf(stack);
   if (stopping.length === 0) return monitorRemaining(view, updated, now) ?? withResult(updated, result);
   if (!batch.isEmpty) return withDeployment(updated, { ProgressAt: now });
   if (!isLate) return updated;
   return withResult(withNote(updated, `The tasks of ${formatList(stopping)} have not stopped yet.`), result);
 }
 
-/**
- * Records in the previous revision which of the services that are about to be removed have completed. Their tasks go with
- * them, and a rollback must not run a seed again. The removal of a whole stack records that in the trash instead.
- *
- * @returns Whether it has added a write. A revision can be large, so the step must not add others.
- */
-export function recordCompletions(view: View, stack: StoredStack, batch: Batch): boolean {
-  const { Phase, Rollback, Services } = stack.Deployment;
-  if ((Phase !== 'rollout' && Phase !== 'removal') || Rollback !== undefined) return false;
-  const { Origin, RollbackTo: previous = stack.Current } = latestRecord(stack);
-  if (Origin === 'removal' || previous === undefined) return false;
-  const names = new Set(
-    Services.flatMap(({ Name, Action }) => (Action === 'remove' || Action === 'replace' ? Name : [])),
-  );
-  if (names.size === 0) return false;
-  return updateRevision(view, stack, previous, batch, (service, live) => {
-    if (live === undefined || !names.has(nameOfSpec(service.Spec))) return service;
-    const hasSameMode = serviceModeKind(live.Spec) === serviceModeKind(service.Spec);
-    if (!hasSameMode || !haveSameContainers(live.Spec, specFor(live, service))) return service;
-    const HadCompleted = isCompletedOneShot(view, live);
-    return HadCompleted === service.HadCompleted ? service : { ...service, HadCompleted };
-  });
+/** A rollback that skips the leftovers of an earlier failure does not bring the stack back to a revision. */
+function resultOf(stack: StoredStack): DeploymentState {
+  if (latestRecord(stack).State !== 'rolling-back') return 'succeeded';
+  return stack.Deployment.Leftovers === undefined ? 'rolled-back' : 'failed';
 }
 
 /**
@@ -102,43 +87,66 @@ export function recordCompletions(view: View, stack: StoredStack, batch: Batch):
  */
 export function cleanUp(view: View, stack: StoredStack, batch: Batch, now: Instant): StoredStack | undefined {
   const { Result } = stack.Deployment;
-  // A preview stays in the store for now. A leader job deletes its volumes first, and then the preview itself.
-  const isPreview = stack.Preview !== undefined;
-  const forgetsVolumes = stack.Deployment.ForgetsVolumes === true && !isPreview;
   assert(Result !== undefined, 'the result is decided before the cleanup', { id: stack.ID });
   const record = latestRecord(stack);
-  const isRemoved = record.Origin === 'removal' && Result === 'succeeded';
-  const forgotten = isRemoved && forgetsVolumes ? deletedVolumes(view, stack) : undefined;
-  if (isRemoved) saveToTrash(view, stack, forgotten, batch, now);
-  if (isRemoved && !batch.isEmpty) return stack;
-
-  const running = runningRevision(record, Result);
-  const kept = stack.History.map((each) => contentOf(view, stack, each.Number));
-  if (running !== undefined) removeNetworks(stack, kept, contentOf(view, stack, running), isRemoved, batch, now);
-  removePayloads(stack, kept, isRemoved, batch);
-  if (forgotten !== undefined) {
-    for (const volume of forgotten) if (!batch.isFull) batch.add(recordRemoval(view, volume, now));
-    removeVariables(view, stack, batch);
-  }
-  if (!batch.isEmpty) return stack;
-
   const ended = withDeployment(
     withLatestRecord(withKillNotes(view, stack), { State: Result, EndedAt: timeOfDay(view, now) }),
     {
       Phase: 'ended',
     },
   );
-  if (!isRemoved) {
-    recordPins(view, stack, batch);
-    return running === undefined ? ended : { ...ended, Current: running };
+  if (record.Origin === 'removal' && Result === 'succeeded') return cleanUpRemoval(view, { stack, ended }, batch, now);
+
+  const running = runningRevision(record, Result);
+  const all = contentsOf(view, stack, stack.History);
+  if (running !== undefined) removeNetworks(stack, all, contentOf(view, stack, running), false, batch, now);
+  removePayloads(stack, { all, kept: all }, false, batch);
+  if (!batch.isEmpty) return stack;
+  recordPins(view, stack, batch);
+  return running === undefined ? ended : { ...ended, Current: running };
+}
+
+function cleanUpRemoval(
+  view: View,
+  { stack, ended }: Record<'stack' | 'ended', StoredStack>,
+  batch: Batch,
+  now: Instant,
+): StoredStack | undefined {
+  const { ForgetsVolumes, VolumeRemoval } = stack.Deployment;
+  // A preview stays in the store for now. A leader job deletes its volumes first, and then the preview itself.
+  const isPreview = stack.Preview !== undefined;
+  const forgotten = ForgetsVolumes && !isPreview ? deletedVolumes(view, stack) : undefined;
+  saveToTrash(view, stack, forgotten, batch, now);
+  // `volumeRemovalJob` continues from here. The revision and its secrets are in the trash before the data goes there.
+  if (!batch.isEmpty || (VolumeRemoval?.State === 'requested' && !isPreview)) return stack;
+
+  // The data of a removed stack still needs its passwords, which may exist nowhere else.
+  const hasProblems = VolumeRemoval?.State === 'done' && VolumeRemoval.Problems.length > 0;
+  const hasVolumes = hasProblems || stackVolumeLocations(view, stack.Spec.Name).length > 0;
+  const keepsData = hasVolumes && forgotten === undefined && !isPreview;
+  const release = keepsData ? lastRunningRecord(stack) : undefined;
+  const History = [...(release === undefined ? [] : [release]), latestRecord(ended)];
+  const all = contentsOf(view, stack, stack.History);
+  removeNetworks(stack, all, contentOf(view, stack, latestRecord(stack).Number), true, batch, now);
+  removePayloads(stack, { all, kept: contentsOf(view, stack, History) }, !keepsData, batch);
+  if (forgotten !== undefined) {
+    for (const volume of forgotten) if (!batch.isFull) batch.add(recordRemoval(view, volume, now));
+    removeVariables(view, stack, batch);
   }
-  const isForgotten = forgetsVolumes || (!isPreview && stackVolumeLocations(view, stack.Spec.Name).length === 0);
-  for (const dropped of isForgotten ? stack.History : stack.History.slice(0, -1)) {
+  if (!batch.isEmpty) return stack;
+
+  const remains = keepsData || isPreview;
+  const kept = new Set(remains ? History.map((record) => record.Number) : []);
+  for (const dropped of stack.History.filter((record) => !kept.has(record.Number))) {
     const id = stackRevisionId(stack.Spec.Name, dropped.Number);
     batch.add({ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id }] });
   }
   const { Current: _removed, ...rest } = ended;
-  return isForgotten ? undefined : { ...rest, History: ended.History.slice(-1) };
+  return remains ? { ...rest, History } : undefined;
+}
+
+function contentsOf(view: View, stack: StoredStack, records: readonly RevisionRecord[]): RevisionContent[] {
+  return records.map((record) => contentOf(view, stack, record.Number));
 }
 
 /**
@@ -184,22 +192,27 @@ function removeNetworks(
 }
 
 /**
- * Removes the secrets and configs that no kept revision needs. Like `docker stack rm`, the removal of a stack covers
- * everything with its label, but it spares what was declared external.
+ * Removes the secrets and configs that no kept revision needs. Like `docker stack rm`, the removal of a stack without
+ * data covers everything with its label, but it spares what was declared external.
  */
-function removePayloads(stack: StoredStack, kept: readonly RevisionContent[], isRemoved: boolean, batch: Batch): void {
-  const listed = kept.flatMap(({ Payloads }) => Payloads);
-  const spared = new Set(listed.filter(({ External }) => External || !isRemoved).map(({ ID }) => ID));
+function removePayloads(
+  stack: StoredStack,
+  { all, kept }: Record<'all' | 'kept', readonly RevisionContent[]>,
+  removesAll: boolean,
+  batch: Batch,
+): void {
+  const external = all.flatMap(({ Payloads }) => Payloads).filter(({ External }) => External);
+  const spared = new Set([...external, ...kept.flatMap(({ Payloads }) => Payloads)].map(({ ID }) => ID));
   for (const kind of ['secret', 'config'] as const)
     for (const payload of [...batch.view.find(kind, 'stack', stack.Spec.Name)])
-      if ((isRemoved || payload.Internal.VersionOf !== undefined) && !spared.has(payload.ID))
+      if ((removesAll || payload.Internal.VersionOf !== undefined) && !spared.has(payload.ID))
         removeUnlessUsed(batch, () => payloadRemoval(batch.view, kind, payload));
 }
 
 /**
  * Adds a removal to the batch, unless a service or a container still uses the object. A later cleanup then tries again.
  */
-function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
+export function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
   if (batch.isFull) return;
   try {
     batch.add(decide());
@@ -213,31 +226,20 @@ function removeUnlessUsed(batch: Batch, decide: () => Transaction): void {
  */
 function recordPins(view: View, stack: StoredStack, batch: Batch): void {
   if (stack.Deployment.Rollback !== undefined) return;
-  updateRevision(view, stack, latestRecord(stack).Number, batch, (service, live) => {
-    const Pin =
-      service.Pin === undefined && matchesDuringDeployment(live, service) ? pinOf(live?.Internal.Image) : undefined;
-    return Pin === undefined ? service : { ...service, Pin };
-  });
-}
-
-/** Adds a write of a stored revision to the batch, unless `update` returns each of its services as it is. Reports whether it did. */
-function updateRevision(
-  view: View,
-  stack: StoredStack,
-  number: number,
-  batch: Batch,
-  update: (service: RevisionService, live: Service | undefined) => RevisionService,
-): boolean {
-  const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, number));
-  if (revision === undefined) return false;
+  const revision = view.get('stackRevision', stackRevisionId(stack.Spec.Name, latestRecord(stack).Number));
+  if (revision === undefined) return;
   const { Content } = revision.Internal;
   const liveServices = servicesOfStack(view, stack.Spec.Name);
-  const Services = Content.Services.map((service) => update(service, liveServices.get(nameOfSpec(service.Spec))));
-  if (Services.every((service, index) => service === Content.Services[index])) return false;
+  const Services = Content.Services.map((service) => {
+    const live = liveServices.get(nameOfSpec(service.Spec));
+    const isUnpinned = service.Pin === undefined && matchesDuringDeployment(live, service);
+    const Pin = isUnpinned ? pinOf(live?.Internal.Image) : undefined;
+    return Pin === undefined ? service : { ...service, Pin };
+  });
+  if (Services.every((service, index) => service === Content.Services[index])) return;
   const object = { ...revision, Internal: { ...revision.Internal, Content: { ...Content, Services } } };
   batch.add({
     preconditions: [unchanged('stackRevision', revision)],
     changes: [{ kind: 'put', table: 'stackRevision', object }],
   });
-  return true;
 }

@@ -2,6 +2,7 @@
  * What one step of a deployment knows. It is read from the store, so a new leader continues
  * exactly where the previous one stopped, and a dry run can predict the order of the services.
  */
+
 import { assert, type Instant } from '../../../../base/index.ts';
 import {
   isJob,
@@ -12,8 +13,9 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { findDisconnections } from '../../../replicas/state/index.ts';
-import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOf } from '../revisions/lookup.ts';
 import type { Readiness } from '../revisions/readiness.ts';
+import { desiredMembers } from './operation-members.ts';
 import { activeProgress } from './progress.ts';
 import { RouteOrder } from './route-order.ts';
 import { advanceTransfer } from './route-transfer.ts';
@@ -58,26 +60,34 @@ export interface MutableRolloutState extends RolloutState {
 /**
  * Reads the state of a stack's deployment from the store.
  *
- * @param servicesOf Returns the services of a revision. A plan passes it, because its revision is not stored yet.
+ * @param servicesOfRevision Returns the services of a revision. A plan passes it, because its revision is not stored yet.
  */
 export function readRolloutState(
   view: View,
   stack: StoredStack,
   now: Instant,
-  servicesOf = (revision: number) => contentOf(view, stack, revision).Services,
+  servicesOfRevision = (revision: number) => contentOf(view, stack, revision).Services,
 ): MutableRolloutState {
   const { State, Number: latest, RollbackTo, Origin } = latestRecord(stack);
   const isRollingBack = State === 'rolling-back';
-  const byName = (revision: number | undefined) => {
-    const services = revision === undefined ? [] : servicesOf(revision);
+  const byName = (services: readonly RevisionService[]) => {
     // A rollback ignores dependencies and restores all services at once. The outage should be short, and the old
     // versions have already run together.
     const ordered = isRollingBack ? services.map((service) => ({ ...service, DependsOn: [] })) : services;
     return new Map(ordered.map((service) => [nameOfSpec(service.Spec), service]));
   };
-  const live = servicesOfStack(view, stack.Spec.Name);
-  const desired = byName(isRollingBack ? RollbackTo : latest);
-  const progress = activeProgress(stack);
+  const { Operation } = stack;
+  const live = servicesOf(view, stack);
+  const contentOfNumber = (revision: number | undefined) =>
+    revision === undefined ? [] : servicesOfRevision(revision);
+  const desired = byName(
+    Operation ? desiredMembers(view, Operation, isRollingBack) : contentOfNumber(isRollingBack ? RollbackTo : latest),
+  );
+  // A rotation has nothing to do for a service that has been removed since it started.
+  const progress = activeProgress(stack).filter(
+    ({ Name, Action }) =>
+      Operation === undefined || live.has(Name) || (Operation.Kind === 'restart' && Action !== 'none'),
+  );
   const unwritten = progress.filter((entry) => entry.State === 'waiting' && entry.Action !== 'none');
   const submittedAs = Origin === 'rollback' ? 'manual-rollback' : 'release';
   return {
@@ -87,7 +97,7 @@ export function readRolloutState(
     kind: isRollingBack ? 'automatic-rollback' : submittedAs,
     live,
     desired,
-    fallback: byName(isRollingBack ? undefined : RollbackTo),
+    fallback: byName(contentOfNumber(isRollingBack ? undefined : RollbackTo)),
     routeOrder: new RouteOrder(view, live, desired, new Set(unwritten.map(({ Name }) => Name))),
     disconnections: findDisconnections(view, stack),
     entries: new Map(progress.map((entry) => [entry.Name, entry])),
@@ -103,8 +113,17 @@ export function desiredOf({ desired }: RolloutState, name: string): RevisionServ
   return service;
 }
 
-/** Reports whether a service is a job that has been started, and that others wait for only with `required: false`. */
+/**
+ * Reports whether the deployment continues if a service fails. That is so for a job that has been started, and that others
+ * wait for only with `required: false`. A rotation continues past a service that was failing before, because a rollback
+ * would only bring back a value that may have leaked.
+ */
 export function isOptional(state: RolloutState, name: string): boolean {
+  const { Operation } = state.stack;
+  if (Operation !== undefined) {
+    const { FailingBefore = 0 } = state.entries.get(name) ?? {};
+    return Operation.Kind === 'rotation' && (Operation.SkipsRollback === true || FailingBefore > 0);
+  }
   if (state.entries.get(name)?.StartedAt === undefined || !isJob(desiredOf(state, name).Spec)) return false;
   const waits = [...state.desired.values()].flatMap(({ DependsOn }) => DependsOn.filter((on) => on.Service === name));
   return waits.length > 0 && waits.every(({ Optional }) => Optional);

@@ -6,8 +6,6 @@
 import type { Instant } from '../../../../base/index.ts';
 import {
   encodeJson,
-  type RevisionContent,
-  type RevisionRecord,
   type StoredStack,
   stackVariablesId,
   type TrashedItem,
@@ -16,8 +14,8 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { initialMeta } from '../../../runtime/write-context.ts';
-import { isLeftBehind } from '../../../volumes/records/index.ts';
-import { contentOf, latestRecord, nameOfSpec } from '../revisions/lookup.ts';
+import { isLeftBehind, trashedStacks } from '../../../volumes/records/index.ts';
+import { contentOf, lastRunningRecord, latestRecord } from '../revisions/lookup.ts';
 import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import type { Batch } from './write-batch.ts';
 
@@ -42,8 +40,10 @@ export function saveToTrash(
   if (stack.Preview !== undefined) return;
   const { Name } = stack.Spec;
   const RemovedAt = latestRecord(stack).CreatedAt;
+  // The volumes that an earlier removal has left in place may be in the trash by now.
+  const hasData = stackVolumeLocations(view, Name).length > 0 || wasRemovedBefore(stack);
   const items = [
-    ...(stackVolumeLocations(view, Name).length > 0 ? releaseItems(view, stack) : []),
+    ...(hasData ? releaseItems(view, stack) : []),
     ...(forgotten === undefined ? [] : dataItems(view, Name, forgotten)),
   ];
   for (const Item of items) {
@@ -58,37 +58,37 @@ export function saveToTrash(
 
 /** Returns the revision that ran before the removal, and the secrets and configs of the stack. */
 function releaseItems(view: View, stack: StoredStack): StackItem[] {
-  const { Spec, TracksDataSince } = stack;
+  const { Spec, TracksDataSince, JobResults } = stack;
   const record = lastRunningRecord(stack);
   if (record === undefined) return [];
   // Drop the fields that refer to other revisions and to snapshots, because those are not restored with this revision.
   const { RollbackTo: _fallback, Snapshots: _snapshots, ...Record } = record;
-  const Content = withCompletions(contentOf(view, stack, record.Number), stack);
+  const Content = contentOf(view, stack, record.Number);
+  const revision = {
+    Kind: 'revision',
+    Record,
+    Content,
+    ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...(JobResults && { JobResults }),
+  } as const;
   return [
-    { Kind: 'revision', Record, Content, ...(TracksDataSince !== undefined && { TracksDataSince }) },
+    ...(continuesRemoval(view, stack) ? [] : [revision]),
     ...Array.from(view.find('secret', 'stack', Spec.Name), (secret) => ({ Kind: 'secret', Object: secret }) as const),
     ...Array.from(view.find('config', 'stack', Spec.Name), (config) => ({ Kind: 'config', Object: config }) as const),
   ];
 }
 
-/** Marks the one-shot services that had completed. Their tasks go with the stack, and a seed must not overwrite the restored data. */
-function withCompletions(content: RevisionContent, { Deployment }: StoredStack): RevisionContent {
-  const removed = new Map(Deployment.Services.map(({ Name, HadCompleted }) => [Name, HadCompleted === true]));
-  const Services = content.Services.map((service) => {
-    const HadCompleted = removed.get(nameOfSpec(service.Spec));
-    return HadCompleted === undefined ? service : { ...service, HadCompleted };
-  });
-  return { ...content, Services };
+function wasRemovedBefore({ History }: StoredStack): boolean {
+  return History.at(-2)?.Origin === 'removal';
 }
 
-/**
- * Returns the revision that last used the stack's data. A release that was rolled back must not return, because it could
- * damage the data again. A failed one that has stayed must, because an older image may be unable to read what it has written.
- */
-function lastRunningRecord({ History }: StoredStack): RevisionRecord | undefined {
-  const latest = History.findLast(({ Origin }) => Origin !== 'removal');
-  if (latest?.State !== 'rolled-back') return latest;
-  return History.find((record) => record.Number === latest.RollbackTo) ?? latest;
+/** Reports whether the trash still has the revision from the previous removal, which has left the volumes in place. */
+function continuesRemoval(view: View, stack: StoredStack): boolean {
+  const { CreatedAt } = latestRecord(stack);
+  const previous = trashedStacks(view, stack.Spec.Name).findLast(({ removedAt }) => removedAt !== CreatedAt);
+  const earlier = previous?.objects.filter(({ Spec }) => Spec.RemovedAt !== CreatedAt) ?? [];
+  const kinds = earlier.map(({ Internal }) => Internal.Item.Kind);
+  return wasRemovedBefore(stack) && kinds.includes('revision') && !kinds.includes('volumeRecord');
 }
 
 function dataItems(view: View, stack: string, records: readonly VolumeRecord[]): StackItem[] {

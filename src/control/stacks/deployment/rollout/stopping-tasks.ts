@@ -1,7 +1,7 @@
 import type { StoredStack } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { allowedStopMs, extraDrainMs, isDirty, isKnownToRun, isLive } from '../../../replicas/tasks/index.ts';
-import { servicesOfStack } from '../revisions/lookup.ts';
+import { servicesOf } from '../revisions/lookup.ts';
 
 export interface StoppingTasks {
   readonly count: number;
@@ -13,8 +13,9 @@ export interface StoppingTasks {
  * Finds the tasks that a deployment has replaced or removed, and that still run. Tasks of the new version do not count,
  * because their restarts could extend the deadline forever.
  */
-export function stoppingTasks(view: View, { Spec, Deployment }: StoredStack): StoppingTasks {
-  const live = servicesOfStack(view, Spec.Name);
+export function stoppingTasks(view: View, stack: StoredStack): StoppingTasks {
+  const { Deployment } = stack;
+  const live = servicesOf(view, stack);
   const written = [...Deployment.Services, ...(Deployment.Rollback ?? [])].filter(({ Action }) => Action !== 'none');
   const ids = new Set(written.flatMap(({ Name, RemovedID }) => [RemovedID, live.get(Name)?.ID]));
   let count = 0;

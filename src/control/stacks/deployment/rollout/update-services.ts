@@ -2,6 +2,7 @@
  * The main phase of a deployment, which creates and updates its services in order. A gate is a condition that must hold
  * before a service is written, such as that its dependencies are ready.
  */
+
 import { formatMs, plainMessageOf, RucheError, unreachable } from '../../../../base/index.ts';
 import {
   configuredDeadlineMs,
@@ -22,6 +23,7 @@ import { needsVerdict } from '../comparison/verdict.ts';
 import { failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
 import { closedGates, needsWrite, type Prerequisite, type Wait } from './gates.ts';
 import { isMonitoringRemoval, observeProgress, wasChangedByOthers } from './observe-services.ts';
+import { writeMember } from './operation-members.ts';
 import {
   activeProgress,
   DEFAULT_TIMEOUT_MS,
@@ -82,6 +84,7 @@ export class RolloutStep {
     const foreign = this.#all().find((entry) => wasChangedByOthers(state, entry));
     if (foreign !== undefined) {
       this.#set(withState(foreign, 'failed', { message: 'someone else changed or removed it during the deployment' }));
+      if (state.stack.Operation !== undefined) return this.#fail(foreign);
       const note = 'The stack was not rolled back, because that would undo the other change.';
       return stopDeployment(this.#updated(), this.#failureOf(foreign), note);
     }
@@ -174,7 +177,14 @@ export class RolloutStep {
   }
 
   #write(entry: ServiceProgress, desired: RevisionService, isRollback: boolean): void {
-    const { view, live, routeOrder } = this.#state;
+    const { view, stack, live, routeOrder } = this.#state;
+    const member = live.get(entry.Name);
+    if (stack.Operation !== undefined && member !== undefined) {
+      const write = { operation: stack.Operation, entry, live: member, desired, isRollback };
+      this.#batch.add(writeMember(view, write, this.#context));
+      this.#set(entry);
+      return;
+    }
     const restarts = entry.Action === 'restart';
     const specs = Array.from(this.#state.desired.values(), ({ Spec }) => Spec);
     const check = isRollback ? undefined : readinessCheckOf(entry.Baseline, desired.Spec, specs);
@@ -226,10 +236,13 @@ export class RolloutStep {
     if ([...state.live.keys()].some((name) => isTransferDue(state, name)) || isMonitoringRemoval(state)) return stack;
 
     const isCompared = state.kind !== 'automatic-rollback' && needsVerdict(stack) && !removesBeforeVerdict(stack);
-    const { next: judged, hasPassed } = isCompared ? applyVerdict(stack, state.now) : { next: stack, hasPassed: true };
+    const { next: judged, hasPassed } = isCompared
+      ? applyVerdict(state.view, stack, state.now)
+      : { next: stack, hasPassed: true };
     if (!hasPassed) return judged;
 
-    const notes = this.#inState('failed').map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
+    const failedJobs = stack.Operation === undefined ? this.#inState('failed') : [];
+    const notes = failedJobs.map(({ Name, Message }) => `The optional job ${Name} failed: ${Message}.`);
     for (const { Name, Message, FailingBefore } of this.#all()) {
       const subject = FailingBefore === undefined ? Name : `the unchanged service ${Name}`;
       if (state.tolerated.has(Name)) notes.push(`Warning: ${subject} is not ready: ${Message}.`);
@@ -259,7 +272,9 @@ export class RolloutStep {
     // In a manual rollback, the services that wait for the culprit have yet to leave the bad release.
     const continues =
       this.#state.kind === 'manual-rollback' && this.#all().some(({ WaitsFor }) => WaitsFor !== undefined);
-    return continues ? this.#updated() : this.#fail(culprit);
+    return continues || (this.#state.stack.Operation && isOptional(this.#state, culprit.Name))
+      ? this.#updated()
+      : this.#fail(culprit);
   }
 
   #findFailure(): ServiceProgress | undefined {

@@ -1,8 +1,9 @@
 import { assert } from '../../../../base/index.ts';
 import type { StoredStack } from '../../../../model/index.ts';
-import type { Change, Transaction, View } from '../../../../store/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
 import { unchanged } from '../../../runtime/writes.ts';
+import { putDeployment } from '../revisions/deployments.ts';
 
 /** A batch takes no further write after this many changes. The last write can add about a hundred more. */
 const FULL_AT_CHANGES = 40;
@@ -54,14 +55,11 @@ export class Batch {
   /** Returns the transaction that also replaces the stack `before` with `after`, or removes it. */
   commit(before: StoredStack, after: StoredStack | undefined): Transaction {
     const { preconditions, changes } = this.transaction();
-    const change: Change =
+    const own: Transaction =
       after === undefined
-        ? { kind: 'remove', table: 'stack', id: before.ID }
-        : { kind: 'put', table: 'stack', object: after };
-    return {
-      preconditions: [unchanged('stack', before), ...preconditions],
-      changes: [change, ...changes],
-    };
+        ? { preconditions: [unchanged('stack', before)], changes: [{ kind: 'remove', table: 'stack', id: before.ID }] }
+        : putDeployment(after);
+    return { preconditions: [...own.preconditions, ...preconditions], changes: [...own.changes, ...changes] };
   }
 }
 

@@ -11,7 +11,7 @@ import {
 } from '../../../../model/index.ts';
 import type { Change, View } from '../../../../store/index.ts';
 import type { RouteOwners } from '../../../network/ingress/index.ts';
-import { staysCompleted } from '../../../replicas/state/index.ts';
+import { staysCompleted, withoutRepetition } from '../../../replicas/state/index.ts';
 import { isFinished } from '../../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../../runtime/write-context.ts';
 import { withRolledBackImage } from '../../../services/update/index.ts';
@@ -90,12 +90,8 @@ export function hasStopped(view: View, id: ServiceId): boolean {
  * image that was rolled back.
  */
 function asRollback(view: View, service: Service, before: Service | undefined, desired: RevisionService): Service {
-  if (before === undefined && desired.HadCompleted)
-    return { ...service, Internal: { ...service.Internal, CompletedBeforeRestore: true } };
-  if (before === undefined) return withoutRun(service, undefined);
-  const restored = withRolledBackImage(withPreviousImage(service, before), before);
-  if (!staysCompleted(view, before, desired)) return withoutRun(restored, before);
-  return { ...restored, Internal: { ...restored.Internal, KeepsCompletion: true } };
+  const restored = before === undefined ? service : withRolledBackImage(withPreviousImage(service, before), before);
+  return staysCompleted(view, before, desired) ? withoutRepetition(view, restored) : withoutRun(restored, before);
 }
 
 /**

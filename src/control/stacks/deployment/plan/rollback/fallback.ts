@@ -1,15 +1,19 @@
 /** Chooses the fallback of a deployment, which is the state that it is rolled back to if it fails. */
 
 import {
+  dataNameOf,
   equalCanonical,
+  potentialDataMounts,
   type RevisionContent,
   type RevisionRecord,
+  type RevisionService,
   type ServiceProgress,
   type StoredStack,
+  stackId,
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { keepImplicitVolumes } from '../../../../volumes/records/index.ts';
-import { matches, matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
+import { compareStack, matches, matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
 import { contentOf, latestRecord, servicesOfStack } from '../../revisions/lookup.ts';
 import { assessService } from '../../revisions/readiness.ts';
 import { liveContent, type ProposedRevision } from '../proposed-revision.ts';
@@ -18,12 +22,17 @@ import { liveContent, type ProposedRevision } from '../proposed-revision.ts';
 export interface Fallback {
   readonly number: number | undefined;
   readonly content: RevisionContent;
+  /** The last revision that succeeded, if the stack is broken but cannot return to that one automatically. */
+  readonly lastGood?: RevisionContent;
 }
 
 /**
  * Chooses what a failed deployment is rolled back to. That is what runs now, even if it was deployed or changed by other
  * means, in which case it has no revision number yet. The exception is a stack that an earlier deployment has left broken:
- * its fallback is the last revision that succeeded.
+ * its fallback is the last revision that succeeded, unless that has other volumes.
+ *
+ * The volumes matter because a failed release can stay in use. A user may have moved a database to a new volume with it,
+ * and repaired the site by restoring a dump. The old volume then lacks all later writes.
  */
 export function chooseFallback(
   { view, stack: name, origin }: ProposedRevision,
@@ -35,8 +44,37 @@ export function chooseFallback(
   const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
   const isRejected = origin === 'deploy' && stored !== undefined && isCurrentRejected(stored);
-  if (stored !== undefined && hasFailed(stored) && !isRejected && isBroken(view, stored, now)) return current;
-  return { number: undefined, content: liveContent(view, name, current?.content) };
+  const live = { number: undefined, content: liveContent(view, name, current?.content) };
+  if (stored === undefined || !hasFailed(stored) || isRejected || !isBroken(view, stored, now)) return live;
+  if (current === undefined || origin !== 'deploy' || haveSameVolumes(current.content, live.content)) return current;
+  return { ...live, lastGood: current.content };
+}
+
+/** Reports whether each service of `good` writes to the same volumes at the same paths as in `live`. */
+function haveSameVolumes(good: RevisionContent, live: RevisionContent): boolean {
+  const mountsOf = ({ Spec }: RevisionService) =>
+    potentialDataMounts(Spec).map((mount) => `${Spec.Name} ${mount.Target} ${dataNameOf(mount)}`);
+  const liveMounts = new Set(live.Services.flatMap(mountsOf));
+  return good.Services.flatMap(mountsOf).every((mount) => liveMounts.has(mount));
+}
+
+/**
+ * Returns the names of the services that an earlier failed release has changed, and that this one leaves alone. An
+ * automatic rollback must leave them alone too. A release that replaces a failing one continues it, so it has none.
+ */
+export function findLeftovers(
+  { view, stack, origin }: ProposedRevision,
+  fallback: Fallback | undefined,
+  changes: readonly ServiceChange[],
+  now: number,
+): string[] {
+  const hasEnded = view.get('stack', stackId(stack))?.Deployment.Phase === 'ended';
+  if (origin !== 'deploy' || fallback?.number === undefined || !hasEnded) return [];
+  const changed = new Set(changes.filter(({ action }) => action !== 'none').map(({ name }) => name));
+  const untouched = compareStack(view, stack, fallback.content, { now, runsJobs: false }).filter(
+    ({ name }) => !changed.has(name),
+  );
+  return untouched.filter(({ live, desired }) => !desired || !matches(live, desired)).map(({ name }) => name);
 }
 
 /** The tasks of a release that responds with errors are ready, but that release is nothing to return to. */

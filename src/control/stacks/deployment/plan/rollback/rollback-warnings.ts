@@ -2,17 +2,16 @@
 
 import {
   containerImageIds,
-  hasHttpRoutes,
   imageReferenceOf,
   isJob,
-  labelValue,
   localImageIds,
   projectDirectories,
   projectImageName,
   type RevisionService,
-  restartPolicy,
   volumesOfSnapshot,
 } from '../../../../../model/index.ts';
+import type { View } from '../../../../../store/index.ts';
+import { lastOutcomeOf, mayComplete } from '../../../../replicas/state/index.ts';
 import { type Finding, finding, findingsAbout, type Warning, warning } from '../../../../runtime/write-context.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { mayHaveConvertedData } from '../../revisions/stack-volumes.ts';
@@ -37,16 +36,13 @@ export function convertedDataWarnings(
 }
 
 /**
- * Asks before a rollback creates a service that may have completed before, because a seed would overwrite the data. Its
- * old tasks are gone, and only the revision that ran when it was removed records how they had ended.
+ * Asks before a rollback creates a service that may have completed before, because a seed would overwrite the data. The
+ * stack has no result for a version that was replaced before it ended, or that ran before version 0.7.
  */
-export function repeatedRunQuestions({ name, action, desired }: ServiceChange): Finding[] {
+export function repeatedRunQuestions(view: View, { name, action, desired }: ServiceChange): Finding[] {
   if (desired === undefined || (action !== 'create' && action !== 'replace')) return [];
-  const { Spec, HadCompleted } = desired;
-  if (HadCompleted !== undefined) return [];
-  const mayComplete =
-    labelValue(Spec, 'ruche.may-complete') || restartPolicy(Spec.TaskTemplate ?? {}).condition !== 'any';
-  if (!mayComplete || isJob(Spec) || hasHttpRoutes(Spec.Labels)) return [];
+  const { Spec } = desired;
+  if (isJob(Spec) || !mayComplete(Spec) || lastOutcomeOf(view, undefined, desired) !== undefined) return [];
   const message = `${name}: it is created again; if it sets up or migrates data, it repeats that`;
   return [finding('question', 'job-repeated', name, message)];
 }

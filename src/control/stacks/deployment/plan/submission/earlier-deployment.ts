@@ -1,4 +1,14 @@
-import { stackId } from '../../../../../model/index.ts';
+import {
+  hasFeatureLevel,
+  LEVEL_0_7,
+  type StackOperation,
+  stackId,
+  stackOperationId,
+} from '../../../../../model/index.ts';
+import type { Transaction, View } from '../../../../../store/index.ts';
+import { controlError } from '../../../../errors.ts';
+import { allOf } from '../../../../runtime/writes.ts';
+import { nextOperationNumber, operationsInProgress, putDeployment } from '../../revisions/deployments.ts';
 import { latestRecord } from '../../revisions/lookup.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import { endForRemoval } from './previews.ts';
@@ -31,4 +41,33 @@ export function endEarlierDeployment(
     history: ended.History,
     warnings: [`this replaces revision ${number}, which is failing: ${cause}`],
   };
+}
+
+/**
+ * Returns the write that keeps a deployment and the operations on its stack apart. It also fails if an operation starts
+ * between the decision and the commit.
+ *
+ * @throws {RucheError} `operation-in-progress`
+ */
+export function lockAgainstOperations(view: View, stack: string, now: number): Transaction {
+  if (!hasFeatureLevel(view, LEVEL_0_7)) return allOf([]);
+  const rivals = operationsInProgress(view).filter(({ Operation }) => Operation.Stacks.includes(stack));
+  const next = { kind: 'absent', table: 'operation', id: stackOperationId(nextOperationNumber(view)) } as const;
+  return allOf([{ preconditions: [next], changes: [] }, ...endFailingRestarts(view, rivals, now)]);
+}
+
+/**
+ * Returns the writes that end the operations in the way of a new change. Only a failing restart gives way, because the
+ * change may be the fix. Anything else would be left half done.
+ *
+ * @throws {RucheError} `operation-in-progress`
+ */
+export function endFailingRestarts(view: View, rivals: readonly StackOperation[], now: number): Transaction[] {
+  return rivals.map((rival) => {
+    const { Kind: kind, Stacks } = rival.Operation;
+    const ended = kind === 'restart' ? endFailingDeployment(view, rival, now) : undefined;
+    if (ended !== undefined) return putDeployment(ended);
+    // The caller may not be allowed to see the other stacks of the operation.
+    throw controlError('operation-in-progress', { kind, hasStack: Stacks.length > 0 });
+  });
 }

@@ -39,7 +39,7 @@ interface LastGoodRelease {
 }
 
 export function planComparison(
-  proposed: ProposedRevision,
+  proposed: Pick<ProposedRevision, 'view' | 'origin' | 'kept'>,
   stored: StoredStack | undefined,
   changes: readonly ServiceChange[],
   { running, acceptedStatus }: ComparisonOptions,
@@ -88,7 +88,7 @@ export function planComparison(
  * count as "already broken", so neither a repetition nor a fix that does not work can succeed.
  */
 function lastGoodRelease(
-  { view, kept }: ProposedRevision,
+  { view, kept }: Pick<ProposedRevision, 'view' | 'kept'>,
   stored: StoredStack | undefined,
 ): LastGoodRelease | undefined {
   if (stored === undefined || !hasFailed(stored)) return undefined;

@@ -17,7 +17,7 @@ import { crashesAmong, isExpectedExit, replicasOf } from '../../../../replicas/s
 import { isDirty } from '../../../../replicas/tasks/index.ts';
 import { timeOfDay } from '../../../../runtime/write-context.ts';
 import { updateObstacle } from '../../../../services/update/index.ts';
-import { latestRecord, servicesOfStack, withLatestRecord } from '../../revisions/lookup.ts';
+import { latestRecord, servicesOf, withLatestRecord } from '../../revisions/lookup.ts';
 import { withNote } from '../../rollout/fail-deployment.ts';
 import { activeProgress, withDeployment } from '../../rollout/progress.ts';
 import { hasStopped } from '../../rollout/write-service.ts';
@@ -36,7 +36,7 @@ export function endFailingDeployment(
 ): StoredStack | undefined {
   if (stack?.Deployment.Phase !== 'rollout') return undefined;
   if (stack.Deployment.Data !== undefined && stack.Deployment.Data.Phase !== 'done') return undefined;
-  const services = servicesOfStack(view, stack.Spec.Name);
+  const services = servicesOf(view, stack);
   const entries = activeProgress(stack);
   if (entries.some((entry) => mustFinish(view, entry, services.get(entry.Name)))) return undefined;
   const culprit = entries.find(
@@ -46,7 +46,9 @@ export function endFailingDeployment(
   const Failure = latestRecord(stack).Failure ?? (culprit && failureOf(culprit));
   if (Failure === undefined) return undefined;
   const failed = withLatestRecord(stack, { State: 'failed', Failure, EndedAt: timeOfDay(view, now) });
-  return withDeployment(withNote(failed, 'A newer deployment replaced it.'), { Phase: 'ended' });
+  return withDeployment(withNote(failed, `A newer ${stack.Operation ? 'change' : 'deployment'} replaced it.`), {
+    Phase: 'ended',
+  });
 }
 
 /**

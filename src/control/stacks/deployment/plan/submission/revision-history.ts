@@ -14,7 +14,7 @@ import type { Change, View } from '../../../../../store/index.ts';
 import { staysCompleted } from '../../../../replicas/state/index.ts';
 import { initialMeta, timeOfDay } from '../../../../runtime/write-context.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
-import { latestRecord, sourceOf } from '../../revisions/lookup.ts';
+import { contentOf, latestRecord, sourceOf } from '../../revisions/lookup.ts';
 import { describeJobs } from '../../rollout/fail-deployment.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import type { Fallback } from '../rollback/fallback.ts';
@@ -87,6 +87,14 @@ export function expiredRecords(
 ): readonly RevisionRecord[] {
   const surplus = Math.max(0, records.length - KEPT_REVISIONS);
   return records.filter((record) => record.Number !== running).slice(0, surplus);
+}
+
+/** Returns the results of the services that are in the deployment or in a stored revision. No rollback can need the others. */
+export function keptJobResults(view: View, stored: StoredStack | undefined, changes: readonly ServiceChange[]) {
+  if (stored?.JobResults === undefined) return {};
+  const recorded = stored.History.flatMap((record) => contentOf(view, stored, record.Number).Services);
+  const names = new Set([...changes.map(({ name }) => name), ...recorded.map(({ Spec }) => Spec.Name)]);
+  return { JobResults: stored.JobResults.filter(({ Service }) => names.has(Service)) };
 }
 
 function isSkippedByRollback(view: View, { live, desired }: ServiceChange): boolean {

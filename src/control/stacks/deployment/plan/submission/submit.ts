@@ -1,11 +1,13 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
 import {
+  type Deployment,
   equalCanonical,
   type ReleaseBaseline,
   type RevisionContent,
   type StoredStack,
   stackId,
   stackRevisionId,
+  type VolumeStep,
 } from '../../../../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
@@ -34,16 +36,23 @@ import { dryRunWrites } from '../effects/dry-run.ts';
 import { outageWarnings } from '../effects/outage-warnings.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
-import { chooseFallback, hasFailed, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
+import {
+  chooseFallback,
+  findLeftovers,
+  hasFailed,
+  isStackReady,
+  touchedData,
+  withAdoptedData,
+} from '../rollback/fallback.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
-import { endEarlierDeployment } from './earlier-deployment.ts';
+import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests } from './findings.ts';
 import { previewFields } from './previews.ts';
 import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
-import { expiredRecords, newRevisions, revisionCreation } from './revision-history.ts';
+import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 
 export interface SubmitOptions extends WriteContext {
   readonly user: string | undefined;
@@ -55,6 +64,10 @@ export interface SubmitOptions extends WriteContext {
   readonly acceptedStatus?: number | undefined;
   /** Whether a removal also deletes the records of the stack's volumes. */
   readonly forgetsVolumes?: boolean | undefined;
+  /** Whether a removal moves the volumes to the trash, and then deletes their records. */
+  readonly removesVolumes?: boolean | undefined;
+  /** The moves or restores that come first. */
+  readonly volumeSteps?: readonly VolumeStep[] | undefined;
   /**
    * Throws unless the user may cause everything that the deployment can do, because the loop has no caller to ask.
    *
@@ -98,14 +111,19 @@ export function decideSubmission(
   options: SubmitOptions,
 ): { readonly submission: Submission; readonly findings: readonly Finding[] } {
   const { view, stack: name, content, origin } = proposed;
-  const { now } = options;
+  const { now, volumeSteps = [] } = options;
   const previews = previewFields(proposed, now);
   const { stored, ...earlier } = endEarlierDeployment(proposed, now, options.user);
-  checkNoRestore(view, name, origin !== 'removal' || options.forgetsVolumes === true);
+  checkNoRestore(
+    view,
+    name,
+    origin !== 'removal' || options.forgetsVolumes === true || options.removesVolumes === true,
+  );
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
   options.authorize(fallback?.content);
 
+  const lock = lockAgainstOperations(view, name, now);
   if (origin === 'removal') checkNoRuns(view, name);
 
   const compared = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
@@ -119,7 +137,7 @@ export function decideSubmission(
   // such a stack gets one even if nothing changes.
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
   // A preview always gets a new revision, because every deployment of it postpones its expiry.
-  const needsRevision = adoptsData || proposed.restores !== undefined || previews.Preview !== undefined;
+  const needsRevision = adoptsData || startsWithData(proposed, volumeSteps) || previews.Preview !== undefined;
   const mayBeUnchanged = stored !== undefined && !hasFailed(stored) && !needsRevision;
   if (mayBeUnchanged && fallback?.number !== undefined && isAlreadyRunning(proposed, changes, fallback.content, now))
     return {
@@ -127,7 +145,7 @@ export function decideSubmission(
       findings: [...common, ...crashWarnings(view, changes, now)],
     };
 
-  checkRevision(proposed, changes);
+  checkRevision(proposed, changes, volumeSteps);
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);
   // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
   const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
@@ -139,8 +157,11 @@ export function decideSubmission(
     ...relevant.map(withNamedSubject),
   ];
   if (origin === 'rollback')
-    findings.push(...convertedDataWarnings(proposed, changes), ...changes.flatMap(repeatedRunQuestions));
-  const baseline = takeBaseline(proposed, changes, fallback?.content, now);
+    findings.push(
+      ...convertedDataWarnings(proposed, changes),
+      ...changes.flatMap((change) => repeatedRunQuestions(view, change)),
+    );
+  const baseline = takeBaseline(proposed, changes, fallback?.lastGood ?? fallback?.content, now);
   findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
   findings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
@@ -153,6 +174,7 @@ export function decideSubmission(
   findings.push(...findingsAbout('note', name, { data: [...data.notes, ...freeSpaceNotes(changes)] }));
   if (origin === 'deploy' && fallback !== undefined)
     findings.push(...noRollbackWarnings(changes, fallback.content, data.deployment.Checkpoints));
+  const Leftovers = findLeftovers(proposed, fallback, changes, now);
   const stack: StoredStack = {
     ID: stackId(name),
     ...initialMeta(view, now),
@@ -171,20 +193,24 @@ export function decideSubmission(
       ProgressAt: now,
       Notes: noteDigests(findings),
       ...data.deployment,
-      ...(options.forgetsVolumes && { ForgetsVolumes: true }),
+      ...(Leftovers.length > 0 && { Leftovers }),
+      ...volumeFields(options),
     },
     ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...keptJobResults(view, stored, changes),
     ...previews,
     Internal: { Revision: 0 },
   };
   const transaction: Transaction = {
     preconditions: [
       stored === undefined ? { kind: 'absent', table: 'stack', id: stack.ID } : unchanged('stack', stored),
+      ...lock.preconditions,
       ...content.Networks.map(({ ID }): Precondition => ({ kind: 'exists', table: 'network', id: ID })),
       ...content.Payloads.map(({ Kind, ID }): Precondition => ({ kind: 'exists', table: Kind, id: ID })),
     ],
     changes: [
       { kind: 'put', table: 'stack', object: withLatestRecord(stack, data.record), newVersion: true },
+      ...lock.changes,
       ...added.map((each) => revisionCreation(view, name, each, now)),
       ...dropped.map(
         (old): Change => ({ kind: 'remove', table: 'stackRevision', id: stackRevisionId(name, old.Number) }),
@@ -195,6 +221,18 @@ export function decideSubmission(
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
   const dataStops = dataStopsOf(proposed, changes);
   return { submission: { changes, dataStops, canaries, checks, waits, revision, adopted, transaction }, findings };
+}
+
+function startsWithData({ restores, dataMoves = [] }: ProposedRevision, steps: readonly VolumeStep[]): boolean {
+  return restores !== undefined || dataMoves.length > 0 || steps.length > 0;
+}
+
+function volumeFields({ volumeSteps = [], removesVolumes, forgetsVolumes }: SubmitOptions): Partial<Deployment> {
+  return {
+    ...(volumeSteps.length > 0 && { VolumeSteps: { Remaining: volumeSteps, Started: [] } }),
+    ...(removesVolumes && { VolumeRemoval: { State: 'requested' } }),
+    ...(forgetsVolumes && { ForgetsVolumes: true }),
+  };
 }
 
 const baselineField = (Baseline: ReleaseBaseline | undefined) => Baseline && { Baseline };
@@ -213,12 +251,17 @@ function isAlreadyRunning(
 }
 
 /** Throws if the routes of a revision conflict, or if planning has found a reason to refuse it. */
-function checkRevision(proposed: ProposedRevision, changes: readonly ServiceChange[]): void {
+function checkRevision(
+  proposed: ProposedRevision,
+  changes: readonly ServiceChange[],
+  steps: readonly VolumeStep[],
+): void {
   const { view, stack, origin, content } = proposed;
   const specs = content.Services.map(({ Spec }) => Spec);
   checkDistinctRoutes(content.Services);
   if (origin === 'deploy') checkAuthServices(stack, specs);
-  const findings = [...proposed.findings, ...findUnusableData(view, changes)];
+  const isRestoring = steps.some(({ Kind }) => Kind === 'restore');
+  const findings = [...proposed.findings, ...(isRestoring ? [] : findUnusableData(view, changes))];
   if (origin === 'rollback') findings.push(...missingImageRefusals(proposed, changes));
   enforceRefusals(findings);
 }

@@ -207,7 +207,7 @@ test.each(
   expect(plan({ app: protectedApp, db: labeled(['data:/data'], { [label]: 'off' }) }).warnings).toEqual([]);
 });
 
-test('data on two nodes needs a move, and is protected separately until then', () => {
+test('data on two nodes moves first, and the plan protects it as one group', () => {
   const on = (spec: object, host: string) => ({
     ...spec,
     deploy: { placement: { constraints: [`node.hostname==${host}`] } },
@@ -224,10 +224,11 @@ test('data on two nodes needs a move, and is protected separately until then', (
   const { Services: unconstrained = [] } = requestOf({ app, cache, db });
   expect(world.deploy(unconstrained, rest).State).toBe('succeeded');
 
-  const { labels, moves, warnings } = plan({ app, cache, db }, ALL);
+  const { labels, groups, moves, warnings, questions } = plan({ app, cache, db }, ALL);
   expect(moves).toEqual([{ Service: 'shop_db', From: 'host1', To: 'host2' }]);
   expect(labels.db).toBe('10s 48h @daily');
-  expect(warnings).toEqual([expect.stringContaining('the data is on host1 and host2')]);
+  expect([groups.db, warnings]).toEqual(['app,cache,db', []]);
+  expect(questions).toContainEqual(expect.stringContaining('shop_db first moves from host1 to host2'));
 });
 
 test('recorded data does not follow the volumes that a worker has reported, in this release or in a later one', () => {

@@ -1,4 +1,5 @@
 /** Applies `x-ruche` to the services of a stack. See "The whole application" in docs/design/standby.md. */
+
 import { compareText, formatList } from '../../../../../base/index.ts';
 import {
   archivedMounts,
@@ -9,9 +10,11 @@ import {
   describeProtectionGaps,
   findGroupObstacles,
   hasBackupSchedule,
+  hasFeatureLevel,
   hasSnapshots,
   hasStandby,
   isJob,
+  LEVEL_0_7,
   OFF,
   pinnedHostname,
   potentialDataMounts,
@@ -23,7 +26,9 @@ import {
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { describeSeparateGroups, findProtectedGroups, findProtectedSpecs } from '../../../../placement/groups/index.ts';
+import { StagedView } from '../../../../runtime/staged-view.ts';
 import { type Finding, finding, warning } from '../../../../runtime/write-context.ts';
+import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import { hostnameOfData, isOnClaimingNode } from '../../../../volumes/records/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
@@ -122,16 +127,36 @@ export function protectionNeeds(proposed: ProposedRevision, protection: StackPro
 }
 
 /**
- * Lists the moves that would bring the protected data together. A deployment moves no data itself. If the client does
- * not perform them first, each node's services are protected on their own, and the plan warns about that.
+ * Lists the moves that bring the protected data together. They are the first steps of the deployment, so the rest of the
+ * plan sees the data where it will be after them.
  */
 export function withDataMoves(proposed: ProposedRevision, protection: StackProtection | undefined): ProposedRevision {
   if (protection === undefined) return proposed;
   const [need] = protectionNeeds(proposed, protection);
-  return { ...proposed, dataMoves: need === undefined ? [] : planMoves(proposed, need.specs) };
+  // A leader of version 0.6 would skip the moves. Each node's services are then protected on their own, with a warning.
+  const canMove = need !== undefined && hasFeatureLevel(proposed.view, LEVEL_0_7);
+  const moves = canMove ? planMoves(proposed, need.specs) : [];
+  if (moves.length === 0) return { ...proposed, dataMoves: [] };
+  const view = new StagedView(proposed.view);
+  for (const { records, target } of moves)
+    for (const record of records) view.add(putIfUnchanged('volumeRecord', { ...record, ...target }));
+  const questions = moves.map(({ move: { Service, From, To } }) => {
+    const message = `${Service} first moves from ${From} to ${To} with its volumes, because x-ruche protects the data as of one instant; it stops briefly, and loses no write`;
+    return finding('question', 'data-moved', Service, message);
+  });
+  return withFindings(
+    { ...proposed, view, viewBeforeMoves: proposed.view, dataMoves: moves.map(({ move }) => move) },
+    questions,
+  );
 }
 
-function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]): DataMove[] {
+interface PlannedMove {
+  readonly move: DataMove;
+  readonly records: readonly VolumeRecord[];
+  readonly target: Pick<VolumeRecord, 'NodeID' | 'Hostname'>;
+}
+
+function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]): PlannedMove[] {
   const groups = new GroupBuilder(proposed.view, proposed.stack, specsOf(proposed), members);
   const unblocked = members.filter((spec) => groups.obstacleOf(spec) === undefined);
   // Services with different constraints would not form one group after the move either.
@@ -157,6 +182,9 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
     criteria.map((rank) => rank(b) - rank(a)).find((order) => order !== 0) ?? compareText(a, b);
   const [To] = placed.map(({ host }) => host).sort(compareHosts);
 
+  const recordsOf = (group: readonly ServiceSpec[]) => [...new Set(group.flatMap((spec) => groups.recordsOf(spec)))];
+  const [resident] = placed.flatMap(({ group, host }) => (host === To ? recordsOf(group) : []));
+
   return placed.flatMap(({ group, host: From }) => {
     // A move takes along all services that share the volumes, so one writer stands for its group.
     const writer = group.find((spec) => potentialDataMounts(groups.liveSpec(spec) ?? {}).length > 0);
@@ -164,9 +192,10 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
     const hasNewConstraints = group.some(
       (spec) => constraintsOf(groups.liveSpec(spec) ?? spec) !== constraintsOf(spec),
     );
-    return To === undefined || From === To || writer === undefined || hasNewConstraints
-      ? []
-      : { Service: nameOfSpec(writer), From, To };
+    if (To === undefined || resident === undefined || From === To || writer === undefined || hasNewConstraints)
+      return [];
+    const move = { Service: nameOfSpec(writer), From, To };
+    return { move, records: recordsOf(group), target: { NodeID: resident.NodeID, Hostname: To } };
   });
 }
 

@@ -1,9 +1,7 @@
-import type { RolloutStatus } from '../../contract/index.ts';
-
 /** The `depends_on` of services, by their names. */
-export type Dependencies = ReadonlyMap<string, RolloutStatus['DependsOn']>;
+type Dependencies = ReadonlyMap<string, ReadonlyArray<{ readonly Service: string; readonly Restart?: boolean }>>;
 
-export interface RestartStep {
+interface RestartStep {
   readonly name: string;
   /** The dependency with `restart: true` that causes this restart. It is absent if the user has requested it. */
   readonly trigger?: string;
@@ -36,11 +34,4 @@ export function planRestarts(
   };
   for (const name of [...requested, ...dependencies.keys()]) visit(name);
   return steps;
-}
-
-/** Reports whether any of the services depends on `name`, directly or not. */
-export function hasDependent(dependencies: Dependencies, name: string, services: readonly string[]): boolean {
-  const reached = new Set(services);
-  for (const each of reached) for (const { Service } of dependencies.get(each) ?? []) reached.add(Service);
-  return reached.has(name);
 }

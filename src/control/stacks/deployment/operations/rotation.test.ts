@@ -1,11 +1,12 @@
 // @slow
 
 import { expect, test } from 'vitest';
-import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
-import { payloadOf, type StackRequest } from '../../../model/index.ts';
-import { contentDigest } from '../../services/rotated/index.ts';
-import { payloadCreation, payloadRemoval, serviceRollback } from '../../services/writes/index.ts';
-import { decideRotation } from './rotation.ts';
+import { toReplicas } from '../../../../../test/support/control/specs.ts';
+import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
+import { payloadOf, type ServiceSpec, type StackRequest } from '../../../../model/index.ts';
+import { contentDigest } from '../../../services/rotated/index.ts';
+import { payloadCreation, payloadRemoval, serviceRollback } from '../../../services/writes/index.ts';
+import { cancelDeployment } from '../rollout/fail-deployment.ts';
 
 const container = { Secrets: [{ SecretName: 'shop_key', File: { Name: 'key', Mode: 0o400 } }] };
 const web = (image = 'web:1') => service('web', image, { container });
@@ -19,14 +20,9 @@ function mounted(world: StackWorld, key = 'web'): string {
   return atob(payloadOf(world.view.get('secret', reference?.SecretID ?? '') ?? expect.unreachable()).Data);
 }
 
-/** Commits one step, and returns whether it was the last. */
-function rotate(world: StackWorld, value: string, seconds = 15): boolean {
-  const [member = expect.unreachable()] = world.view.list('secret');
-  const options = { ...contextOf(world), authorize: () => undefined };
-  const { transaction, isComplete } = decideRotation(world.view, 'secret', member, btoa(value), options);
-  world.apply([transaction]);
-  world.run(seconds);
-  return isComplete;
+function rotate(world: StackWorld, value: string): void {
+  world.startRotation(value);
+  expect(world.finishOperation().State).toBe('succeeded');
 }
 
 test('an unchanged file keeps a rotation and changes nothing, but an edited file replaces it', () => {
@@ -104,7 +100,7 @@ test('a rotation replaces the certificate of a route', () => {
   expect(world.start(routed, file('one')).transaction).toBeUndefined();
 });
 
-test('a rotation of many services continues in further steps with the same version', () => {
+test('a rotation of many services takes several transactions, and has one version', () => {
   const world = new StackWorld();
   const Mode = { Replicated: { Replicas: 0 } };
   const keys = Array.from({ length: 50 }, (_, index) => `web${index}`);
@@ -112,7 +108,7 @@ test('a rotation of many services continues in further steps with the same versi
     keys.map((key) => service(key, 'web:1', { container, Mode })),
     file('one'),
   );
-  expect([rotate(world, 'rotated'), rotate(world, 'rotated')]).toEqual([false, true]);
+  rotate(world, 'rotated');
   expect(new Set(keys.map((key) => mounted(world, key)))).toEqual(new Set(['rotated']));
   expect(names(world)).toEqual(['shop_key', 'shop_key.v2']);
 });
@@ -138,29 +134,97 @@ test('the rollback of a service keeps a rotation, with a warning', () => {
   expect(warnings).toMatchObject([{ code: 'rotation-kept' }]);
 });
 
-/** Deploys a service whose updates have a failure action, and starts a rotation. */
-function startRotation(FailureAction: 'pause' | 'rollback'): StackWorld {
-  const world = new StackWorld();
-  world.deploy([service('web', 'web:1', { container, UpdateConfig: { FailureAction } })], file('one'));
-  rotate(world, 'rotated', 0);
-  return world;
+/** Makes the tasks of `web:1` crash for as long as their service has the content `wrong`. */
+function finishWithWrongContent(world: StackWorld) {
+  const update = () => {
+    const isWrong = mounted(world) === 'wrong';
+    world.agents.setBehavior('web:1', isWrong ? { exitsAfterMs: 1_000, exitCode: 1 } : {});
+  };
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
+  world.run(0.5);
+  return world.finishOperation(update);
 }
 
-test('an update that interrupts a rotation and fails does not return to the earlier content', () => {
-  const world = startRotation('rollback');
-  const { ID, Spec } = world.named('web');
-  const ContainerSpec = { ...Spec.TaskTemplate?.ContainerSpec, Image: 'crash:1' };
-  world.updateService(ID, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }));
-  world.run(60);
-  expect([world.images.web, mounted(world), world.running(ID).length]).toEqual(['web:1', 'rotated', 1]);
+test.each<[string, ServiceSpec]>([
+  ['pauses', { UpdateConfig: { FailureAction: 'pause' } }],
+  ['continues', { UpdateConfig: { FailureAction: 'continue' } }],
+  ['rolls back', { UpdateConfig: { FailureAction: 'rollback' } }],
+  ['has no restart policy', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }],
+])('a rotation that breaks a service whose update %s is rolled back everywhere', (_case, spec) => {
+  const world = new StackWorld();
+  const services = [service('api', 'api:1', { container }), service('web', 'web:1', { container, ...spec })];
+  world.deploy(services, file('one'));
+  world.startRotation('wrong');
+  const { State, Failure, Notes } = finishWithWrongContent(world);
+  expect([State, Failure?.Service]).toEqual(['rolled-back', 'shop_web']);
+  expect(Notes).toContainEqual(expect.stringContaining('the old value of the secret shop_key is still in use'));
+  expect([mounted(world), mounted(world, 'api'), names(world)]).toEqual(['one', 'one', ['shop_key']]);
+  expect(world.running(world.named('web').ID)).toHaveLength(1);
+  expect(world.start(services, file('one')).transaction).toBeUndefined();
 });
 
-test.each(['pause', 'rollback'] as const)('a rotation that fails can be undone (%s)', (action) => {
-  const world = startRotation(action);
-  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
-  world.run(30);
-  if (action === 'pause') world.apply([serviceRollback(world.view, world.named('web'), world.clock.now()).transaction]);
-  expect(mounted(world)).toBe('one');
+test.each([
+  ['the user asks for that', true],
+  ['the service was failing before', false],
+])('a rotation fails but keeps its content if %s', (_case, skipsRollback) => {
+  const world = new StackWorld();
+  world.deploy([web()], file('leaked'));
+  if (!skipsRollback) {
+    world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
+    world.agents.exit(world.assignedTask(world.named('web').ID), 1);
+    world.run(20);
+  }
+  world.startRotation('wrong', skipsRollback);
+  const { State, Notes } = finishWithWrongContent(world);
+  expect([State, Notes]).toEqual([
+    'failed',
+    [expect.stringContaining('the new value of the secret shop_key is in use')],
+  ]);
+  world.start([web()], file('leaked'));
+  world.run(5);
+  expect(mounted(world)).toBe('wrong');
+});
+
+test('a rotation updates dependencies first, restarts their dependents, and survives new leaders', () => {
+  const world = new StackWorld();
+  const proxy = {
+    ...service('proxy', 'proxy:1'),
+    DependsOn: [{ Service: 'shop_web', Condition: 'started', Restart: true }],
+  } as const;
+  const client = service('web', 'web:1', { container, after: { db: 'started' } });
+  world.deploy([service('db', 'db:1', { container }), client, proxy], file('one'));
+  const before = new Map(['proxy', 'web', 'db'].map((key) => [key, world.named(key).Version.Index]));
+  world.startRotation('two');
+  expect(world.finishOperation(() => world.changeLeader()).State).toBe('succeeded');
+  const versions = ['db', 'web', 'proxy'].map((key) => world.named(key).Version.Index);
+  expect(versions).toEqual([...new Set(versions)].sort((a, b) => a - b));
+  expect(Math.min(...versions)).toBeGreaterThan(Math.max(...before.values()));
+});
+
+test('a rotation locks its stack, but not the scaling of its services, and its request can be repeated', () => {
+  const world = new StackWorld();
+  world.deploy([web()], file('one'));
+  world.startRotation('two');
+  world.run(1);
+  expect(() => world.start([web('web:2')], file('one'))).toThrow('a rotation is still in progress');
+  expect(() => world.startRotation('three')).toThrow('a rotation is still in progress');
+  world.startRotation('two');
+  world.updateService(world.named('web').ID, toReplicas(3));
+  expect(world.finishOperation().State).toBe('succeeded');
+  expect([world.view.count('operation'), mounted(world), world.running(world.named('web').ID).length]).toEqual([
+    1,
+    'two',
+    3,
+  ]);
+});
+
+test('a canceled rotation is rolled back', () => {
+  const world = new StackWorld();
+  world.deploy([web()], file('one'));
+  world.startRotation('two');
+  world.run(1);
+  world.apply([cancelDeployment(world.view, world.lastOperation, 'bob', world.clock.now())]);
+  expect([world.finishOperation().State, mounted(world)]).toEqual(['rolled-back', 'one']);
 });
 
 test('does not run a one-shot service again', () => {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { type Dependencies, hasDependent, planRestarts } from './restart-order.ts';
+import { planRestarts } from './restart-order.ts';
 
 const after = (Service: string, Restart = false) => [{ Service, Restart }];
-const dependencies: Dependencies = new Map([
+const dependencies = new Map([
   ['app', after('db', true)],
   ['cron', after('migrate', true)],
   ['db', []],
@@ -15,7 +15,6 @@ const plan = (names: Parameters<typeof planRestarts>[2]) =>
 
 test('a service restarts after its dependencies, also through a job', () => {
   expect(plan({ requested: ['cron', 'app', 'db', 'front'] })).toEqual(['db', 'cron', 'app', 'front']);
-  expect(['db', 'app'].map((name) => hasDependent(dependencies, name, ['cron']))).toEqual([true, false]);
 });
 
 test('only "restart: true" adds a service, and never a job', () => {
