@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { hasMicromamba, installFromConda } from '../../test/support/conda.ts';
 import { RoutedCluster } from '../ingress/new-task.ts';
 import { type Measurement, measure, Proxies, type RunningProxy } from '../ingress/proxies.ts';
+import { measureReleaseWait } from '../ingress/release-wait.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
 import { type Result, summarize } from '../runner/statistics.ts';
 
@@ -14,22 +15,24 @@ const ROUTE_COUNTS = [0, 1_000];
 export const bench: Bench = {
   name: 'ingress',
   description:
-    'HTTPS requests through the ingress against a hand-written HAProxy configuration and Traefik; time until a new task gets requests',
+    'HTTPS requests through the ingress against a hand-written HAProxy configuration, Traefik and version 0.6; time until a new task gets requests; the slowest request of a release',
   async *run(options) {
     yield* compareProxies(options);
     yield* measureNewTask(options);
+    yield* measureRelease(options);
   },
 };
 
 async function* compareProxies({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
   const isSelected = (peer: string) =>
     [`requests vs ${peer}`, `cpu per request vs ${peer}`].some((name) => name.includes(only));
-  if (!['haproxy', 'bare haproxy', 'traefik'].some(isSelected)) return;
+  if (!['haproxy', 'bare haproxy', 'traefik', 'version 0.6'].some(isSelected)) return;
   await using proxies = await Proxies.create();
   const start = (name: string, proxy: RunningProxy) => ({ name, proxy, samples: [] as Measurement[] });
   const ruche = start('ruche', await proxies.startRuche());
   const peers = isSelected('haproxy') ? [start('haproxy', await proxies.startHandWritten('usual'))] : [];
   if (isSelected('bare haproxy')) peers.push(start('bare haproxy', await proxies.startHandWritten('bare')));
+  if (isSelected('version 0.6')) peers.push(start('version 0.6', await proxies.startPreviousRuche()));
   if (isSelected('traefik') && hasMicromamba)
     peers.push(start('traefik', await proxies.startTraefik(join(await installFromConda('traefik=3'), 'bin/traefik'))));
   else if (isSelected('traefik')) process.stderr.write('Traefik is skipped, because micromamba is not on PATH.\n');
@@ -64,4 +67,12 @@ async function* measureNewTask({ only = '', quick, signal, progress }: BenchOpti
     while (samples.length < (quick ? QUICK_ROUNDS : ROUNDS) && !signal.aborted) samples.push(await cluster.measure());
     if (!signal.aborted) yield summarize({ bench: 'ingress', case: name, unit: 'ms' }, samples);
   }
+}
+
+async function* measureRelease({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
+  const name = 'slowest request of a release';
+  if (!name.includes(only) || signal.aborted) return;
+  progress(name);
+  const samples = await measureReleaseWait(quick ? QUICK_ROUNDS : ROUNDS, signal);
+  if (!signal.aborted) yield summarize({ bench: 'ingress', case: name, unit: 'ms' }, samples);
 }

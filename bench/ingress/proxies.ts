@@ -1,9 +1,9 @@
 // Several proxies with the same route, certificate and servers, on loopback addresses.
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { chmod, mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, open, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { AccessLogs } from '../../src/engine/task-logs/index.ts';
 import { certificateIssuer } from '../../src/ingress/acme/issuer.ts';
 import { IngressProxy } from '../../src/ingress/index.ts';
@@ -12,6 +12,7 @@ import { systemClock } from '../../src/os/index.ts';
 import { succeed, waitFor } from '../../test/support/command.ts';
 import { statusOf } from '../../test/support/ingress/client.ts';
 import { IngressRecords, NODE_ID } from '../../test/support/ingress/records.ts';
+import { extractRelease } from '../../test/support/previous-release.ts';
 
 /** wrk takes the TLS server name from the URL, so the name must resolve. */
 const HOST = 'localhost';
@@ -46,6 +47,11 @@ defaults
   timeout client 1m
   timeout server 1m
 `;
+
+interface IngressVersion {
+  readonly IngressProxy: typeof IngressProxy;
+  readonly IngressRecords: typeof IngressRecords;
+}
 
 export interface RunningProxy {
   /** The processes that handle the requests and store their log. */
@@ -91,8 +97,7 @@ export class Proxies {
   /** The certificate and its key. */
   readonly #pem: string;
   readonly #children: ChildProcess[] = [];
-  #ingress: IngressProxy | undefined;
-  #accessLogs: AccessLogs | undefined;
+  readonly #cleanup = new AsyncDisposableStack();
 
   private constructor(directory: string, ca: string, pem: string) {
     this.#directory = directory;
@@ -120,33 +125,51 @@ export class Proxies {
     return proxies;
   }
 
-  async startRuche(): Promise<RunningProxy> {
-    const port = FIRST_PORT + 2;
-    const directory = join(this.#directory, 'ruche');
-    const records = new IngressRecords({ HttpPort: port - 1, HttpsPort: port, AcmeThumbprint: 'T'.repeat(43) });
+  startRuche(): Promise<RunningProxy> {
+    return this.#startIngress({ IngressProxy, IngressRecords }, FIRST_PORT + 2);
+  }
+
+  /** Starts the proxy of the previous release from its sources, with the current dependencies. */
+  async startPreviousRuche(): Promise<RunningProxy> {
+    const sources = join(this.#directory, 'previous');
+    await extractRelease('0.6.0', sources);
+    await symlink(resolve('node_modules'), join(sources, 'node_modules'));
+    const modules = ['src/ingress/index.ts', 'test/support/ingress/records.ts'];
+    const [ingress, records] = await Promise.all(modules.map((path) => import(join(sources, path))));
+    return await this.#startIngress({ ...ingress, ...records }, FIRST_PORT + 10);
+  }
+
+  async #startIngress(version: IngressVersion, port: number): Promise<RunningProxy> {
+    const directory = join(this.#directory, `ruche-${port}`);
+    const records = new version.IngressRecords({ HttpPort: port - 1, HttpsPort: port, AcmeThumbprint: 'T'.repeat(43) });
     records.putService('web', { host: HOST, port: FIRST_PORT });
     for (const [index, address] of SERVER_ADDRESSES.entries()) records.putTask(`t${index}`, 'web', address);
     const clock = systemClock();
     const log = { info: () => undefined, warn: (fields: object, message: string) => console.error(message, fields) };
-    this.#accessLogs = new AccessLogs({
-      directory: join(this.#directory, 'access-logs'),
+    const accessLogs = new AccessLogs({
+      directory: `${directory}-access-logs`,
       ...ACCESS_LOG_LIMITS,
       clock,
       log,
     });
-    this.#ingress = new IngressProxy({
+    const ingress = new version.IngressProxy({
       directory,
       publishAddresses: ['127.0.0.1'],
       sourceAddress: '127.0.0.1',
       supportsOverlay: true,
       unreachableNodes: () => [],
-      accessLogs: this.#accessLogs,
+      accessLogs,
       clock,
       log,
       onReport: () => undefined,
     });
-    this.#ingress.updateCertificates({ put: [{ Host: HOST, Pem: this.#pem }] });
-    this.#ingress.update(records.map, NODE_ID);
+    this.#cleanup.defer(async () => {
+      await ingress.leave();
+      ingress.close();
+      await accessLogs.close();
+    });
+    ingress.updateCertificates({ put: [{ Host: HOST, Pem: this.#pem }] });
+    ingress.update(records.map, NODE_ID);
     await this.#waitForRoute(port);
     const { worker } = parseProcesses(await sendCommand(join(directory, 'sockets/master'), 'show proc'));
     // This process does the daemon's part.
@@ -204,9 +227,7 @@ ${SERVER_ADDRESSES.map((address, index) => `  server s${index} ${address}:${FIRS
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const child of this.#children) child.kill('SIGKILL');
-    await this.#ingress?.leave();
-    this.#ingress?.close();
-    await this.#accessLogs?.close();
+    await this.#cleanup.disposeAsync();
     await rm(this.#directory, { recursive: true });
   }
 

@@ -8,6 +8,7 @@ import type {
   Cluster,
   DnsChallenge,
   DnsProvider,
+  ImageSettings,
   ManagerProbe,
   NetworkId,
   Node,
@@ -216,8 +217,8 @@ export interface ImagesPort {
     paths: readonly string[],
     signal: AbortSignal,
   ): Promise<readonly string[]>;
-  /** Returns the paths of the `VOLUME` instructions of an image, which is given by its ID or with a digest. They are untrusted text. */
-  volumePaths(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<readonly string[]>;
+  /** Returns the settings of an image, which is given by its ID or with a digest. They are untrusted text. */
+  settingsOf(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<ImageSettings>;
 }
 
 /** What the restore of a whole cluster needs from a host that is in no swarm. */

@@ -39,3 +39,17 @@ test('lists the services that will be refused by stack, each with its line', () 
   );
   expect(describeRefusedStacks(['shop'], specs.slice(1))).toEqual([]);
 });
+
+test.each([
+  ['start-first', {}, 'ruche.database: "off"'],
+  ['stop-first', { 'ruche.unreachable.action': 'stop' }, 'order: stop-first'],
+  ['stop-first', {}, undefined],
+] as const)('a service with data, the order %s and the labels %j needs the line %s', (Order, labels, line) => {
+  const spec = {
+    ...service('shop_app', 80, { labels }),
+    EndpointSpec: {},
+    UpdateConfig: { Order },
+    TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } },
+  } as const;
+  expect(describeRefusedStacks(['shop'], [spec]).at(-1)?.split('write: ')[1]).toBe(line);
+});

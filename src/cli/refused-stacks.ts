@@ -7,10 +7,13 @@ import {
   explicitPortLine,
   exposedPorts,
   LEVEL_0_7,
+  mayHaveOverriddenOrder,
   portsOnAllAddresses,
+  ROLLOUT_BLOCKS,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
+  sharedWritableMount,
 } from '../model/index.ts';
 import { printable, writeOutput } from './output.ts';
 
@@ -22,6 +25,10 @@ interface Refusal {
 
 /** Returns the refusals that the file of a running service will get. */
 function refusalsOf(spec: ServiceSpec): Refusal[] {
+  return [...portRefusals(spec), ...orderRefusals(spec)];
+}
+
+function portRefusals(spec: ServiceSpec): Refusal[] {
   // A spec does not show whether its file already names the address 0.0.0.0.
   const exposures = exposedPorts(spec).map((exposed) => ({
     reason: describeExposure(exposed),
@@ -30,6 +37,19 @@ function refusalsOf(spec: ServiceSpec): Refusal[] {
   if (portsOnAllAddresses(spec).length === 0) return exposures;
   const { reason, line } = describeIpv6Choice();
   return [...exposures, { reason: `if a node has an IPv6 address, ${reason}`, line }];
+}
+
+/** A spec shows neither the order in its file nor whether its image is that of a database. */
+function orderRefusals(spec: ServiceSpec): Refusal[] {
+  const shared = sharedWritableMount(spec);
+  if (shared === undefined) return [];
+  if (ROLLOUT_BLOCKS.some((block) => mayHaveOverriddenOrder(spec, block)))
+    return [
+      { reason: 'its old task stops first, even if its file says "order: start-first"', line: 'order: stop-first' },
+    ];
+  if (!ROLLOUT_BLOCKS.some((block) => spec[block]?.Order === 'start-first')) return [];
+  const reason = `two tasks write to ${shared.Target} at once, which is refused if it runs PostgreSQL, MariaDB or MySQL`;
+  return [{ reason, line: 'ruche.database: "off"' }];
 }
 
 /** Prints nothing if no stack is affected, or if the cluster has had the new defaults before this upgrade. */

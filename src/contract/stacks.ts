@@ -235,6 +235,7 @@ const serviceChange = named('ServiceChange', {
   Rollout: optional(
     named('PlannedRollout', {
       Order: oneOf('start-first', 'stop-first'),
+      NeedsListener: optional(flag('Whether the old task stops first after all, unless it listens on a port.')),
       Canary: optional(integer('The number of tasks after which the update waits for its promotion.')),
       Parallelism: integer('0 means all at once.'),
     }),

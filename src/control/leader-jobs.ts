@@ -84,6 +84,10 @@ export interface NotificationIo {
   readonly send: SendDelivery;
 }
 
+function fetchWhenReady({ ready, standby }: VolumeIo): FetchForTask {
+  return (request, signal) => ready.then(() => standby.fetch(request, signal));
+}
+
 /** Creates every job of the leader. See docs/checklists/new-leader-job.md. */
 export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   const { volumes, notifications } = io;
@@ -94,7 +98,7 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
     ...imageJobs(io.images),
     autoscaleJob(io.readUsage),
     credentialRefreshJob(io.runCredentialHelper),
-    ...(volumes === undefined ? [] : volumeJobs(volumes)),
+    ...(volumes === undefined ? [] : [...volumeJobs(volumes), preparationJob(fetchWhenReady(volumes), io.examineNode)]),
     ...(notifications === undefined ? [] : [problemCheckJob(notifications.read), deliveryJob(notifications.send)]),
   ];
 }
@@ -126,7 +130,6 @@ function volumeJobs({
     standbyImageJob(standby),
     standbyComparisonJob(standby),
     imagePrefetchJob((...request) => standby.prepare(...request)),
-    preparationJob((...request) => standby.fetch(...request)),
     retirementJob(retire),
     previewRemovalJob(stackVolumes),
     volumeRemovalJob(stackVolumes),

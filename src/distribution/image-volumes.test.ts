@@ -27,12 +27,12 @@ test("reads the volumes of a private registry's image once, without its layers",
     clock: new ManualClock(),
   });
 
-  await expect(volumes.pathsOf(image, undefined, neverAborted)).rejects.toThrow();
+  await expect(volumes.settingsOf(image, undefined, neverAborted)).rejects.toThrow();
   const credentials = {
     RegistryAuth: btoa(JSON.stringify({ username: 'ada', password: 'secret', serveraddress: registry.host })),
   };
   for (let count = 0; count < 2; count++)
-    expect(await volumes.pathsOf(image, credentials, neverAborted)).toEqual(['/var/lib/db']);
+    expect(await volumes.settingsOf(image, credentials, neverAborted)).toMatchObject({ volumes: ['/var/lib/db'] });
   expect(registry.requests.map(({ path }) => path).filter((path) => path.includes('/blobs/'))).toEqual([
     `/v2/db/blobs/${id}`,
   ]);

@@ -11,7 +11,7 @@ import {
   type RegistrySettings,
   readContents,
 } from '../images/index.ts';
-import type { PullCredentials } from '../model/index.ts';
+import type { ImageSettings, PullCredentials } from '../model/index.ts';
 import type { ImageReplicas } from './image-replicas.ts';
 
 /** Registries limit the rate of requests, and every deployment asks twice about each image. */
@@ -24,29 +24,26 @@ export interface ImageVolumesOptions {
   readonly clock: Clock;
 }
 
-/** Reads the `VOLUME` instructions of images on a manager, without pulling them from a registry. */
+/** Reads the `VOLUME` instructions and the commands of images on a manager, without pulling them from a registry. */
 export class ImageVolumes {
   readonly #options: ImageVolumesOptions;
+  readonly #settings = new Map<string, ImageSettings>();
   readonly #cache = new Map<string, readonly string[]>();
 
   constructor(options: ImageVolumesOptions) {
     this.#options = options;
   }
 
-  /**
-   * Returns the paths as the image spells them.
-   *
-   * @param image An image ID, or a name with a digest.
-   */
-  async pathsOf(
+  /** @param image An image ID, or a name with a digest. */
+  async settingsOf(
     image: string,
     credentials: PullCredentials | undefined,
     signal: AbortSignal,
-  ): Promise<readonly string[]> {
-    const paths = this.#cache.get(image) ?? (await this.#read(image, credentials, signal));
-    if (this.#cache.size >= MAX_CACHED_IMAGES) this.#cache.clear();
-    this.#cache.set(image, paths);
-    return paths;
+  ): Promise<ImageSettings> {
+    const settings = this.#settings.get(image) ?? (await this.#read(image, credentials, signal));
+    if (this.#settings.size >= MAX_CACHED_IMAGES) this.#settings.clear();
+    this.#settings.set(image, settings);
+    return settings;
   }
 
   /**
@@ -64,6 +61,7 @@ export class ImageVolumes {
     if (cached !== undefined) return cached;
     const earlier = earlierId === undefined ? [] : await this.#layersOf(earlierId, signal);
     const found = await findChangedPaths(await this.#layersOf(id, signal), earlier, paths);
+    if (this.#cache.size >= MAX_CACHED_IMAGES) this.#cache.clear();
     this.#cache.set(key, found);
     return found;
   }
@@ -76,18 +74,15 @@ export class ImageVolumes {
     return layers.map(({ digest }) => ({ digest, open: () => source.read(digest, signal) }));
   }
 
-  async #read(
-    image: string,
-    credentials: PullCredentials | undefined,
-    signal: AbortSignal,
-  ): Promise<readonly string[]> {
+  async #read(image: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<ImageSettings> {
     const { engine, settings, clock } = this.#options;
     const local = await engine.findImage(image, signal);
-    if (local !== undefined) return local.volumes ?? [];
+    if (local !== undefined) return { ...local.process, volumes: local.volumes ?? [] };
     const config = isDigest(image)
       ? await this.#readCopy(image, signal)
       : await fetchImageConfig(image, { settings, clock, auth: credentials?.RegistryAuth, signal });
-    return Object.keys(config.run.Volumes ?? {});
+    const { Env, Entrypoint, Cmd, Volumes } = config.run;
+    return { Env, Entrypoint, Cmd, volumes: Object.keys(Volumes ?? {}) };
   }
 
   async #readCopy(id: Digest, signal: AbortSignal): Promise<ImageConfig> {

@@ -632,6 +632,7 @@ export type {
   ResourceRequirements,
   RestartPolicy,
 } from './service/container-spec.ts';
+export { type DatabaseName, type ImageProcess, type ImageSettings, recognizeDatabase } from './service/database.ts';
 export {
   canKeepTask,
   haveSameTaskEffects,
@@ -641,6 +642,7 @@ export {
 } from './service/dirty.ts';
 export { haveSameContainers, isEquivalentSpec, normalService } from './service/equivalence.ts';
 export {
+  allowsOverlap,
   COMMIT_ALLOWANCE_MS,
   checkExclusiveSpec,
   declinesLease,
@@ -730,6 +732,7 @@ export {
   METADATA_LABEL,
   portsOnAllAddresses,
 } from './service/network-limits.ts';
+export { mayHaveOverriddenOrder, ROLLOUT_BLOCKS, type RolloutBlock, sharedWritableMount } from './service/overlap.ts';
 export { cleanPath, type PayloadFile, payloadFiles, payloadPath } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,
@@ -742,6 +745,7 @@ export {
   hasCompleted,
   hasComposeStartup,
   hasNetAdmin,
+  hasNoEntryPoint,
   healthStartPeriodMs,
   isServerWithData,
   limits,
@@ -749,6 +753,8 @@ export {
   maxReplicasPerNode,
   meshModeOf,
   ORPHAN_TIMEOUT_MS,
+  OVERLAP_LABEL,
+  overlapsOnlyIfListening,
   preStopTimeoutMs,
   publishesUnhealthyTasks,
   reservations,

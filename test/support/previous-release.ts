@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { cp, mkdtemp, rename, rm } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { succeed, succeedOnline } from './command.ts';
@@ -26,6 +26,13 @@ export function nodeOf(program: string): string {
   return existsSync(own) ? own : process.execPath;
 }
 
+export async function extractRelease(version: Version, directory: string): Promise<void> {
+  await mkdir(directory, { recursive: true });
+  const archive = join(directory, 'sources.tar');
+  await succeed('git', ['archive', '--output', archive, commits[version]]);
+  await succeed('tar', ['-xf', archive, '-C', directory]);
+}
+
 /**
  * Builds an earlier release from the repository's history, with the dependencies of its own lock file. Returns the
  * path of its bundle, which is cached in `node_modules/.cache`.
@@ -37,9 +44,7 @@ export async function buildPreviousRelease(version: Version): Promise<string> {
   if (existsSync(program) && existsSync(node)) return program;
   const sources = await mkdtemp(join(tmpdir(), 'ruche-e2e-release-'));
   try {
-    const archive = join(sources, 'sources.tar');
-    await succeed('git', ['archive', '--output', archive, commit]);
-    await succeed('tar', ['-xf', archive, '-C', sources]);
+    await extractRelease(version, sources);
     // The build script installs the dependencies.
     await succeedOnline('npm', ['--prefix', sources, 'run', 'build'], { timeoutMs: BUILD_TIMEOUT_MS });
     // An interrupted copy must not be taken for a cached bundle, so the program gets its name last.

@@ -57,6 +57,7 @@ export async function examineTask(
   return {
     hasHealthCheck: container.health !== 'none',
     isListening: [...(container.exposedPorts ?? []), ...publishedPorts].some(isOpen),
+    ...(listener.outcome === 'failure' && { isSilent: true }),
     openPorts: publishedPorts.filter((port) => isOpen(port) && !singleAddressPorts.includes(port)),
     singleAddressPorts,
     responses: responses.map(({ status, message }) => status ?? message.slice(0, MAX_PROBE_MESSAGE)),

@@ -42,7 +42,7 @@ const images: Partial<ImagesPort> = {
     return { images: [{ ID: computeDigest(config), Platform: 'linux/unknown', SizeBytes: 1 }] };
   },
   replicate: async () => undefined,
-  volumePaths: async () => [],
+  settingsOf: async () => ({ volumes: [] }),
 };
 const layersOf = (config: Buffer): Digest[] => JSON.parse(config.toString()).rootfs.diff_ids;
 const openImage: OpenImage = async (id) => {
@@ -443,6 +443,7 @@ test('an operator becomes the author of a file by rotating it, but not by keepin
   expect((await plan('ci')).changed).toHaveLength(2);
   const rita = await api.user('rita', { Role: 'operator', Stack: 'site' });
   await api.send(rita, 'POST', '/ruche/v1/secrets/site_password/rotate', { Data: btoa('planted') });
+  await finish();
   await expect(plan('ci')).rejects.toThrow('rita supplied the secret site_password');
 });
 

@@ -1,14 +1,16 @@
 // The keys that decide how many tasks run, where they run, and how they are restarted and updated.
-import type {
-  Mount,
-  Placement,
-  PortConfig,
-  ResourceRequirements,
-  RestartPolicy,
-  ServiceMode,
-  ServiceSpec,
-  TaskSpec,
-  UpdateConfig,
+import {
+  type Mount,
+  type Placement,
+  type PortConfig,
+  type ResourceRequirements,
+  type RestartPolicy,
+  ROLLOUT_BLOCKS,
+  type RolloutBlock,
+  type ServiceMode,
+  type ServiceSpec,
+  type TaskSpec,
+  type UpdateConfig,
 } from '../../model/index.ts';
 import { quote, suggestion } from '../diagnostics.ts';
 import type { ComposeRollout, ComposeService } from '../load/schema.ts';
@@ -115,6 +117,11 @@ export function translateRollouts(service: ComposeService, facts: RolloutInputs,
   return compact<ServiceSpec>({ UpdateConfig, RollbackConfig });
 }
 
+export function writtenOrders({ deploy }: ComposeService): RolloutBlock[] {
+  const blocks = { UpdateConfig: deploy?.update_config, RollbackConfig: deploy?.rollback_config };
+  return ROLLOUT_BLOCKS.filter((block) => blocks[block]?.order !== undefined);
+}
+
 function isWritable({ Type, ReadOnly }: Mount): boolean {
   return Type !== 'tmpfs' && !ReadOnly;
 }
@@ -145,7 +152,9 @@ function defaultUpdate(facts: RolloutInputs, place: Place): UpdateConfig | undef
   const writable = mounts.find(isWritable);
   const hasHostPort = ports.some(({ PublishMode, PublishedPort }) => PublishMode === 'host' && PublishedPort);
   if (writable === undefined && !hasHostPort && !usesHostNetwork && !usesDevices) {
-    place.note('An update starts the new task before it stops the old one, unless its image has a VOLUME with data.');
+    place.note(
+      'An update starts the new task before it stops the old one, unless its image has a VOLUME with data, or nothing can call its only replica.',
+    );
     return { Parallelism: 1, Order: 'start-first' };
   }
   const shared = usesDevices ? 'device' : 'port';

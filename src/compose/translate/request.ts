@@ -1,4 +1,4 @@
-import type { PullPolicy, StackRequest } from '../../model/index.ts';
+import { type PullPolicy, ROLLOUT_BLOCKS, type StackRequest } from '../../model/index.ts';
 import type { Stack, StackPayload } from './stack.ts';
 
 /** The number of bytes that are converted at once. A longer argument list would overflow the call stack. */
@@ -15,11 +15,12 @@ export function stackRequestOf(
 ): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
-    Services: services.map(({ spec, dependsOn, pullPolicy, build, variableFields = {} }) => ({
+    Services: services.map(({ spec, dependsOn, pullPolicy, build, variableFields = {}, writtenOrders }) => ({
       Spec: spec,
       PullPolicy: pull ?? policyOf(pullPolicy),
       ...(build !== undefined && { IsBuilt: true }),
       VariableFields: variableFields,
+      DefaultOrders: ROLLOUT_BLOCKS.filter((block) => !writtenOrders?.includes(block)),
       DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
         Service: names.get(service) ?? service,
         Condition: condition,

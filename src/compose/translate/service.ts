@@ -33,6 +33,7 @@ import {
   translateRestart,
   translateRollouts,
   warnAboutFinalHealthCheck,
+  writtenOrders,
 } from './policies.ts';
 import { ipv6Label, translatePorts } from './ports.ts';
 import type { RelativeMounts, SingleFile } from './relative-mounts.ts';
@@ -164,6 +165,7 @@ export function translateService(
       absolutePaths: unlessEmpty(absolutePaths),
       hasImageKey: build && service.image !== undefined,
       pullPolicy: service.pull_policy,
+      writtenOrders: unlessEmpty(writtenOrders(service)),
       variableFields: unlessEmpty(variableFields(service, spec, place)),
     }),
   };

@@ -42,6 +42,8 @@ export interface StackService {
   readonly hasImageKey?: boolean;
   /** The key `pull_policy`, such as `always`, `missing` or `build`. */
   readonly pullPolicy?: string;
+  /** The blocks of the spec whose order is in the file. */
+  readonly writtenOrders?: ReadonlyArray<'UpdateConfig' | 'RollbackConfig'>;
   /** It is absent if no command or label has the value of a variable. */
   readonly variableFields?: VariableFields;
 }

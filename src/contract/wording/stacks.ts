@@ -41,7 +41,8 @@ export function describeEffects(change: ServiceChange): string {
 
 function describeRollout(count: number, rollout: ServiceChange['Rollout']): string {
   if (rollout === undefined) return '';
-  const { Order, Parallelism, Canary } = rollout;
+  const { Order, Parallelism, Canary, NeedsListener } = rollout;
+  if (NeedsListener) return ' (stop-first, unless it listens on a port)';
   if (count === 1 && Canary === undefined) return ` (${Order})`;
   const canary = Canary === undefined ? '' : `a canary of ${Canary}, then `;
   const pace = Parallelism === 0 || Parallelism >= count ? 'all at once' : `${Parallelism} at a time`;

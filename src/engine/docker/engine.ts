@@ -132,6 +132,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     if (found === undefined) return undefined;
     // The Engine API defines this shape.
     const image = found as ImageInspect;
+    const { Env, Entrypoint, Cmd } = image.Config ?? {};
     return {
       id: image.Id,
       repoDigests: image.RepoDigests ?? [],
@@ -139,6 +140,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
       ...(image.Config?.User && { user: image.Config.User }),
       ...(image.Config?.Volumes && { volumes: Object.keys(image.Config.Volumes) }),
       ...(image.Config?.Labels && { labels: image.Config.Labels }),
+      ...(image.Config && { process: { Env: Env ?? [], Entrypoint: Entrypoint ?? [], Cmd: Cmd ?? [] } }),
     };
   }
 
@@ -456,6 +458,9 @@ interface ImageInspect {
     readonly StopSignal?: string;
     readonly User?: string;
     readonly Volumes?: object | null;
+    readonly Env?: readonly string[] | null;
+    readonly Entrypoint?: readonly string[] | null;
+    readonly Cmd?: readonly string[] | null;
     readonly Labels?: Readonly<Record<string, string>> | null;
   } | null;
 }

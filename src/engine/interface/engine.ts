@@ -1,5 +1,5 @@
 import type { PullOptions, PullProgress } from '../../images/index.ts';
-import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import type { ContainerId, ImageProcess, NodeDescription } from '../../model/index.ts';
 import type {
   ContainerCreate,
   ContainerEvent,
@@ -108,6 +108,7 @@ export interface EngineImage {
   readonly user?: string;
   /** The paths of the image's `VOLUME` instructions, as it spells them. */
   readonly volumes?: readonly string[];
+  readonly process?: ImageProcess;
   readonly labels?: Readonly<Record<string, string>>;
 }
 

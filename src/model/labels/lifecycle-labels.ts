@@ -1,3 +1,4 @@
+import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, positiveDurationType } from './value-types.ts';
 
@@ -44,6 +45,15 @@ const common = { privilege: 'none' } as const;
 
 /** The part of the label registry that defines how tasks start and end. See docs/reference/compose.md. */
 export const lifecycleLabels = {
+  'ruche.database': {
+    scope: 'service',
+    level: LEVEL_0_7,
+    privilege: 'none',
+    type: choiceType(['auto', 'off']),
+    default: 'auto',
+    description:
+      'With off, the service does not count as a PostgreSQL, MariaDB or MySQL server, whatever its image is.',
+  },
   'ruche.hook.post-start': {
     ...common,
     scope: 'container',
@@ -83,5 +93,13 @@ export const lifecycleLabels = {
     default: 'swarm',
     description:
       'With compose, a new task is checked within seconds, is not stopped by its health check until it has been healthy, and reaches itself by the name of its service. The command ruche deploy sets it.',
+  },
+  'ruche.update.overlap': {
+    scope: 'service',
+    level: LEVEL_0_7,
+    privilege: 'none',
+    type: choiceType(['always', 'if-listening']),
+    description:
+      'Qualifies the order start-first. With always, it confirms that two tasks may share their data, even with ruche.unreachable.action=stop. With if-listening, a single replica without a route or a published port stops first unless it listens on a TCP port.',
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

@@ -1,7 +1,7 @@
 /** Services with the label `ruche.unreachable.action=stop`. See docs/decisions/69-task-leases.md. */
 import { modelError } from '../errors.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
-import { drainPolicy, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
+import { drainPolicy, OVERLAP_LABEL, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 /** A node kills an exclusive task once the cluster has not confirmed the node for this long. It outlasts an election. */
@@ -35,13 +35,19 @@ export function isExclusive(Labels: Labels | undefined): boolean {
   return Labels?.['ruche.unreachable.action'] === 'stop';
 }
 
+/** Reports whether an exclusive service has agreed to two tasks in a slot during a start-first update. They keep their leases. */
+export function allowsOverlap(spec: ServiceSpec): boolean {
+  return labelValue(spec, OVERLAP_LABEL) === 'always';
+}
+
 /** Throws if a spec asks for exclusive tasks and also for something that would run two in one slot. */
 export function checkExclusiveSpec(spec: ServiceSpec): void {
   if (!isExclusive(spec.Labels)) return;
   const reject = (reason: string) => modelError('exclusive-unsupported', { reason });
   if (serviceModeKind(spec) !== 'replicated')
     throw reject('only a replicated service has tasks that move to another node');
-  if ([updatePolicy(spec), rollbackPolicy(spec), drainPolicy(spec)].some(({ order }) => order === 'start-first'))
+  const rollouts = allowsOverlap(spec) ? [] : [updatePolicy(spec), rollbackPolicy(spec)];
+  if ([...rollouts, drainPolicy(spec)].some(({ order }) => order === 'start-first'))
     throw reject(
       'start-first runs two tasks at the same time; set the order of updates, rollbacks and drains to stop-first',
     );

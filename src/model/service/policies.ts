@@ -92,6 +92,18 @@ function rolloutRules(config: UpdateConfig | undefined): RolloutRules {
   };
 }
 
+export const OVERLAP_LABEL = 'ruche.update.overlap';
+
+export function hasNoEntryPoint(spec: ServiceSpec): boolean {
+  return !hasHttpRoutes(spec.Labels) && (spec.EndpointSpec?.Ports ?? []).length === 0;
+}
+
+/** Reports whether a service starts first only if its running task listens on a port. Otherwise, it may be a scheduler. */
+export function overlapsOnlyIfListening(spec: ServiceSpec): boolean {
+  if (labelValue(spec, OVERLAP_LABEL) !== 'if-listening' || updatePolicy(spec).order !== 'start-first') return false;
+  return serviceModeKind(spec) === 'replicated' && desiredReplicas(spec) === 1 && hasNoEntryPoint(spec);
+}
+
 export interface DrainRules {
   readonly order: 'stop-first' | 'start-first';
   /** With `start-first`, how long a task waits for its replacement to start running. */
@@ -100,7 +112,9 @@ export interface DrainRules {
 
 /** Returns how tasks move off a drained node. The order follows the update config unless a label overrides it. */
 export function drainPolicy(spec: ServiceSpec): DrainRules {
-  const order = labelValue(spec, 'ruche.drain.order') ?? updatePolicy(spec).order;
+  // The tasks of a service with a lease may overlap only on one node.
+  const hasLease = labelValue(spec, 'ruche.unreachable.action') === 'stop';
+  const order = labelValue(spec, 'ruche.drain.order') ?? (hasLease ? 'stop-first' : updatePolicy(spec).order);
   return {
     // A drain must not wait for the replacement of a preview's task, which may never become ready.
     order: belongsToPreview(spec) ? 'stop-first' : order,

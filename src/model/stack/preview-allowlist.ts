@@ -28,7 +28,7 @@ const labels = (text: string): string[] => words(text).map((name) => `ruche.${na
 /** The service labels and the container labels of the registry. */
 export const previewLabels: Classification = {
   allowed: new Set([
-    ...labels('api.role dns.publish-unhealthy lb may-complete network.forwarding startup'),
+    ...labels('api.role database dns.publish-unhealthy lb may-complete network.forwarding startup update.overlap'),
     ...labels('backup.command backup.restore-command'),
     ...labels('container.cpuset-cpus container.cpuset-mems container.device-cgroup-rules container.devices'),
     ...labels('container.ipc container.memory-swappiness container.pid container.privileged'),

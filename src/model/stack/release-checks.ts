@@ -82,6 +82,8 @@ export interface TaskExamination {
   readonly hasHealthCheck: boolean;
   /** Whether the task listens on a port that it exposes or publishes, other than on the loopback address. */
   readonly isListening: boolean;
+  /** Set if it listens on no TCP port that others can reach. */
+  readonly isSilent?: boolean;
   /** The published ports of the query on which it listens on all its addresses. */
   readonly openPorts: readonly number[];
   /** Those on which it listens only on particular addresses, such as the loopback address or that of its hostname. */

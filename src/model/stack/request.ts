@@ -41,6 +41,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       PullPolicy: stringEnum('string', ...pullPolicies),
       /** The project builds the image. The plan then warns if a volume hides files that the build has changed. */
       IsBuilt: bool(),
+      /** The blocks of the spec whose `Order` the user has not written. Without it, the order of a service with data may be overridden. */
+      DefaultOrders: pointer(list(stringEnum('string', 'UpdateConfig', 'RollbackConfig'))),
       /** The names of the variables in each command and label, which plans then hide. Without it, that is unknown. */
       VariableFields: pointer(map(list(string()))),
     }),

@@ -112,8 +112,8 @@ export type Preparation = {
   | { readonly State: 'requested' }
   /** `Err` is the error of the last attempt, which is repeated. */
   | { readonly State: 'fetching'; readonly NodeID: NodeId; readonly Err?: string }
-  /** `NodeID` is absent if no node can take the replacement. */
-  | { readonly State: 'done'; readonly NodeID?: NodeId }
+  /** `NodeID` is absent if no node can take the replacement. `IsSilent` is set if this task was found to listen on no port. */
+  | { readonly State: 'done'; readonly NodeID?: NodeId; readonly IsSilent?: true }
   | { readonly State: 'failed'; readonly NodeID: NodeId; readonly Err: string; readonly At: Instant }
 );
 

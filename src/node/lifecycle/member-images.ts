@@ -159,8 +159,8 @@ export class MemberImages implements ImagesPort {
     return await this.#uploads.addImages(this.#view(), stack, configs);
   }
 
-  volumePaths(...args: Parameters<ImagesPort['volumePaths']>): Promise<readonly string[]> {
-    return this.#volumes.pathsOf(...args);
+  settingsOf(...args: Parameters<ImagesPort['settingsOf']>): ReturnType<ImagesPort['settingsOf']> {
+    return this.#volumes.settingsOf(...args);
   }
 
   changedPaths(...args: Parameters<ImagesPort['changedPaths']>): Promise<readonly string[]> {

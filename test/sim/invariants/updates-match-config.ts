@@ -127,6 +127,7 @@ function checkOrder(world: World, view: View, after: Task, changes: Commit['chan
     (other) => other.table === 'task' && other.before === undefined && isSuccessor(other.after, after),
   );
   if (!isUpdate || changes.some((other) => isFallbackFor(other, after, service))) return;
+  if (after.Internal.Preparation?.State === 'done' && after.Internal.Preparation.IsSilent) return;
   // The node that has the slot's volume cannot run both tasks, and the successor reports this.
   if (tasksInSameSlot(view, after).some(({ Internal }) => Internal.VolumeNotice?.Kind === 'stop-first')) return;
   // A shutdown in the same entry as a new spec was decided and applied before that spec.

@@ -16,6 +16,7 @@ import {
   hostInPreview,
   parsePreviewStack,
   previewStackName,
+  ROLLOUT_BLOCKS,
   STACK_LABEL,
   type StackRequest,
 } from '../../../src/model/index.ts';
@@ -232,6 +233,7 @@ function requestOf(stack: string, members: readonly StackMember[]): StackRequest
         },
         TaskTemplate: { ...TaskTemplate, ...(isOnWorkers && { Placement: { Constraints: ['node.role==worker'] } }) },
       },
+      ...(key === 'worker' && { DefaultOrders: ROLLOUT_BLOCKS }),
       DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],
     };
   });

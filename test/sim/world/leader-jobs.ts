@@ -70,11 +70,12 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
   });
 }
 
-/** Every task listens and responds with `status`, and no site has visitors. */
+/** Every task responds with `status`, and no site has visitors. For the order of an update, half of the tasks do not listen. */
 export function simulatedExamination({ tasks }: NodeQuery, status = 200): NodeExamination {
-  const examine = ({ requests, publishedPorts }: TaskQuery) => ({
+  const examine = ({ taskId, requests, publishedPorts }: TaskQuery) => ({
     hasHealthCheck: false,
     isListening: true,
+    isSilent: taskId.charCodeAt(0) % 2 === 0,
     openPorts: publishedPorts,
     singleAddressPorts: [],
     responses: requests.map(() => status),

@@ -10,6 +10,7 @@ import {
   maxUnavailable,
   type NodeId,
   observedAt,
+  overlapsOnlyIfListening,
   type PortCheckStatus,
   type ProbeStatus,
   type ProbeStatuses,
@@ -36,7 +37,9 @@ export interface ImageBehavior {
   readonly startMs?: number;
   /** The time from the shutdown request until the task has stopped. */
   readonly stopMs?: number;
-  /** That download fails. */
+  /** The task ignores its stop signal, and is killed after `stopMs`. */
+  readonly isKilled?: boolean;
+  /** The download fails. */
   readonly failsToFetch?: boolean;
   /** The node rejects the task once it has been assigned. */
   readonly missing?: boolean;
@@ -213,12 +216,17 @@ export class FakeAgents {
       if (task === undefined || !equalCanonical(task.Internal.Preparation, Preparation)) return;
       const outcome = failsToFetch
         ? ({ ...Preparation, State: 'failed', Err: `No such image: ${image}`, At: clock.now() } as const)
-        : ({ ...Preparation, State: 'done' } as const);
+        : ({ ...Preparation, State: 'done', ...(this.#isFoundSilent(task) && { IsSilent: true as const }) } as const);
       const object = { ...task, Internal: { ...task.Internal, Preparation: outcome } };
       this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
     };
     if (fetchMs === undefined) this.#instantFetches.push(finish);
     else clock.after(fetchMs, finish);
+  }
+
+  #isFoundSilent(task: Task): boolean {
+    const isExamined = overlapsOnlyIfListening(this.#world.view.get('service', task.ServiceID)?.Spec ?? {});
+    return isExamined && this.#behaviorOf(task).ports?.length === 0;
   }
 
   /** Ends the downloads that take no time. */
@@ -273,6 +281,7 @@ export class FakeAgents {
         State,
         Message: State,
         ...(State === 'complete' && this.#behaviorOf(task).completes && { Reason: 'completed' }),
+        ...(State === 'shutdown' && this.#behaviorOf(task).isKilled && { Reason: 'killed' }),
         ...((Ports || Release || readiness || isMember) && { Probes }),
         ...(isMember && { ContainerStatus: { ContainerID: `container-${id}` as ContainerId } }),
       },

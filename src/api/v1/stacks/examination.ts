@@ -21,6 +21,7 @@ const ports = Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }), { maxIte
 const taskSchema = Type.Object({
   hasHealthCheck: Type.Boolean(),
   isListening: Type.Boolean(),
+  isSilent: Type.Optional(Type.Boolean()),
   openPorts: ports,
   singleAddressPorts: ports,
   responses: Type.Array(Type.Union([Type.Integer({ minimum: 100, maximum: 599 }), reason]), {

@@ -89,6 +89,7 @@ const IMAGE_LABEL_FIELD = 'deploy.labels.com.docker.stack.image';
 const impliedFields = new Map([
   ['deploy.labels.ruche.startup', 'compose'],
   ['deploy.labels.ruche.may-complete', 'true'],
+  ['deploy.labels.ruche.update.overlap', 'if-listening'],
   ['userns_mode', 'auto'],
 ]);
 const DEFAULT_FILE_MODE = 0o444;

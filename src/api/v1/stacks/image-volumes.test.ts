@@ -24,9 +24,9 @@ beforeEach(async () => {
   api = await startAccessApi(undefined, {
     registries: { verifyLogin: async () => undefined, runCredentialHelper: () => expect.unreachable() },
     imageCopies: () => ({
-      async volumePaths(_image, credentials) {
+      async settingsOf(_image, credentials) {
         if (credentials?.RegistryAuth !== validAuth) throw new Error('denied');
-        return [];
+        return { volumes: [] };
       },
       changedPaths: () => expect.unreachable(),
       addLayer: () => expect.unreachable(),

@@ -16,6 +16,7 @@ import {
   isMutableReference,
   pinnedReference,
   pinOf,
+  recognizeDatabase,
   type Service,
   type ServiceSpec,
   stackId,
@@ -85,19 +86,20 @@ export async function readImageVolumes(
     const stored = clusterCredentials(view, stack, reference);
     // As in a pull, the cluster's credentials are tried after the service's own, which may have expired.
     const lookUp = (inner: AbortSignal) =>
-      images.volumePaths(image, own ?? stored, inner).catch((error: unknown) => {
+      images.settingsOf(image, own ?? stored, inner).catch((error: unknown) => {
         if (inner.aborted || own === undefined || stored === undefined) throw error;
-        return images.volumePaths(image, stored, inner);
+        return images.settingsOf(image, stored, inner);
       });
     try {
-      const declared = await withTimeout(clock, deadline, (inner) => permits.run(() => lookUp(inner), inner));
+      const settings = await withTimeout(clock, deadline, (inner) => permits.run(() => lookUp(inner), inner));
+      const declared = settings.volumes;
       if (declared.length > MAX_PATHS_PER_IMAGE) return warn(`it has more than ${MAX_PATHS_PER_IMAGE} volumes`);
       if (declared.some((path) => !PLAIN_PATH.test(path))) return warn('a path of its volumes is not valid');
       const volumes = declared.map((path) => posix.resolve('/', path));
       // A stack that has never been deployed has no volumes from earlier builds.
       const mayBeHidden = built.has(Name) && Pin?.Source === 'cluster' && view.get('stack', stackId(stack));
       const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : [];
-      paths.set(Name, { volumes, withChangedFiles });
+      paths.set(Name, { volumes, withChangedFiles, database: recognizeDatabase(Spec, settings) });
     } catch (error) {
       signal.throwIfAborted();
       warn(describeResolutionFailure(error));

@@ -14,6 +14,7 @@ import {
 import {
   equalCanonical,
   isJob,
+  overlapsOnlyIfListening,
   pinDigest,
   pinnedHostname,
   type RevisionPayload,
@@ -148,7 +149,14 @@ function describeChange(
     Tasks: { Started: started, Replaced: restarted, Stopped: stopped },
     ...(replaced > 0 &&
       !onlyMoves(change) &&
-      !isJob(spec) && { Rollout: { Order: order, Parallelism: parallelism, ...(Canary && { Canary }) } }),
+      !isJob(spec) && {
+        Rollout: {
+          Order: order,
+          Parallelism: parallelism,
+          ...(Canary && { Canary }),
+          ...(overlapsOnlyIfListening(spec) && { NeedsListener: true }),
+        },
+      }),
     ...(Check && { Check }),
     Fields: fields.map((field) => (changedManually.has(field.Field) ? { ...field, OverwritesManual: true } : field)),
   };

@@ -1,5 +1,5 @@
 /** Chooses the nodes of replacements that do not exist yet. See `prepareReplacement`. */
-import type { Node, Preparation, Task } from '../../../model/index.ts';
+import { type Node, overlapsOnlyIfListening, type Preparation, type Task } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import {
   currentPreparation,
@@ -45,8 +45,10 @@ function nextPreparation(
 ): Preparation {
   if (node === undefined) return { State: 'done', SpecVersion, Since };
   const hasEverything = node.ID === task.NodeID && !lacksDownloads(view, task, SpecVersion);
+  // The job that fetches also finds out whether the task listens.
+  const needsJob = !hasEverything || overlapsOnlyIfListening(view.get('service', task.ServiceID)?.Spec ?? {});
   const isSimulated = node.Description?.Engine?.EngineVersion === 'simulated';
-  return { State: hasEverything || isSimulated ? 'done' : 'fetching', SpecVersion, Since, NodeID: node.ID };
+  return { State: needsJob && !isSimulated ? 'fetching' : 'done', SpecVersion, Since, NodeID: node.ID };
 }
 
 /** Returns `undefined` if no node could take the replacement, even after the task has stopped. */

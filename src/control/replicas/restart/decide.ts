@@ -32,12 +32,14 @@ import {
   hasStaleVolume,
   isBesideMove,
   isInCurrentIteration,
+  isKnownSilent,
   isKnownToRun,
   isLive,
   isMigrating,
   keptCompletion,
   letsRequestsWait,
   mayRunGlobal,
+  migratesOnlyIfListening,
   needsStopReport,
   newestOf,
   put,
@@ -88,8 +90,7 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   const isDown = node?.Status.State === 'down';
   const evictAt = node === undefined ? 0 : evictionTime(view, service, node, task);
   if (context.now < evictAt) return { transactions: [], recheckAt: evictAt };
-  if (!isDown && canMigrateStartFirst(service, task, node))
-    return decideMigration(view, service, task, context) ?? decideReplacement(view, service, task, context);
+  if (!isDown && canMigrateStartFirst(service, task, node)) return drainStartFirst(view, service, task, context);
   const preparing = isDraining ? awaitDrainPreparation(view, service, task, context.now) : undefined;
   if (preparing !== undefined) return preparing;
   const decision = decideReplacement(view, service, task, context);
@@ -101,6 +102,15 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
     withPrecondition(transaction, unchanged('node', node)),
   );
   return { ...decision, transactions };
+}
+
+function drainStartFirst(view: View, service: Service, task: Task, context: LoopContext): Decision {
+  if (migratesOnlyIfListening(service, task)) {
+    const preparing = awaitDrainPreparation(view, service, task, context.now);
+    if (preparing !== undefined) return preparing;
+    if (isKnownSilent(view, task)) return decideReplacement(view, service, task, context);
+  }
+  return decideMigration(view, service, task, context) ?? decideReplacement(view, service, task, context);
 }
 
 /** Reconciles a task that has not terminated, on a node that it may stay on. */

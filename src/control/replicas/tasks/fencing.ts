@@ -4,6 +4,7 @@
  */
 import type { Instant } from '../../../base/index.ts';
 import {
+  allowsOverlap,
   COMMIT_ALLOWANCE_MS,
   FENCING_DELAY_MS,
   isExclusive,
@@ -13,7 +14,7 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { isAssigned } from './slot.ts';
+import { isAssigned, isLive } from './slot.ts';
 
 /** An earlier task that keeps an exclusive task from starting. */
 export interface UnfencedTask {
@@ -24,12 +25,13 @@ export interface UnfencedTask {
 
 /**
  * Returns the earlier tasks of a slot that have not been reported as stopped, if the service is exclusive. A task that is
- * itself waiting to start does not count.
+ * itself waiting to start does not count, and neither does the old task of a start-first update.
  */
 export function findUnfencedTasks(view: View, service: Service, task: Task): UnfencedTask[] {
   if (!isExclusive(service.Spec.Labels)) return [];
+  const mayOverlap = (other: Task) => other.ID === task.ID || (allowsOverlap(service.Spec) && isLive(other));
   return [...view.tasksOfSlot(service.ID, task.Slot)].flatMap((other) =>
-    other.ID === task.ID ? [] : (obstacleOf(view, other) ?? []),
+    mayOverlap(other) ? [] : (obstacleOf(view, other) ?? []),
   );
 }
 

@@ -22,7 +22,7 @@ export {
   nodeFencedAt,
 } from './fencing.ts';
 export { describeLostTask, hasStaleVolume } from './lost.ts';
-export { canMigrateStartFirst, isMigrating } from './migration.ts';
+export { canMigrateStartFirst, isMigrating, migratesOnlyIfListening } from './migration.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, isEligibleForGlobal, mayRunGlobal, placementChanged } from './placement.ts';
 export { awaitsPreStop } from './pre-stop.ts';
@@ -30,6 +30,7 @@ export {
   asUnprepared,
   currentPreparation,
   isBesideMove,
+  isKnownSilent,
   lacksDownloads,
   letsRequestsWait,
   type PreparationFailure,

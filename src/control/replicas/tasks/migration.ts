@@ -2,7 +2,9 @@ import {
   drainPolicy,
   hasFixedHostPort,
   hasRequiredData,
+  labelValue,
   type Node,
+  overlapsOnlyIfListening,
   type Service,
   type Task,
 } from '../../../model/index.ts';
@@ -27,6 +29,11 @@ export function canMigrateStartFirst(service: Service, task: Task, node: Node | 
   if (!isReplicated(service) || slotRefOf(task).kind !== 'slot') return false;
   if (task.DesiredState !== 'running' || task.Status.State !== 'running') return false;
   return drainPolicy(service.Spec).order === 'start-first' && !isPinned(service);
+}
+
+/** Reports whether a drain must first find out if a task listens on a port. */
+export function migratesOnlyIfListening({ Spec }: Service, task: Task): boolean {
+  return overlapsOnlyIfListening(Spec) && labelValue(Spec, 'ruche.drain.order') === undefined && !isMigrating(task);
 }
 
 function isPinned({ Spec }: Service): boolean {

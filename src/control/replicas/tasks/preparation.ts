@@ -13,6 +13,7 @@ import {
   isSameImage,
   LEVEL_0_7,
   type NodeId,
+  overlapsOnlyIfListening,
   type Preparation,
   pinOf,
   projectDirectories,
@@ -78,6 +79,7 @@ export function prepareReplacement(
 function needsPreparation(view: View, service: Service, task: Task): boolean {
   if (!hasFeatureLevel(view, LEVEL_0_7) || isJob(service.Spec) || !isLive(task) || !isKnownToRun(view, task))
     return false;
+  if (overlapsOnlyIfListening(service.Spec)) return true;
   return !staysOnItsNode(view, task) || lacksDownloads(view, task, specVersionOfSlot(service, task.Slot));
 }
 
@@ -103,6 +105,12 @@ export function currentPreparation(view: View, task: Task): Preparation | undefi
   if (service === undefined || !isLive(task)) return undefined;
   const isNeeded = isDrained(view, task) || isDirty(view, service, task);
   return isNeeded && Preparation?.SpecVersion === specVersionOfSlot(service, task.Slot) ? Preparation : undefined;
+}
+
+/** Reports whether the preparation of a task has found that nothing can call it. It then stops first. */
+export function isKnownSilent(view: View, task: Task | undefined): boolean {
+  const preparation = task && currentPreparation(view, task);
+  return preparation?.State === 'done' && preparation.IsSilent === true;
 }
 
 function isDrained(view: View, { NodeID }: Task): boolean {

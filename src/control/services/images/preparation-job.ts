@@ -1,11 +1,21 @@
 import { messageOf, sanitizeLine } from '../../../base/index.ts';
-import type { NodeId, Preparation, Task, TaskTemplate } from '../../../model/index.ts';
+import {
+  type NodeExamination,
+  type NodeId,
+  type NodeQuery,
+  overlapsOnlyIfListening,
+  type Preparation,
+  type Task,
+  type TaskId,
+  type TaskTemplate,
+} from '../../../model/index.ts';
 import type { Commit, View } from '../../../store/index.ts';
 import { currentPreparation, replaceTask, withPreparation } from '../../replicas/tasks/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { MAX_CONCURRENT_PREFETCHES, PREFETCH_TIMEOUT_MS } from './prefetch-job.ts';
 
 const MAX_ERROR_LENGTH = 1_000;
+const EXAMINATION_MS = 3_000;
 
 export interface FetchRequest {
   readonly nodeId: NodeId;
@@ -23,11 +33,23 @@ export interface FetchObstacle {
 /** Has a node fetch the image and the files of a template. It rejects if the node cannot be reached. */
 export type FetchForTask = (request: FetchRequest, signal: AbortSignal) => Promise<FetchObstacle | undefined>;
 
-/** The request is absent if the node is down or has been removed. */
-type Input = { readonly request?: FetchRequest; readonly since: number };
+type Examine = (nodeId: NodeId, query: NodeQuery, signal: AbortSignal) => Promise<NodeExamination>;
+
+interface Input {
+  /** It is absent if the node is down or has been removed. */
+  readonly request?: FetchRequest;
+  /** The running task, if the order depends on whether it listens. */
+  readonly examined?: { readonly nodeId: NodeId; readonly taskId: TaskId };
+  readonly since: number;
+}
+
+interface Result {
+  readonly obstacle?: FetchObstacle | undefined;
+  readonly isSilent?: boolean;
+}
 
 /** Has nodes fetch what the replacements of running tasks need. See `prepareReplacement`. A key is the ID of a running task. */
-export function preparationJob(fetch: FetchForTask): LeaderJob<Input, FetchObstacle | undefined> {
+export function preparationJob(fetch: FetchForTask, examine: Examine): LeaderJob<Input, Result> {
   return {
     name: 'preparation',
     timeoutMs: PREFETCH_TIMEOUT_MS,
@@ -37,10 +59,18 @@ export function preparationJob(fetch: FetchForTask): LeaderJob<Input, FetchObsta
     changedKeys,
     input,
     dueAt: () => 0,
-    async perform({ request }, signal) {
+    async perform({ request, examined }, signal) {
       const obstacle = request && (await fetch(request, signal));
       if (obstacle?.isTemporary) throw new Error(obstacle.message);
-      return obstacle;
+      if (obstacle !== undefined || examined === undefined) return { obstacle };
+      const query = { taskId: examined.taskId, requests: [], publishedPorts: [] };
+      const { tasks } = await examine(
+        examined.nodeId,
+        { tasks: [query], timeoutMs: EXAMINATION_MS, trafficOf: [] },
+        signal,
+      );
+      // A task that its node cannot examine may have clients.
+      return { isSilent: typeof tasks[0] === 'object' && tasks[0].isSilent === true };
     },
     record(view, key, outcome, { now }) {
       const task = view.get('task', key);
@@ -77,13 +107,15 @@ function input(view: View, key: string): Input | undefined {
   const template = view.template(task.ServiceID, SpecVersion);
   if (template === undefined || template.Image?.State === 'resolving') return undefined;
   const running = nodeId === task.NodeID ? view.template(task.ServiceID, task.Internal.SpecVersion) : undefined;
-  return { request: { nodeId, template, running }, since };
+  const needsExamination = overlapsOnlyIfListening(view.get('service', task.ServiceID)?.Spec ?? {});
+  const examined = needsExamination && task.NodeID !== undefined && { nodeId: task.NodeID, taskId: task.ID };
+  return { request: { nodeId, template, running }, ...(examined && { examined }), since };
 }
 
 function afterAttempt(
   view: View,
   preparation: Extract<Preparation, { State: 'fetching' }>,
-  outcome: JobOutcome<FetchObstacle | undefined>,
+  outcome: JobOutcome<Result>,
   now: number,
 ): Preparation {
   const { SpecVersion, Since, NodeID } = preparation;
@@ -93,8 +125,9 @@ function afterAttempt(
     const Err = toLine(messageOf(outcome.error));
     return Err === preparation.Err ? preparation : { ...preparation, Err };
   }
-  if (outcome.result === undefined) return { State: 'done', SpecVersion, Since, NodeID };
-  return { State: 'failed', SpecVersion, Since, NodeID, Err: toLine(outcome.result.message), At: now };
+  const { obstacle, isSilent } = outcome.result;
+  if (obstacle === undefined) return { State: 'done', SpecVersion, Since, NodeID, ...(isSilent && { IsSilent: true }) };
+  return { State: 'failed', SpecVersion, Since, NodeID, Err: toLine(obstacle.message), At: now };
 }
 
 function* changedKeys({ changes }: Commit, view: View): Iterable<string> {

@@ -3,6 +3,7 @@ import {
   isReady,
   isTerminal,
   type NodeId,
+  overlapsOnlyIfListening,
   rollbackPolicy,
   type Service,
   type Task,
@@ -12,6 +13,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import {
   asUnprepared,
   createTask,
+  isKnownSilent,
   isLive,
   keptCompletion,
   letsRequestsWait,
@@ -59,16 +61,20 @@ export type ReplacementStep =
 /** Like `replaceSlot`, but a running task stops first only when its replacement is prepared. If that fails, it keeps running. */
 export function nextReplacementStep(view: View, replacement: Replacement, context: LoopContext): ReplacementStep {
   const { service, slotRef, tasks, order } = replacement;
-  const old = order === 'stop-first' ? tasks.find((task) => isLive(task) && isRunning(task)) : undefined;
+  const mayStopFirst = order === 'stop-first' || overlapsOnlyIfListening(service.Spec);
+  const old = mayStopFirst ? tasks.find((task) => isLive(task) && isRunning(task)) : undefined;
   const preparation = prepareReplacement(view, service, old, context.now, rolloutDeadlineMs(view, service));
   switch (preparation.state) {
     case 'waiting':
       return { kind: 'prepare', transactions: preparation.writes };
-    case 'done':
-      return {
-        kind: 'replace',
-        transaction: replaceSlot(view, { ...replacement, moveTo: preparation.nodeId }, context),
+    case 'done': {
+      const chosen = {
+        ...replacement,
+        order: isKnownSilent(view, old) ? 'stop-first' : order,
+        moveTo: preparation.nodeId,
       };
+      return { kind: 'replace', transaction: replaceSlot(view, chosen, context) };
+    }
     case 'failed': {
       assert(old !== undefined, 'only the replacement of a running task is prepared');
       const { object } = createTask(service, { slotRef, byUpdate: true }, context);

@@ -11,6 +11,7 @@ import { withColocation } from './placement/colocation.ts';
 import { withConnectionWarnings } from './placement/connections.ts';
 import { type ProposedRevision, proposeRequest, withFindings } from './proposed-revision.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
+import { withDefaultOverlap, withWrittenOrders } from './specs/update-order.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
 import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
 import { nameImplicitVolumes } from './volumes/implicit-volumes.ts';
@@ -49,9 +50,14 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'check-connections', run: withConnectionWarnings },
   { name: 'check-ipv6-clients', run: withIpv6Choice },
   { name: 'assign-standbys', run: withStandbyGroups },
+  {
+    name: 'apply-written-orders',
+    run: (proposed, request, { volumes }) => withWrittenOrders(proposed, request, volumes?.images),
+  },
   { name: 'check-protection', run: (proposed, { sent }) => withProtectionWarnings(proposed, sent.Protection) },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
+  { name: 'limit-default-overlap', run: withDefaultOverlap },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
   { name: 'check-changed-files', run: withChangedFileWarnings },
   { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },

@@ -6,6 +6,7 @@
 import { formatList } from '../../../../../base/index.ts';
 import {
   checkDataLabels,
+  type DatabaseName,
   describeVolumes,
   desiredReplicas,
   IMPLICIT_VOLUME_LABEL,
@@ -49,6 +50,8 @@ export interface ImagePaths {
   readonly volumes: readonly string[];
   /** The paths of volumes, named or not, at which an image that the project builds has other files than the running one. */
   readonly withChangedFiles: readonly string[];
+  /** The database whose server the service starts. */
+  readonly database?: DatabaseName | undefined;
 }
 
 /** A task that may have data in an anonymous volume, which now gets a name. */

@@ -237,8 +237,8 @@ function withLabel(spec: ServiceSpec, label: string, value: string): ServiceSpec
 }
 
 /**
- * Returns a spec whose tasks stop when their node is cut off from the managers. Such a slot must never have two tasks,
- * so its updates and rollbacks stop the old one first.
+ * Returns a spec whose tasks stop when their node is cut off from the managers. Its updates and rollbacks stop the old
+ * task first, unless a later step restores an order that the file asks for.
  */
 function withLease(spec: ServiceSpec): ServiceSpec {
   const { UpdateConfig, RollbackConfig } = spec;
@@ -256,7 +256,7 @@ function withLease(spec: ServiceSpec): ServiceSpec {
 }
 
 function describeLeases(specs: readonly ServiceSpec[]): string {
-  const effects = `tasks stop after ${formatMs(TASK_LEASE_MS)} without a quorum of managers, and updates stop the old task first`;
+  const effects = `tasks stop after ${formatMs(TASK_LEASE_MS)} without a quorum of managers, and updates stop the old task first by default`;
   return `${listNames(specs)}: given ${ACTION_LABEL}=stop for the failover, so ${effects}; ${MANUAL_ADVICE}`;
 }
 

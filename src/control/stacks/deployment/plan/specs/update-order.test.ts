@@ -1,0 +1,195 @@
+import { describe, expect, test } from 'vitest';
+import { stackOf } from '../../../../../../test/support/compose-model.ts';
+import { FailoverWorld } from '../../../../../../test/support/control/failover-world.ts';
+import { StackWorld } from '../../../../../../test/support/control/stack-world.ts';
+import { stackRequestOf } from '../../../../../compose/index.ts';
+import {
+  drainPolicy,
+  isExclusive,
+  LEVEL_0_6,
+  OVERLAP_LABEL,
+  type ServiceSpec,
+  updatePolicy,
+} from '../../../../../model/index.ts';
+import { hasLease } from '../../../../replicas/tasks/index.ts';
+import { runToCompletion } from '../../../../runtime/steps.ts';
+import { proposeRequest } from '../proposed-revision.ts';
+import { acceptStackRequest } from '../request/accept-request.ts';
+import type { ImagePaths } from '../volumes/implicit-volumes.ts';
+import { withWrittenOrders } from './update-order.ts';
+
+const startFirst = { update_config: { order: 'start-first' } };
+const plainImage: ImagePaths = { volumes: [], withChangedFiles: [] };
+
+const withImage = (Image: string) => (spec: ServiceSpec) => ({
+  ...spec,
+  TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image } },
+});
+
+function requestOf(app: object) {
+  const file = JSON.stringify({ services: { app }, volumes: { data: {} } });
+  const { Services = [], ...rest } = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
+  return [Services, rest] as const;
+}
+
+/** Runs a change to its end, and returns the largest number of tasks that ran at once. */
+function mostTasksDuring(world: StackWorld, change: () => void): number {
+  change();
+  let most = 0;
+  for (let step = 0; step < 240; step++) {
+    world.run(0.25);
+    most = Math.max(most, world.running(world.named('app').ID).length);
+  }
+  return most;
+}
+
+describe('a service without a written order', () => {
+  function running(options: object, ports: number[], level?: number) {
+    const world = new StackWorld(undefined, level);
+    world.createNetwork({ Name: 'ingress', Ingress: true });
+    for (const image of ['app:1', 'app:2']) world.agents.setBehavior(image, { ports });
+    world.deploy(...requestOf({ image: 'app:1', ...options }));
+    return world;
+  }
+
+  const cases: Array<[string, object, number[], number]> = [
+    ['a scheduler', {}, [], 1],
+    ['a scheduler with expose', { expose: [9000] }, [], 1],
+    ['a server without an entry point', {}, [9000], 2],
+    ['a service with a published port', { ports: ['8080:80'] }, [], 2],
+    ['a scheduler with start-first', { deploy: startFirst }, [], 2],
+  ];
+
+  test.each(cases)('the release of %s', (_name, options, ports, most) => {
+    const world = running(options, ports);
+    expect(mostTasksDuring(world, () => world.start(...requestOf({ image: 'app:2', ...options })))).toBe(most);
+    expect(world.record.State).toBe('succeeded');
+  });
+
+  test.each(cases)('the drain of %s', (_name, options, ports, most) => {
+    const world = running(options, ports);
+    const nodeOfTask = () => world.running(world.named('app').ID)[0]?.NodeID ?? expect.unreachable('no task');
+    const drained = nodeOfTask();
+    expect(mostTasksDuring(world, () => world.setAvailability(drained, 'drain'))).toBe(most);
+    expect(nodeOfTask()).not.toBe(drained);
+  });
+
+  test('a scheduler also stops first if its node needs no download', () => {
+    const world = running({}, []);
+    const next = requestOf({ image: 'app:1', environment: { MODE: 'new' } });
+    expect(mostTasksDuring(world, () => world.start(...next))).toBe(1);
+  });
+
+  test('two replicas start first', () => {
+    const world = running({ scale: 2 }, []);
+    expect(mostTasksDuring(world, () => world.start(...requestOf({ image: 'app:2', scale: 2 })))).toBeGreaterThan(2);
+  });
+
+  test('a service of version 0.6 stays as it is, and stops first from its next change', () => {
+    const world = running({}, [], LEVEL_0_6);
+    world.setFeatureLevel(LEVEL_0_6 + 1);
+    const { Spec } = world.named('app');
+    world.deploy(...requestOf({ image: 'app:1' }));
+    expect(world.named('app').Spec).toEqual(Spec);
+    expect(mostTasksDuring(world, () => world.start(...requestOf({ image: 'app:2' })))).toBe(1);
+  });
+});
+
+describe('start-first with data', () => {
+  const withData = (image: string, deploy: object = {}, labels = {}) => ({
+    image,
+    volumes: ['data:/data'],
+    deploy: { ...deploy, labels: { 'ruche.volume.standby': '10s', ...labels } },
+  });
+
+  function cluster(): StackWorld {
+    const world = new StackWorld();
+    for (let count = 0; count < 3; count++) world.addNode({ role: 'manager' });
+    return world;
+  }
+
+  function findingsOf(world: StackWorld, app: object, image: ImagePaths | undefined) {
+    const [Services, rest] = requestOf(app);
+    const sent = { Services, ...rest };
+    const accepted = runToCompletion(acceptStackRequest('shop', sent));
+    const context = { now: world.clock.now(), random: world.random, permissions: undefined, visible: () => world.view };
+    const images = new Map(image && [['shop_app', image]]);
+    const request = { kind: 'deploy', sent, accepted } as const;
+    const { findings } = withWrittenOrders(proposeRequest(world.view, accepted, context), request, images);
+    return findings.map(({ severity, message }) => `${severity}: ${message}`);
+  }
+
+  test('both tasks run on one node and have a lease, and a drain stops first', () => {
+    const world = cluster();
+    world.deploy(...requestOf(withData('app:1', startFirst)));
+    const { ID, Spec } = world.named('app');
+    expect([isExclusive(Spec.Labels), updatePolicy(Spec).order, drainPolicy(Spec).order]).toEqual([
+      true,
+      'start-first',
+      'stop-first',
+    ]);
+    expect(mostTasksDuring(world, () => world.updateService(ID, withImage('app:2')))).toBe(2);
+    expect(world.named('app').UpdateStatus?.State).toBe('completed');
+    expect(new Set(world.tasks(ID).map(({ NodeID }) => NodeID)).size).toBe(1);
+    expect(world.tasks(ID).map((task) => hasLease(world.view, task))).toEqual([true, true]);
+  });
+
+  test('a release that crashes leaves the old task running', () => {
+    const world = cluster();
+    world.deploy(...requestOf(withData('app:1', startFirst)));
+    const [old] = world.taskIds('app');
+    world.agents.setBehavior('app:2', { exitsAfterMs: 0, exitCode: 1 });
+    world.updateService(world.named('app').ID, withImage('app:2'));
+    world.run(60);
+    expect(world.running(world.named('app').ID).map(({ ID }) => ID)).toEqual([old]);
+  });
+
+  test.each([0, 5])('the standby takes over with one task if the node dies %i s into an overlap', (seconds) => {
+    const world = new FailoverWorld();
+    world.updateService(world.named('db').ID, (spec) => ({
+      ...withImage('slow:1')(spec),
+      Labels: { ...spec.Labels, [OVERLAP_LABEL]: 'always' },
+      UpdateConfig: { Parallelism: 1, Order: 'start-first' },
+    }));
+    world.run(seconds);
+    world.losePrimary();
+    world.work(150);
+    expect(world.volume.NodeID).toBe(world.standby);
+    expect(world.live(world.named('db').ID).map(({ NodeID, Status }) => [NodeID, Status.State])).toEqual([
+      [world.standby, 'running'],
+    ]);
+  });
+
+  test('the default is stop-first, and the key ends that without a confirmation', () => {
+    const world = cluster();
+    world.deploy(...requestOf(withData('app:1')));
+    expect(mostTasksDuring(world, () => world.updateService(world.named('app').ID, withImage('app:2')))).toBe(1);
+    expect(findingsOf(world, withData('app:3', startFirst), plainImage)).toEqual([]);
+  });
+
+  test('an order that version 0.6 has overridden needs a confirmation', () => {
+    const world = cluster();
+    world.setFeatureLevel(LEVEL_0_6);
+    const { notes } = world.start(...requestOf(withData('app:1', startFirst)));
+    expect(notes.map(({ message }) => message).join()).toContain('although the order is start-first');
+    world.finish();
+    world.setFeatureLevel(LEVEL_0_6 + 1);
+    expect(findingsOf(world, withData('app:3', startFirst), plainImage)).toEqual([
+      expect.stringMatching(/^refusal: .*has always stopped first.*ruche.update.overlap: always/),
+    ]);
+    expect(findingsOf(world, withData('app:3', startFirst, { [OVERLAP_LABEL]: 'always' }), plainImage)).toEqual([]);
+  });
+
+  test.each(['update_config', 'rollback_config'])('%s is refused for a database, even with a confirmation', (key) => {
+    const app = withData('db:1', { [key]: { order: 'start-first' } }, { [OVERLAP_LABEL]: 'always' });
+    expect(findingsOf(cluster(), app, { ...plainImage, database: 'PostgreSQL' })).toEqual([
+      expect.stringMatching(/^refusal: .*two PostgreSQL servers would open \/data/),
+    ]);
+  });
+
+  test('an image that cannot be read needs a confirmation', () => {
+    expect(findingsOf(cluster(), withData('db:1', startFirst), undefined)).toEqual([
+      expect.stringMatching(/^refusal: .*may be that of a database/),
+    ]);
+  });
+});

@@ -1,0 +1,114 @@
+/** Decides whether the old and the new task of a service may run at once. See docs/reference/updates.md. */
+import {
+  allowsOverlap,
+  type DatabaseName,
+  hasFeatureLevel,
+  hasNoEntryPoint,
+  isExclusive,
+  isJob,
+  LEVEL_0_7,
+  mayHaveOverriddenOrder,
+  OVERLAP_LABEL,
+  ROLLOUT_BLOCKS,
+  type RolloutBlock,
+  type ServiceSpec,
+  sharedWritableMount,
+} from '../../../../../model/index.ts';
+import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
+import { matches } from '../../revisions/compare.ts';
+import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
+import type { DeployRequest } from '../inputs.ts';
+import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ImagePaths } from '../volumes/implicit-volumes.ts';
+
+/**
+ * Gives each service the orders that its file asks for. The steps that add an implicit volume or a lease have made them
+ * `stop-first`, which stays for an order that is only a default.
+ */
+export function withWrittenOrders(
+  proposed: ProposedRevision,
+  { sent, accepted }: DeployRequest,
+  images: ReadonlyMap<string, ImagePaths> | undefined,
+): ProposedRevision {
+  const { view, stack, content } = proposed;
+  const liveServices = servicesOfStack(view, stack);
+  const requests = new Map(sent.Services?.map((service) => [nameOfSpec(service.Spec ?? {}), service]));
+  const requestedSpecs = new Map(accepted.services.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
+  const findings: Finding[] = [];
+  const Services = content.Services.map((service) => {
+    const name = nameOfSpec(service.Spec);
+    const requested = requestedSpecs.get(name);
+    if (requested === undefined || isJob(requested)) return service;
+    const { DefaultOrders } = requests.get(name) ?? {};
+    const written = ROLLOUT_BLOCKS.filter(
+      (key) => requested[key]?.Order === 'start-first' && !DefaultOrders?.includes(key),
+    );
+    if (written.length === 0) return service;
+
+    // Without `DefaultOrders`, a client has not said that its user wants an overlap.
+    if (DefaultOrders === undefined || !hasFeatureLevel(view, LEVEL_0_7)) {
+      if (written.some((key) => service.Spec[key]?.Order !== 'start-first')) findings.push(overrideNote(name));
+      return service;
+    }
+    findings.push(...overlapRefusals(service.Spec, written, liveServices.get(name)?.Spec, images));
+    return { ...service, Spec: withOverlap(service.Spec, written) };
+  });
+  return withFindings({ ...proposed, content: { ...content, Services } }, findings);
+}
+
+/**
+ * Makes a service that starts first only by default stop first while nothing can call it. An unchanged service gets
+ * the label with its next change.
+ */
+export function withDefaultOverlap(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
+  const { view, stack, content } = proposed;
+  if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
+  const liveServices = servicesOfStack(view, stack);
+  const defaults = new Map(sent.Services?.map(({ Spec = {}, DefaultOrders }) => [nameOfSpec(Spec), DefaultOrders]));
+  const Services = content.Services.map((service) => {
+    const { Spec } = service;
+    const startFirst = ROLLOUT_BLOCKS.filter((key) => Spec[key]?.Order === 'start-first');
+    const isDefault = startFirst.length > 0 && startFirst.every((key) => defaults.get(nameOfSpec(Spec))?.includes(key));
+    if (!isDefault || !hasNoEntryPoint(Spec) || matches(liveServices.get(nameOfSpec(Spec)), service)) return service;
+    return { ...service, Spec: { ...Spec, Labels: { [OVERLAP_LABEL]: 'if-listening', ...Spec.Labels } } };
+  });
+  return { ...proposed, content: { ...content, Services } };
+}
+
+function withOverlap(spec: ServiceSpec, written: readonly RolloutBlock[]): ServiceSpec {
+  let result = spec;
+  for (const key of written) result = { ...result, [key]: { ...result[key], Order: 'start-first' } };
+  return isExclusive(spec.Labels) ? { ...result, Labels: { ...spec.Labels, [OVERLAP_LABEL]: 'always' } } : result;
+}
+
+function overrideNote(name: string): Finding {
+  const message = `${name}: the old task stops first although the order is start-first, because the service has data or a standby; that order needs version 0.7 on the client and on all nodes`;
+  return finding('note', 'setting', name, message);
+}
+
+function overlapRefusals(
+  spec: ServiceSpec,
+  written: readonly RolloutBlock[],
+  live: ServiceSpec | undefined,
+  images: ReadonlyMap<string, ImagePaths> | undefined,
+): Finding[] {
+  const shared = sharedWritableMount(spec);
+  if (shared === undefined) return [];
+  const name = nameOfSpec(spec);
+  const database = images?.get(name)?.database;
+  if (database !== undefined) return [databaseRefusal(name, database, shared.Target ?? '')];
+  if (allowsOverlap(spec)) return [];
+
+  const wasOverridden = written.some((key) => mayHaveOverriddenOrder(live ?? {}, key));
+  const isUnread = images !== undefined && !images.has(name);
+  const isNewOverlap = written.some((key) => live?.[key]?.Order !== 'start-first');
+  if (!wasOverridden && !(isUnread && isNewOverlap)) return [];
+  const cause = wasOverridden ? 'its old task has always stopped first' : 'its image may be that of a database';
+  const reason = `with "order: start-first", two tasks would write to ${shared.Target} at once, and ${cause}`;
+  return [refusal('data-at-risk', name, reason, `deploy: {labels: {${OVERLAP_LABEL}: always}}`)];
+}
+
+function databaseRefusal(name: string, database: DatabaseName, path: string): Finding {
+  const message = `${name}: with "order: start-first", two ${database} servers would open ${path} at once, which corrupts the data. Set "order: stop-first" for this service. If it is no database, add: deploy: {labels: {ruche.database: "off"}}`;
+  return finding('refusal', 'data-at-risk', name, message);
+}

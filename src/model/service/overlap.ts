@@ -1,0 +1,22 @@
+/** What matters when the old and the new task of a service run at once. */
+
+import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
+import type { Mount } from './container-spec.ts';
+import { isExclusive } from './exclusive.ts';
+import type { ServiceSpec } from './service-spec.ts';
+
+export const ROLLOUT_BLOCKS = ['UpdateConfig', 'RollbackConfig'] as const;
+export type RolloutBlock = (typeof ROLLOUT_BLOCKS)[number];
+
+/** Returns a mount that both tasks can write to. An anonymous volume belongs to one task. */
+export function sharedWritableMount(spec: ServiceSpec): Mount | undefined {
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  return mounts.find(({ Type, Source, ReadOnly }) => Type !== 'tmpfs' && Source && !ReadOnly);
+}
+
+/** Version 0.6 stored `stop-first` for a service with an implicit volume or a lease, whatever its file said. */
+export function mayHaveOverriddenOrder(spec: ServiceSpec, block: RolloutBlock): boolean {
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  const hasImplicitVolume = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[IMPLICIT_VOLUME_LABEL]);
+  return spec[block]?.Order === 'stop-first' && (isExclusive(spec.Labels) || hasImplicitVolume);
+}
