@@ -443,7 +443,10 @@ test('an operator becomes the author of a file by rotating it, but not by keepin
   expect((await plan('ci')).changed).toHaveLength(2);
   const rita = await api.user('rita', { Role: 'operator', Stack: 'site' });
   await api.send(rita, 'POST', '/ruche/v1/secrets/site_password/rotate', { Data: btoa('planted') });
-  await finish();
+  while ((await api.root('GET', '/ruche/v1/operations')).length > 0) {
+    api.clock.advance(2_000);
+    await nextTurn();
+  }
   await expect(plan('ci')).rejects.toThrow('rita supplied the secret site_password');
 });
 
