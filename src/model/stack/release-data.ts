@@ -36,6 +36,8 @@ export interface PreReleaseSnapshot {
   readonly Watched: readonly TaskId[];
   /** A task may have changed the data since the snapshot. */
   readonly IsModified?: true;
+  /** The service is a recognized database. It accepts no writes before it is ready, so no other data refers to its changes. */
+  readonly IsDatabase?: true;
 }
 
 /**

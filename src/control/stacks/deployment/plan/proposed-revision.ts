@@ -96,6 +96,8 @@ export interface ProposedRevision {
   readonly viewBeforeMoves?: View;
   /** The names of the services whose `ruche.placement.node` the plan has chosen, and not the user. */
   readonly derivedNodes?: ReadonlySet<string>;
+  /** The names of the services that run a recognized database. */
+  readonly databases?: ReadonlySet<string>;
 }
 
 /** The move of a service with its volumes, between two hostnames. */

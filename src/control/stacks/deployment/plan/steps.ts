@@ -58,6 +58,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'limit-default-overlap', run: withDefaultOverlap },
+  { name: 'find-databases', run: findDatabases },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
   { name: 'check-changed-files', run: withChangedFileWarnings },
   { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },
@@ -68,6 +69,11 @@ function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRe
   const { view, content } = proposed;
   const { request, findings } = nameImplicitVolumes(view, { ...accepted, services: content.Services }, volumes.images);
   return withFindings({ ...proposed, content: { ...content, Services: request.services } }, findings);
+}
+
+function findDatabases(proposed: ProposedRevision, _request: DeployRequest, { volumes }: PlanInputs) {
+  const names = [...(volumes?.images ?? [])].flatMap(([name, { database }]) => (database === undefined ? [] : name));
+  return { ...proposed, databases: new Set(names) };
 }
 
 function colocateServices(proposed: ProposedRevision, { sent }: DeployRequest, { localNode, hosts }: PlanInputs) {

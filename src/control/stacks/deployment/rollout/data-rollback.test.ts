@@ -181,6 +181,16 @@ test.each([
   expect(Notes.join()).toMatch(/"ruche rollback shop 1".*"ruche rollback shop 1 --data"/);
 });
 
+test('a recognized database that never becomes ready gets its data back, although another service has data', () => {
+  const world = new DataWorld([db('db:1'), app('app:1')]);
+  const images = new Map([['shop_db', { volumes: [], withChangedFiles: [], database: 'PostgreSQL' as const }]]);
+  world.volumeInputs = { images, anonymous: [], inventory: { volumes: [], unreachable: [] } };
+  world.hasChangedData = true;
+  const notes = world.start([db('unready:1'), app('app:1')]).notes.map(({ message }) => message);
+  expect(notes).toContainEqual(expect.stringContaining('together with its data'));
+  expect([world.finish().State, world.restored, world.images.db]).toEqual(['rolled-back', ['[app:1]'], 'db:1']);
+});
+
 test('a release that has left its volume unchanged is rolled back without a restore, and a migration stays', () => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
   const notes = world.start([db('db:1'), app('unready:1')]).notes.map(({ message }) => message);

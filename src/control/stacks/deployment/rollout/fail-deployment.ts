@@ -29,7 +29,7 @@ import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes
 import { adviseMembers } from './cluster-members.ts';
 import {
   describeUnusable,
-  hasOtherData,
+  mayRestoreAlone,
   observePreReleaseSnapshots,
   withoutSnapshotsOfWorkers,
 } from './pre-release-snapshots.ts';
@@ -204,11 +204,11 @@ export function noRollbackWarnings(
  */
 function automaticDataRollback(view: View, { Spec, Deployment }: StoredStack): DataRollback | undefined {
   const { Checkpoints = [] } = Deployment;
-  const usable = Checkpoints.flatMap(({ Service, Snapshot, IsModified }) =>
-    IsModified && Snapshot.State === 'taken' ? { Service, Snapshot } : [],
+  const usable = Checkpoints.flatMap(({ Snapshot, ...rest }) =>
+    rest.IsModified && Snapshot.State === 'taken' ? { ...rest, Snapshot } : [],
   );
   if (usable.length === 0) return undefined;
-  const hasNeighbors = usable.some(({ Snapshot }) => hasOtherData(view, Spec.Name, Snapshot));
+  const hasNeighbors = usable.some((preRelease) => !mayRestoreAlone(view, Spec.Name, preRelease));
   return {
     Phase: 'requested',
     ...(hasNeighbors && { OnlyCompares: true }),

@@ -66,6 +66,7 @@ export function planPreReleaseSnapshots(
   view: View,
   changes: readonly ServiceChange[],
   snapshots: readonly ReleaseSnapshot[],
+  databases: ReadonlySet<string> | undefined,
 ) {
   const preReleaseSnapshots: PreReleaseSnapshot[] = [];
   const notes: string[] = [];
@@ -82,22 +83,32 @@ export function planPreReleaseSnapshots(
     }
     const { SpecVersion } = live.Internal;
     const EarlierTasks = Array.from(view.tasksOfService(live.ID), ({ ID }) => ID);
-    preReleaseSnapshots.push({ Service: name, ServiceID: live.ID, SpecVersion, EarlierTasks, Snapshot, Watched: [] });
-    notes.push(describeAutomaticRollback(view, live, Snapshot));
+    const preRelease: PreReleaseSnapshot = {
+      Service: name,
+      ServiceID: live.ID,
+      SpecVersion,
+      EarlierTasks,
+      Snapshot,
+      Watched: [],
+      ...(databases?.has(name) && { IsDatabase: true }),
+    };
+    preReleaseSnapshots.push(preRelease);
+    notes.push(describeAutomaticRollback(view, live, preRelease));
   }
   return { preReleaseSnapshots, notes };
 }
 
-function describeAutomaticRollback(view: View, { Spec }: Service, own: ReleaseSnapshot): string {
+function describeAutomaticRollback(view: View, { Spec }: Service, preRelease: PreReleaseSnapshot): string {
   const rollback = `If ${Spec.Name} fails before it is ready, it is rolled back automatically`;
-  if (!hasOtherData(view, stackOfSpec(Spec) ?? '', own)) return `${rollback}, together with its data.`;
-  return `${rollback}, unless it has changed ${describeVolumes(volumesOfSnapshot(own))}. The deployment then stops, because other services have data too.`;
+  if (mayRestoreAlone(view, stackOfSpec(Spec) ?? '', preRelease)) return `${rollback}, together with its data.`;
+  return `${rollback}, unless it has changed ${describeVolumes(volumesOfSnapshot(preRelease.Snapshot))}. The deployment then stops, because other services have data too.`;
 }
 
-/** Reports whether the services of a stack write to any data that a snapshot does not cover. */
-export function hasOtherData(view: View, stack: string, { Volumes }: ReleaseSnapshot): boolean {
-  const covered = new Set(Volumes.map(({ RecordID }) => RecordID));
-  return recordsWrittenBy(view, stack).some(({ ID, State }) => State !== 'new' && !covered.has(ID));
+/** Reports whether no other data of the stack can refer to what a release has written since a snapshot. */
+export function mayRestoreAlone(view: View, stack: string, { Snapshot, IsDatabase }: PreReleaseSnapshot): boolean {
+  if (IsDatabase) return true;
+  const covered = new Set(Snapshot.Volumes.map(({ RecordID }) => RecordID));
+  return recordsWrittenBy(view, stack).every(({ ID, State }) => State === 'new' || covered.has(ID));
 }
 
 /**

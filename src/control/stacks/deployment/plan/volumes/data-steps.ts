@@ -10,7 +10,7 @@ import type { Fallback } from '../rollback/fallback.ts';
 
 /** Returns the fields with which a deployment takes or restores snapshots, and the related lines of its plan. */
 export function planData(
-  { view, stack, origin, restores }: ProposedRevision,
+  { view, stack, origin, restores, databases }: ProposedRevision,
   fallback: Fallback | undefined,
   changes: readonly ServiceChange[],
 ): {
@@ -29,7 +29,7 @@ export function planData(
   const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
   const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
   const omissions = runsFallback ? describeOmittedVolumes(view, stack, Snapshots) : [];
-  const { preReleaseSnapshots, notes } = planPreReleaseSnapshots(view, changes, Snapshots);
+  const { preReleaseSnapshots, notes } = planPreReleaseSnapshots(view, changes, Snapshots, databases);
   return {
     record: Snapshots.length > 0 ? { Snapshots } : {},
     deployment: preReleaseSnapshots.length > 0 ? { Checkpoints: preReleaseSnapshots } : {},
