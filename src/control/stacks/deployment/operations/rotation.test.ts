@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { toReplicas } from '../../../../../test/support/control/specs.ts';
 import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { payloadOf, type ServiceSpec, type StackRequest } from '../../../../model/index.ts';
+import { currentOperationOf, finishLimits } from '../../../network/ingress/index.ts';
 import { contentDigest } from '../../../services/rotated/index.ts';
 import { payloadCreation, payloadRemoval, serviceRollback } from '../../../services/writes/index.ts';
 import { cancelDeployment } from '../rollout/fail-deployment.ts';
@@ -234,4 +235,18 @@ test('does not run a one-shot service again', () => {
   const runs = world.taskIds('web');
   for (const value of ['second', 'third']) rotate(world, value);
   expect([mounted(world), world.taskIds('web')]).toEqual(['third', runs]);
+});
+
+test('a task with the old content gets no more than its grace period for requests during a rotation', () => {
+  const world = new StackWorld();
+  world.createNetwork({ Name: 'ingress', Ingress: true });
+  const route = { 'ruche.http.host': 'a.test', 'ruche.http.port': '80' };
+  world.start([service('web', 'web:1', { container, Labels: route })], file('one'));
+  world.run(20);
+  const [task = expect.unreachable()] = world.running(world.named('web').ID);
+  const limits = () => finishLimits(world.view, task, currentOperationOf(world.view, task));
+  expect(limits()).toMatchObject({ requestsMs: 60_000, mayServeAssets: true });
+  world.run(600);
+  world.startRotation('two');
+  expect(limits()).toMatchObject({ requestsMs: 10_000, mayServeAssets: false });
 });
