@@ -96,6 +96,8 @@ async function restoreCluster(
   const { all, warnings } = await listForRecovery(ports, access, signal);
   const candidates = all.filter(isCandidate);
   const saved = chooseState(candidates, request.Cluster);
+  const useEarlier = ({ Time }: BackupSnapshot) => `to use earlier backups, add: --before ${Time}`;
+  rejectRefusedBackups([saved], useEarlier);
   const snapshots = candidates.filter(({ ClusterID }) => ClusterID === saved.ClusterID);
   const state = await host
     .readState(repository.readSnapshot(access, saved, signal), request.Passphrase ?? access.Credentials.Password)
@@ -105,11 +107,10 @@ async function restoreCluster(
           `the cluster state of ${formatTimestamp(saved.Time)} is encrypted with the password that the repository had at that time; name a file with that password with --passphrase-file`,
         );
       if (!(error instanceof RucheError && error.code === 'restic-damaged')) throw error;
-      throw invalid(
-        `snapshot ${saved.ID.slice(0, 8)} of the cluster state is damaged; to use earlier backups, add: --before ${saved.Time}`,
-      );
+      throw invalid(`snapshot ${saved.ID.slice(0, 8)} of the cluster state is damaged; ${useEarlier(saved)}`);
     });
   const plan = planClusterRestore(state, { Location: access.Location, SavedAt: saved.Time, IsRehearsal }, snapshots);
+  rejectRefusedBackups(backupsOf(plan, snapshots), useEarlier);
   const running = IsRehearsal || request.Force ? [] : await host.reachableManagers([...state.list('node')]);
   if (running.length > 0)
     throw invalid(
@@ -151,7 +152,19 @@ async function listForRecovery(ports: ApiPorts, access: RepositoryAccess, signal
   });
   for (const { Path, Problem } of listed)
     if (Problem !== undefined) warnings.push(warning('backup-doubtful', Path.slice(1), Problem));
-  return { all: listed.filter(({ Problem }) => Problem === undefined), warnings };
+  // A plan names a missing image by itself, and an image can be built again.
+  return { all: listed.filter(({ Kind, Problem }) => Kind !== 'image' || Problem === undefined), warnings };
+}
+
+function backupsOf({ recoveries }: Pick<DataPlan, 'recoveries'>, all: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const ids = new Set(recoveries.flatMap(({ Volumes }) => Volumes.map(({ Snapshot }) => Snapshot?.ID)));
+  return all.filter(({ ID }) => ids.has(ID));
+}
+
+/** Throws if the tags of a chosen backup are damaged or too new. Only the user may settle for older data, or for none. */
+function rejectRefusedBackups(chosen: readonly BackupSnapshot[], advise: (backup: BackupSnapshot) => string): void {
+  const refused = chosen.find(({ Problem }) => Problem !== undefined);
+  if (refused !== undefined) throw invalid(`${refused.Problem}; ${advise(refused)}`);
 }
 
 /** A snapshot that a wrong clock has dated in the future is chosen although later ones may exist. */
@@ -291,6 +304,10 @@ async function recoverNode(
   // The removal checks this too, but by then the client has demoted the node.
   if (!isForced && node.Internal.HasLeft !== true) rejectUnstoppedWriter(view, node, plannedAt);
   const plan = planNodeRecovery(view, node, sources);
+  rejectRefusedBackups(
+    backupsOf(plan, snapshots),
+    () => 'to use an earlier backup, restore that volume first with "ruche volume restore --snapshot ID --node NODE"',
+  );
   // A dry run fails for the same reasons as the failovers would.
   promotionCreations(view, plan.promotions, { now: plannedAt, random });
   const description = {

@@ -352,6 +352,17 @@ describe('a dead node with required data', () => {
     snapshots.push({ ...own, ID, Time: '1970-01-01T00:00:00Z', NodeID: 'dead', Volume: 'shop_files' });
     expect(await recover({ DryRun: true })).toMatchObject({ Items: [{ Snapshot: { ID } }], Warnings });
   });
+
+  test('is not recovered from an older backup because the tags of the newest one are refused', async () => {
+    const older = snapshots.at(-1) ?? expect.unreachable();
+    const Problem = 'snapshot refused has format version 2';
+    snapshots.push({ ...older, ID: 'refused', Time: '1970-01-02T00:00:00Z', Problem });
+    await expect(recover({})).rejects.toThrow(Problem);
+    expect(view().get('node', 'dead')).toBeDefined();
+
+    snapshots.push({ ...older, ID: 'intact', Time: '1970-01-03T00:00:00Z' });
+    expect(await recover({ DryRun: true })).toMatchObject({ Items: [{ Snapshot: { ID: 'intact' } }] });
+  });
 });
 
 test('gives operators only the local snapshots of their own volumes, and those without a record as trash', async () => {
