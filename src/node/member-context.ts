@@ -22,7 +22,13 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly pool?: Pick<VolumePool, 'problem' | 'warning' | 'exists' | 'isSupported' | 'monitor' | 'releaseSpace'>;
   readonly copies?: Pick<
     NodeCopies,
-    'hasTrashedVolumes' | 'trashedVolumes' | 'purge' | 'earlyDeletion' | 'freeDiskSpace' | 'deletePreviewVolume'
+    | 'hasTrashedVolumes'
+    | 'trashedVolumes'
+    | 'purge'
+    | 'earlyDeletion'
+    | 'freeDiskSpace'
+    | 'deletePreviewVolume'
+    | 'warning'
   >;
   /** Reports whether this node is the primary or the standby of a volume. */
   readonly takesPartInStandby?: () => boolean;

@@ -80,3 +80,8 @@ declare module '../base/index.ts' {
     volumeData: CodeOf<typeof volumeDataError>;
   }
 }
+
+/** Reports whether an error says that a file is damaged, or is from a newer version of Ruche. */
+export function isRefusedFile(error: unknown): error is RucheError {
+  return error instanceof RucheError && (error.code === 'stored-file-damaged' || error.code === 'stored-file-newer');
+}

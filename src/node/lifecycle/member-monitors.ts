@@ -105,7 +105,8 @@ export class MemberMonitors {
   }
 
   get poolWarning(): string | undefined {
-    const warning = this.#options.context.pool?.warning;
+    const { copies, pool } = this.#options.context;
+    const warning = copies?.warning ?? pool?.warning;
     return warning === undefined ? undefined : toOneLine(warning);
   }
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type CopyReview, keptCopyId, MIN_TRASH_MS, standbyHolder, TRASH_MS } from '../../model/index.ts';
+import { markFormat } from '../formats/formats.ts';
 import { isTrashed, type VolumeMark, VolumeMarks } from '../host/marks.ts';
 import { HoldReconciler } from '../pool/holds.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
@@ -13,6 +14,7 @@ const expected = { ID: 'record', Name: 'data', Generation: 1, State: 'unmarked',
 class FakeNode {
   readonly volumes = new Map([['data', { fingerprint: 'first', content: 'orders' }]]);
   readonly markFiles = new Map<string, VolumeMark>();
+  readonly damagedMarks = new Set<string>();
   readonly snapshots = new Map<string, LocalSnapshot>();
   wall = 1_000;
   isPooled = false;
@@ -21,7 +23,10 @@ class FakeNode {
   #ids = 0;
 
   readonly marks = new VolumeMarks({
-    read: async (name) => this.markFiles.get(name),
+    read: async (name) => {
+      if (this.damagedMarks.has(name)) throw markFormat.damaged(name, 'it is cut off');
+      return this.markFiles.get(name);
+    },
     write: (mark) => this.#write(() => this.markFiles.set(mark.Name, mark)),
     remove: (name) => this.#write(() => this.markFiles.delete(name)),
     fingerprint: async (name) => this.volumes.get(name)?.fingerprint,
@@ -143,6 +148,15 @@ describe('the retention', () => {
     for (const [id, { generation: _unknown, ...stored }] of node.snapshots) node.snapshots.set(id, stored);
     await node.copies.applyRetention();
     expect(await node.list()).toEqual(['received in the trash']);
+  });
+
+  test('keeps the snapshots of a volume whose mark is damaged, and continues with the other volumes', async () => {
+    const node = await FakeNode.marked();
+    node.damagedMarks.add('other');
+    node.addSnapshot('of the other volume', { volume: 'other', recordId: 'other' });
+    node.addSnapshot('old');
+    await node.copies.applyRetention();
+    expect(await node.list()).toEqual(['of the other volume']);
   });
 
   test('stops while the current data is unreachable', async () => {

@@ -22,6 +22,7 @@ import {
 import { refused } from '../errors.ts';
 import {
   dataGenerationOf,
+  skipRefusedMark,
   type TrashedVolume,
   type TrashStart,
   type VolumeMark,
@@ -115,6 +116,11 @@ export class NodeCopies {
   /** The marks of the volumes in the trash. */
   get trashedVolumes(): readonly TrashedVolume[] {
     return this.#options.trash.list();
+  }
+
+  /** Names a mark that is damaged or too new. Its volume gets no snapshots, and is not listed in the trash. */
+  get warning(): string | undefined {
+    return this.#options.marks.warning;
   }
 
   /** What the node has recently deleted for lack of space. */
@@ -241,7 +247,9 @@ export class NodeCopies {
     const previous = this.#retentionAppliedAt ?? lastActivityBefore(stored, this.#startedAt);
     const doubtful = new Set(findObsoleteByLeap(stored, previous, now));
     for (const snapshot of findObsolete(stored, now)) {
-      const live = await this.#liveCopyOf(snapshot);
+      const live = await this.#liveCopyOf(snapshot).catch(skipRefusedMark);
+      // A volume with an unreadable mark keeps its snapshots, and those of the other volumes still expire.
+      if (live === undefined) continue;
       // The request is built again under the lock, because the newer snapshot can be deleted meanwhile.
       const requestFor = (copy: Copy): DeletionRequest => {
         const others = [...this.#stored(copy.recordId), ...live];

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { volumeFileSamples } from '../../../test/support/volume-files.ts';
-import { isRefusedFile } from './stored-format.ts';
+import { isRefusedFile } from '../errors.ts';
 
 async function fileWith(text: string): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-formats-'));

@@ -1,7 +1,7 @@
 /** Reads and writes the JSON files that describe a user's data. docs/reference/stored-formats.md lists all formats. */
 import { rm } from 'node:fs/promises';
 import * as Type from 'typebox';
-import { assert, messageOf, RucheError } from '../../base/index.ts';
+import { assert, messageOf, type RucheError } from '../../base/index.ts';
 import { findViolation } from '../../model/index.ts';
 import { readIfExists, replaceFile } from '../../os/index.ts';
 import { volumeDataError } from '../errors.ts';
@@ -24,11 +24,6 @@ const versioned = Type.Object(
   { version: Type.Optional(Type.Integer({ minimum: 1, description: 'a positive integer' })) },
   { description: 'a JSON object' },
 );
-
-/** Reports whether an error says that a file is damaged, or is from a newer version of Ruche. */
-export function isRefusedFile(error: unknown): error is RucheError {
-  return error instanceof RucheError && (error.code === 'stored-file-damaged' || error.code === 'stored-file-newer');
-}
 
 /**
  * A format of JSON files, each of which has its version in the field `version`. A file without that field has version 1.

@@ -1,51 +1,59 @@
 /** Stores marks, which are small files in which a node notes which of the cluster's data each of its volumes has. */
 
 import { hash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { Log } from '../../base/index.ts';
 import { isHostPath } from '../../model/index.ts';
 import { statHostPath, syncDirectory } from '../../os/index.ts';
+import { isRefusedFile } from '../errors.ts';
 import { markFormat } from '../formats/formats.ts';
-import { isRefusedFile } from '../formats/stored-format.ts';
 import type { HostEngines } from './directories.ts';
-import type { MarkStorage, VolumeMark } from './marks.ts';
+import { type MarkStorage, skipRefusedMark, type VolumeMark } from './marks.ts';
 import { identityOf, identityOfOwnDirectory } from './staging.ts';
 
 /** The fingerprint of data whose identity cannot be determined, such as a host path. Only its existence is checked. */
 const EXISTS = 'exists';
 
+export interface MarkFiles extends MarkStorage {
+  /** Reads all marks. It omits a file that is damaged or too new, so that the node's other volumes stay usable. */
+  readAll(): Promise<VolumeMark[]>;
+}
+
 /** Opens the directory that has one file for each marked volume. */
-export async function openMarkFiles(engines: HostEngines, directory: string): Promise<MarkStorage> {
+export async function openMarkFiles(engines: HostEngines, directory: string): Promise<MarkFiles> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   await syncDirectory(dirname(directory));
   const fileOf = (name: string) => join(directory, `${hash('sha256', name)}.json`);
+  /** The errors of the files that were damaged or too new when they were last read. */
+  const refusals = new Map<string, string>();
+
+  async function readFile(file: string): Promise<VolumeMark | undefined> {
+    try {
+      const mark = await markFormat.read(file);
+      refusals.delete(file);
+      return mark;
+    } catch (error) {
+      if (isRefusedFile(error)) refusals.set(file, error.message);
+      throw error;
+    }
+  }
+
   return {
-    read: (name) => markFormat.read(fileOf(name)),
+    read: (name) => readFile(fileOf(name)),
+    async readAll() {
+      const names = (await readdir(directory)).filter((name) => name.endsWith('.json'));
+      const marks = await Array.fromAsync(names, (name) => readFile(join(directory, name)).catch(skipRefusedMark));
+      return marks.filter((mark) => mark !== undefined);
+    },
     write: (mark) => markFormat.write(fileOf(mark.Name), mark),
     async remove(name) {
       await markFormat.remove(fileOf(name));
       await syncDirectory(directory);
     },
     fingerprint: (name, signal) => fingerprintOfData(engines, name, signal),
-  };
-}
-
-/** Reads the marks in a directory. It logs and omits a file that it cannot read, so that the node's other volumes stay usable. */
-export async function readMarkFiles(directory: string, log: Pick<Log, 'warn'>): Promise<VolumeMark[]> {
-  const names = (await readdir(directory)).filter((name) => name.endsWith('.json'));
-  const marks = await Array.fromAsync(names, (name) =>
-    markFormat.read(join(directory, name)).catch(skipRefusedMark(log)),
-  );
-  return marks.filter((mark) => mark !== undefined);
-}
-
-/** Returns an error handler that logs a mark which is damaged or too new, and rethrows any other error. */
-export function skipRefusedMark(log: Pick<Log, 'warn'>): (error: unknown) => undefined {
-  return (error) => {
-    if (!isRefusedFile(error)) throw error;
-    log.warn({ error: error.message }, 'cannot read the mark of a volume');
-    return undefined;
+    // The mark of a volume in the trash is not read again after the user has moved it away.
+    findRefusal: () => refusals.entries().find(([file]) => existsSync(file))?.[1],
   };
 }
 

@@ -11,7 +11,7 @@
  */
 import { type Instant, Semaphore } from '../../base/index.ts';
 import { type ExpectedVolume, equalCanonical, type VolumeCheck } from '../../model/index.ts';
-import { failed } from '../errors.ts';
+import { failed, isRefusedFile } from '../errors.ts';
 
 const UNKNOWN_ID = '';
 
@@ -123,6 +123,12 @@ function reportGeneration(mark: VolumeMark | undefined, fingerprint: string, exp
   return { generation: mark.Generation };
 }
 
+/** Handles the error of a mark that is damaged or too new, which the node's status names. It rethrows any other error. */
+export function skipRefusedMark(error: unknown): undefined {
+  if (!isRefusedFile(error)) throw error;
+  return undefined;
+}
+
 /** The I/O of `VolumeMarks`. A write is durable when it resolves. */
 export interface MarkStorage {
   read(name: string): Promise<VolumeMark | undefined>;
@@ -130,6 +136,8 @@ export interface MarkStorage {
   remove(name: string): Promise<void>;
   /** Returns `undefined` if there is no such volume or host path. */
   fingerprint(name: string, signal: AbortSignal): Promise<string | undefined>;
+  /** Returns the error of a mark that is damaged or too new, if one has been found. */
+  findRefusal?(): string | undefined;
 }
 
 /** Decides whether this node has the data that a volume record stands for. See docs/decisions/80-volume-records.md. */
@@ -148,6 +156,11 @@ export class VolumeMarks {
 
   constructor(storage: MarkStorage) {
     this.#storage = storage;
+  }
+
+  /** Names a mark that is damaged or too new, and the remedy. */
+  get warning(): string | undefined {
+    return this.#storage.findRefusal?.();
   }
 
   /** Compares a volume with what is expected, and marks it if the expected state is `unmarked`. A `new` volume that does not exist is `missing` too. */

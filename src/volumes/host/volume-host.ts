@@ -49,8 +49,8 @@ import {
   reserveInPool,
 } from './directories.ts';
 import { dump, load } from './dump.ts';
-import { openMarkFiles, readMarkFiles, skipRefusedMark } from './mark-files.ts';
-import { dataGenerationOf, VolumeMarks } from './marks.ts';
+import { openMarkFiles } from './mark-files.ts';
+import { dataGenerationOf, skipRefusedMark, VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
 import { type PruneFilters, type PruneReport, pruneUnprotected } from './prune.ts';
 import { digest, measure, send } from './rsync.ts';
@@ -114,13 +114,9 @@ export class VolumeHost {
   ): Promise<VolumeHost> {
     const pauses = new Pauses(engines, join(stateDirectory, 'paused-for-backup'), log);
     await pauses.recover();
-    const markDirectory = join(stateDirectory, 'volume-marks');
-    const marks = new VolumeMarks(await openMarkFiles(engines, markDirectory));
-    const copies = openNodeCopies(engines, marks, await readMarkFiles(markDirectory, log), {
-      clock: limits.clock,
-      random,
-      log,
-    });
+    const markFiles = await openMarkFiles(engines, join(stateDirectory, 'volume-marks'));
+    const marks = new VolumeMarks(markFiles);
+    const copies = openNodeCopies(engines, marks, await markFiles.readAll(), { clock: limits.clock, random, log });
     return new VolumeHost(engines, limits, pauses, { marks, copies }, log);
   }
 
@@ -292,7 +288,7 @@ export class VolumeHost {
     if (directory !== undefined && (await isLost(this.#engines.pool, directory)))
       return { problem: 'missing', isPooled: true };
     // One unreadable mark must not fail the checks of the node's other volumes.
-    const result = await this.marks.check(expectedVolume, signal).catch(skipRefusedMark(this.#log));
+    const result = await this.marks.check(expectedVolume, signal).catch(skipRefusedMark);
     const check = result ?? { isUnreadable: true };
     return directory !== undefined && (await isPooled(directory)) ? { ...check, isPooled: true } : check;
   }
@@ -370,8 +366,7 @@ export class VolumeHost {
     const listed = await Array.fromAsync(
       volumes,
       async ({ Name, Driver, Labels, Options }): Promise<NodeVolume | []> => {
-        const mark =
-          Driver === 'local' ? await this.marks.markOf(Name, signal).catch(skipRefusedMark(this.#log)) : undefined;
+        const mark = Driver === 'local' ? await this.marks.markOf(Name, signal).catch(skipRefusedMark) : undefined;
         if (mark?.Trash !== undefined) return [];
         const [Stack, SizeBytes = -1] = [Labels?.[STACK_LABEL], sizes?.get(Name)];
         const Generation = mark && dataGenerationOf(mark);

@@ -4,6 +4,8 @@ import { existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { requiresBtrfs, requiresRestic } from '../../support/backups.ts';
+import { succeed } from '../../support/command.ts';
+import { Daemon } from '../../support/daemon.ts';
 import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
 import { DISK, DISK_ARCHIVE, ReleaseDisk } from '../../support/release-disk/disk.ts';
 import {
@@ -58,6 +60,7 @@ describe('a damaged or newer file', requiresBtrfs, () => {
 
     const tasksOf = (service: string) => disk.shell(`docker service ps --no-trunc ${service}`);
     await expect.poll(() => tasksOf('shop_db'), POLL).toContain(`${mark.file} is damaged`);
+    await expect.poll(() => disk.shell(STATUS), POLL).toContain(`on node2, ${mark.file} is damaged`);
     await expect.poll(() => disk.shell(STATUS), POLL).toContain(`${ledger.file} has format version 2`);
     expect(await disk.shell('ruche volume ls --no-size')).toMatch(/^shop_rows +node2 /m);
     mark.expectUnchanged();
@@ -106,6 +109,23 @@ describe('a damaged or newer file', requiresBtrfs, () => {
     const refusal = /snapshot \w+ of \/shop_db\.1\.dump has format version 2/;
     await expect(disk.shell('ruche volume restore shop_db --yes --snapshot latest')).rejects.toThrow(refusal);
     expect(await disk.shell('ruche volume snapshot ls shop_db 2>&1')).toMatch(refusal);
+  });
+
+  test('of a backup stops the restore of a cluster that needs it', requiresRestic, async () => {
+    await mountDisk();
+    const daemon = await Daemon.start({ engine: 'embedded' });
+    onTestFinished(() => daemon.dispose(), OPERATION_TIMEOUT_MS);
+    const Password = readFileSync(PASSWORD_FILE, 'utf8').trim();
+    const request = { Location: REPOSITORY, Password, AdvertiseAddr: daemon.address, IsRehearsal: true, DryRun: true };
+    const restic = ['--no-cache', '--repo', REPOSITORY, '--password-file', PASSWORD_FILE];
+
+    for (const path of ['/shop_db.1.dump', '/swarm.backup']) {
+      await succeed('restic', [...restic, 'tag', '--add', 'format=2', '--path', path]);
+      expect(await daemon.call('POST', '/ruche/v1/cluster-restore', request)).toMatchObject({
+        status: 400,
+        body: { message: expect.stringMatching(`${path} has format version 2.* --before `) },
+      });
+    }
   });
 });
 
