@@ -36,8 +36,10 @@ import {
   describeVolumes,
   isSetAside,
   LEVEL_0_7,
+  nameOf,
   newestCopy,
   restoreCommand,
+  TRASH_VOLUME_PREFIX,
   type VolumeRecord,
   type VolumeStep,
 } from '../../../model/index.ts';
@@ -46,6 +48,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { listLocalSnapshots } from '../volumes/local-snapshots.ts';
+import { volumesOnNode } from '../volumes/operations.ts';
 import { prepareRestore } from '../volumes/restores.ts';
 import { warningFields } from '../warnings.ts';
 import { startOperation } from './start-operation.ts';
@@ -107,6 +110,8 @@ export async function restoreStack(
     throw controlError('stack-conflict', { reason });
   }
   const choices = missing.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));
+  const absent = choices.flatMap(({ record, copy }) => (copy && isRemovedVolume(record, copy) ? [] : record));
+  await checkNoUnknownTrash(ports, view, absent, exchange.signal);
   const records = choices.flatMap(({ record, copy }) => (copy === undefined ? [] : record));
   const removedLater = volumesRemovedLater(view, removal, Snapshots);
 
@@ -212,6 +217,28 @@ function checkNoRejoinedHost(
   const command = restoreCommand(onHost.map(({ ID }) => ID));
   const reason = `${first.Hostname} has joined again as a new node, and has data of stack ${stack} in its trash; ${describeUnverified(first)}, and otherwise remove the node; to use it, run "${command}", and then this command again`;
   throw controlError('stack-conflict', { reason });
+}
+
+/**
+ * Throws if the node of a volume that the trash seems to lack has trashed data whose mark it cannot read. A node lists
+ * only such data among its ordinary volumes. It may be that volume, so the stack must not start without it.
+ */
+async function checkNoUnknownTrash(
+  ports: ApiPorts,
+  view: View,
+  absent: readonly VolumeRecord[],
+  signal: AbortSignal,
+): Promise<void> {
+  for (const [nodeId, records] of Map.groupBy(absent, ({ NodeID }) => NodeID)) {
+    const node = view.get('node', nodeId);
+    if (node === undefined) continue;
+    const volumes = await volumesOnNode(ports, { NodeID: nodeId, Hostname: nameOf('node', node) }, signal);
+    const unknown = volumes.find(({ Name }) => Name.startsWith(TRASH_VOLUME_PREFIX));
+    if (unknown === undefined) continue;
+    const names = describeVolumes(records.map(({ Name }) => Name));
+    const reason = `${nameOf('node', node)} has ${unknown.Name} in its trash without a readable mark, and that may be the data of ${names}; see "ruche status", or save it with "ruche volume export" and then remove it`;
+    throw controlError('stack-conflict', { reason });
+  }
 }
 
 /** Points to the unverified copies of a stack that would lack data. After an older cluster state was restored, they may be real. */

@@ -88,13 +88,19 @@ function findVisible(view: View, exchange: Exchange): VolumeOperation {
   throw controlError('object-not-found', { object: 'volume operation', id });
 }
 
+/** Asks a node for the volumes outside its trash. */
+export function volumesOnNode(
+  ports: ApiPorts,
+  { NodeID, Hostname }: Pick<VolumeOperation['Spec']['Target'], 'NodeID' | 'Hostname'>,
+  signal: AbortSignal,
+) {
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${Hostname}`, signal };
+  return withTimeout(ports.clock, deadline, (inner) => requireVolumes(ports).listVolumes(NodeID, false, inner));
+}
+
 /** Asks the target of a planned operation which of the volumes it has already. */
 export async function volumesOnTarget(ports: ApiPorts, Spec: VolumeOperation['Spec'], signal: AbortSignal) {
-  const { NodeID, Hostname } = Spec.Target;
-  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `listing the volumes of ${Hostname}`, signal };
-  const existing = await withTimeout(ports.clock, deadline, (inner) =>
-    requireVolumes(ports).listVolumes(NodeID, false, inner),
-  );
+  const existing = await volumesOnNode(ports, Spec.Target, signal);
   return volumesOfOperation({ Spec }).map((Name) => ({ Name, Exists: existing.some((one) => one.Name === Name) }));
 }
 

@@ -56,7 +56,8 @@ const volumes: VolumesPort = {
   removeRecorded: async (name, isKnown) => isKnown || name === 'blog_data',
   prune: async () => undefined,
   isRequired: async (name) => name === 'shop_data',
-  listVolumes: async () => [
+  listVolumes: async (nodeId) => [
+    ...(nodeId === 'damaged-host' ? [{ Name: 'ruche-trash-s7', Driver: 'local' }] : []),
     { Name: 'shop_data', Driver: 'local', Stack: 'shop' },
     { Name: 'blog_data', Driver: 'local', Stack: 'blog' },
     { Name: 'loose', Driver: 'local' },
@@ -496,6 +497,19 @@ test('does not restore a removed stack without the volume that its rejoined host
   const request = { RemovedAt: CreatedAt, DryRun: true };
   const { raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/restore', request);
   expect(raw).toMatch(/only if you trust that node.*ruche volume restore --snapshot s8/);
+});
+
+test('does not restore a removed stack without a trashed volume whose mark is unreadable', async () => {
+  await addWorker('damaged-host');
+  const trashed = view().get('trashedObject', 'trashed') ?? expect.unreachable();
+  const model = view().get('volumeRecord', 'shop-record') ?? expect.unreachable();
+  const record = { ...model, ID: 'gone', Name: 'shop_gone', NodeID: 'damaged-host' as NodeId };
+  const object = { ...trashed, Internal: { Revision: 0, Item: { Kind: 'volumeRecord', Object: record } } } as const;
+  const changes = [{ kind: 'put', table: 'trashedObject', object }] as const;
+  await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  const request = { RemovedAt: trashed.Spec.RemovedAt, DryRun: true };
+  const { raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/restore', request);
+  expect(raw).toMatch(/damaged-host has ruche-trash-s7 in its trash without a readable mark.*shop_gone/);
 });
 
 describe('a volume whose former primary is its standby', () => {
