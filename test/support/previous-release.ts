@@ -6,9 +6,12 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { succeed, succeedOnline } from './command.ts';
 import { skipUnless } from './skip.ts';
 
-/** The releases from which the upgrade tests start. They are named by commit, because a clone may have no tags. */
+/**
+ * The releases from which the upgrade tests start. They are named by commit, because a clone may have no tags. The
+ * package.json of each commit must have that version.
+ */
 const commits = {
-  '0.6.0': '6668e227f070d63e69b2eaa3196619f3ecf7d62a',
+  '0.6.0': '34784d8bdefe27c2be931bb4d818006543eb2009',
 };
 type Version = keyof typeof commits;
 
