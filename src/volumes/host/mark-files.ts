@@ -53,7 +53,7 @@ export async function openMarkFiles(engines: HostEngines, directory: string): Pr
     },
     fingerprint: (name, signal) => fingerprintOfData(engines, name, signal),
     // The mark of a volume in the trash is not read again after the user has moved it away.
-    findRefusal: () => refusals.entries().find(([file]) => existsSync(file))?.[1],
+    findRefusal: () => [...refusals].find(([file]) => existsSync(file))?.[1],
   };
 }
 
