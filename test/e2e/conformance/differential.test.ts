@@ -32,7 +32,8 @@ let reference: Server;
 const servers = new Map<EngineKind, Server>();
 
 async function initSwarm(socket: string, { host }: NetworkNamespace): Promise<Server> {
-  await apiCallOk(socket, 'POST', '/swarm/init', { ListenAddr: `${host}:2377`, AdvertiseAddr: host });
+  const Spec = { Labels: { 'ruche.network.encryption': 'false' } };
+  await apiCallOk(socket, 'POST', '/swarm/init', { ListenAddr: `${host}:2377`, AdvertiseAddr: host, Spec });
   return new Server(socket);
 }
 

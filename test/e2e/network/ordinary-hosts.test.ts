@@ -63,7 +63,7 @@ describe('on ordinary hosts', requiresDockerd, () => {
     for (const [index, node] of NODES.entries())
       await shell(host(node), `ip address add fd18::${index + 1}/64 dev eth0 nodad`);
     await docker('network create -d overlay --attachable --subnet 10.0.1.0/24 --ipv6 --subnet fd81::/64 both');
-    await createService('web', '--network both -p 8080:8080 --mode global', 2);
+    await createService('web', '--network both -p 8080:8080 -l ruche.ports.ipv6=true --mode global', 2);
     await createService('plain', '--constraint node.hostname==node1');
   });
   afterAll(() => cluster?.dispose());

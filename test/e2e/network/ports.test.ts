@@ -251,7 +251,7 @@ test.each([
 test('a host process keeps an ingress port until it exits, and the service and node report the conflict', async () => {
   const program = listenOnHost(8073);
   await waitForResponse('host', '127.0.0.1/8073', 'host process');
-  await create('web', '-p', '8073:80', '-p', '8074:80', '-p', '8074:80/sctp');
+  await create('web', '-l', 'ruche.ports.ipv6=true', '-p', '8073:80', '-p', '8074:80', '-p', '8074:80/sctp');
   await waitForResponse('outside', `${HOST}/8074`, `web ${OUTSIDER}`);
   expect(await httpGet('host', '127.0.0.1/8073')).toBe('host process');
   expect(await httpGet('outside', `${HOST}/8073`)).toBe('');

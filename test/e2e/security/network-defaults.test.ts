@@ -11,6 +11,7 @@ import { cliOf, fetchOn, SERVE_HTTP, shellOn } from '../../support/local-network
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { waitForReplicas } from '../../support/services.ts';
 
+let namespaces: readonly NetworkNamespace[] = [];
 let node: NetworkNamespace;
 let outside: NetworkNamespace;
 let daemon: Daemon;
@@ -28,7 +29,8 @@ async function createService(name: string, flags: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  [node, outside] = (await NetworkNamespace.createBridged(2)) as [NetworkNamespace, NetworkNamespace];
+  namespaces = await NetworkNamespace.createBridged(2);
+  [node, outside] = namespaces as [NetworkNamespace, NetworkNamespace];
   await shellOn(node, 'ip address add fd18::1/64 dev eth0 nodad');
   await shellOn(outside, 'ip address add fd18::2/64 dev eth0 nodad');
   directory = await mkdtemp(join(tmpdir(), 'ruche-metadata-'));
@@ -45,7 +47,7 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const id of serverIds) process.kill(id);
   await daemon?.dispose();
-  for (const each of [node, outside]) await each?.dispose();
+  for (const each of namespaces) await each.dispose();
   await rm(directory, { recursive: true, force: true });
 });
 
@@ -72,7 +74,7 @@ test.each([
 });
 
 test('a build does not reach the metadata service, but a standalone container does', async () => {
-  const fetch = (port: number) => `wget -T 5 -qO- http://${outside.host}:${port}`;
+  const fetch = (port: number) => `timeout 5 wget -qO- http://${outside.host}:${port}`;
   expect(await docker('run --rm busybox sh -c', fetch(80))).toBe('credentials');
   await writeFile(
     join(directory, 'Dockerfile'),
@@ -83,7 +85,7 @@ test('a build does not reach the metadata service, but a standalone container do
 });
 
 test('the rules have the usual address of the metadata service', async () => {
-  expect(await shellOn(node, 'nft list set inet ruche metadata4')).toContain('169.254.169.254');
+  expect(await shellOn(node, 'nft list ruleset')).toMatch(/set metadata4 \{[^}]*169\.254\.169\.254/);
 });
 
 test.each([

@@ -241,6 +241,7 @@ test("a Docker Engine's responses are filtered too", requiresDockerd, async () =
   await root(
     'docker swarm init --advertise-addr 127.0.0.1 && docker create --name solo -e KEY=confidential busybox true',
   );
+  await root(`${RUCHE} cluster update --label-add ruche.limits.old-runc=allow`);
   await enableEndpoint();
   await ok(`${loginTo('127.0.0.1')} -u alice --password-file password`);
   await ok(

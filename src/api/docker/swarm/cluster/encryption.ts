@@ -10,6 +10,7 @@ import {
   isClusterEncrypted,
   isClusterWide,
   isEncrypted,
+  isLoopbackAddress,
   type Node,
   newId,
   type PortProbe,
@@ -89,13 +90,19 @@ async function probeLocally(ports: ApiPorts, probe: PortProbe): Promise<readonly
  * Returns the request for a new cluster with its encryption decided. Unless the request chooses, the cluster is encrypted if this
  * host can encrypt. Otherwise, it records that it could not, which the status reports.
  *
+ * @param dataPathAddress The address at which other nodes would send this one their traffic.
  * @throws {RucheError} `encryption-unavailable` if the request asks for encryption, and this host cannot encrypt.
  */
-export async function withInitialEncryption(ports: ApiPorts, request: SwarmInitRequest): Promise<SwarmInitRequest> {
+export async function withInitialEncryption(
+  ports: ApiPorts,
+  request: SwarmInitRequest,
+  dataPathAddress: string,
+): Promise<SwarmInitRequest> {
   const { Spec, DataPathPort } = request;
   const isChosen = Spec?.Labels?.[ENCRYPTION_LABEL] !== undefined;
-  // A host without overlay networks has no traffic to encrypt.
-  const needsCheck = isChosen ? isClusterEncrypted(Spec) : ports.portProber !== undefined;
+  // Without overlay networks, or on a loopback address, no traffic of containers leaves the host.
+  const reachesOtherHosts = ports.portProber !== undefined && !isLoopbackAddress(dataPathAddress);
+  const needsCheck = isChosen ? isClusterEncrypted(Spec) : reachesOtherHosts;
   if (!needsCheck) return request;
   const withLabel = (label: string) => ({
     ...request,

@@ -42,7 +42,8 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Ap
   if (addresses.advertise === undefined) throw apiError('advertise-address-none');
   // A recovered cluster keeps its encryption, unless the request changes it.
   const keepsEncryption = isForced && !isClusterEncrypted(request.Spec);
-  const decided = keepsEncryption ? request : await withInitialEncryption(ports, request);
+  const dataPathAddress = addresses.dataPathHost ?? addresses.advertise.host;
+  const decided = keepsEncryption ? request : await withInitialEncryption(ports, request, dataPathAddress);
   const caConfig = body.Spec?.CAConfig;
   const init = { request: decided, ...addresses, advertise: addresses.advertise, ...(caConfig && { caConfig }) };
   const { swarm } = ports;
