@@ -79,6 +79,11 @@ export const stackOperationEndpoints = {
     id: 'listOperations',
     summary: 'List the restarts, rotations and restores in progress, oldest first',
     permission: ['operation', 'list'],
+    query: {
+      stack: text(
+        'Lists only those of this stack. If none is in progress, the list has the one that ended last, unless the stack has been deployed since.',
+      ),
+    },
     response: list(operationStatusSchema),
   },
   'GET /operations/{id}': {

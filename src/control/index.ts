@@ -348,6 +348,7 @@ export {
   isRemoved,
   keptVolumeWarnings,
   type LogTailReader,
+  latestOperations,
   latestRecord,
   manualChanges,
   matchesRevision,

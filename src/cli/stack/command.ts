@@ -55,7 +55,7 @@ export function registerStack(program: Command): void {
 
   withConnection(stack.command('wait'))
     .description(
-      'Follow the restart, rotation or restore in progress, or else the newest deployment of a stack. Exits with 0 only if it succeeds',
+      'Follow the newest deployment, restart, rotation or restore of a stack. Exits with 0 only if it succeeds',
     )
     .argument(...optionalStack)
     .option('--json', 'Print the result as JSON')
@@ -83,7 +83,8 @@ export function registerStack(program: Command): void {
       const name = await requireStack(argument);
       const daemon = await resolveDaemon(options);
       const operation = (await operationsOfStack(daemon, name)).at(-1);
-      if (operation !== undefined) return await cancelOperation(daemon, operation);
+      if (operation !== undefined && isInProgress(operation.Deployment.Revision.State))
+        return await cancelOperation(daemon, operation);
       const canceled = await fetchApi(daemon, v1('POST /stacks/{name}/cancel', { name }));
       const status = (await followDeployment(daemon, name, canceled.Revision.Number)) ?? canceled;
       const { Revision } = status;

@@ -36,9 +36,10 @@ export function deploymentReader(daemon: DaemonAddress, name: string, revision: 
   };
 }
 
+/** Returns the stack's operations in progress, or else the last one, unless a deployment has followed it. */
 export async function operationsOfStack(daemon: DaemonAddress, stack: string): Promise<OperationStatus[]> {
   try {
-    return (await fetchApi(daemon, v1('GET /operations'))).filter(({ Stacks }) => Stacks.includes(stack));
+    return await fetchApi(daemon, v1('GET /operations', { query: { stack } }));
   } catch (error) {
     // During a rolling upgrade, the manager may not have operations yet.
     if (error instanceof RucheError && error.code === 'daemon-too-old') return [];

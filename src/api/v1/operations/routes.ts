@@ -6,6 +6,7 @@ import {
   cancelDeployment,
   checkRestarts,
   controlError,
+  latestOperations,
   latestRecord,
   type OperationRequest,
   operationsInProgress,
@@ -36,9 +37,11 @@ export function stackOperationHandlers(ports: ApiPorts) {
   return {
     'POST /operations/restart': (exchange, body) => restart(ports, exchange, body).then(json),
     'POST /operations/restore': (exchange, body) => restore(ports, exchange, body).then(json),
-    'GET /operations': async ({ signal, identity }) => {
+    'GET /operations': async ({ signal, identity, queryParams }) => {
       const view = await consistentView(swarm, signal);
-      const visible = operationsInProgress(view).filter((each) => maySeeOperation(identity?.permissions, each));
+      const stack = queryParams.get('stack');
+      const operations = stack === null ? operationsInProgress(view) : latestOperations(view, stack);
+      const visible = operations.filter((each) => maySeeOperation(identity?.permissions, each));
       return json(visible.map((operation) => describe(view, operation)));
     },
     'GET /operations/{id}': async (exchange) => {

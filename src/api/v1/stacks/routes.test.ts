@@ -350,3 +350,18 @@ test('only a user who may mount the API socket can choose the name under which i
   expect((await plan(operator, named('db', 'nobody'))).status).toBe(200);
   expect((await plan(operator, named('blog-db', 'nobody'))).raw).toEqual(refusal);
 });
+
+test("a stack's list of operations keeps the last one after it has ended", async () => {
+  const list = (stack: string) => api.root('GET', `/ruche/v1/operations?stack=${stack}`);
+  const project = (container = {}) => ({
+    ...web({ Configs: [{ ConfigName: 'shop_init', File: { Name: '/init.sh' } }], ...container }),
+    Configs: [{ Name: 'shop_init', Labels, Data: btoa('first') }],
+  });
+  await deployAsRoot(project());
+  api.clock.advance(1_000);
+  await api.root('POST', '/ruche/v1/configs/shop_init/rotate', { Data: btoa('second') });
+  await finishOperations();
+  expect([await list('shop'), await list('blog')]).toMatchObject([[{ Kind: 'rotation' }], []]);
+  await deployAsRoot(project({ User: 'nobody' }));
+  expect(await list('shop')).toEqual([]);
+});

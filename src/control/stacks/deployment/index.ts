@@ -57,7 +57,7 @@ export type { FoundVolume, VolumeInventory } from './plan/volumes/existing-volum
 export { seededMounts } from './plan/volumes/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
-export { allDeployments, operationsInProgress, putDeployment } from './revisions/deployments.ts';
+export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
 export {
   baseRevision,
   contentOf,

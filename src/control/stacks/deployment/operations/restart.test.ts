@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { planDeployment, unrestrictedCaller } from '../index.ts';
+import { latestOperations } from '../revisions/deployments.ts';
 
 const db = service('db', 'db:1');
 const web = service('web', 'web:1', { after: { db: 'started' } });
@@ -93,4 +94,20 @@ test('of a deployment and a restart that are decided on the same state, only one
   const { transaction } = planDeployment(world.view, { kind: 'removal', stack: 'shop' }, inputs).submission;
   world.startRestart('db');
   expect(transaction?.preconditions).toContainEqual({ kind: 'absent', table: 'operation', id: world.lastOperation.ID });
+});
+
+test('a failed restart is the latest change of its stack until the next deployment', () => {
+  const world = new StackWorld();
+  const latest = (stack = 'shop') => latestOperations(world.view, stack).map(({ History }) => History.at(-1)?.State);
+  world.deploy([db]);
+  expect(latest()).toEqual([]);
+  world.agents.setBehavior('db:1', CRASH);
+  world.startRestart('db');
+  expect(latest()).toEqual(['deploying']);
+  world.finishOperation();
+  expect([latest(), latest('blog')]).toEqual([['failed'], []]);
+  world.start([service('db', 'db:2')]);
+  expect(latest()).toEqual([]);
+  world.finish();
+  expect(latest()).toEqual([]);
 });

@@ -1,7 +1,8 @@
 /** Reads and writes the two kinds of objects that have a deployment: stacks and operations. Their IDs never collide. */
-import type { StackOperation, StoredStack } from '../../../../model/index.ts';
+import { compareTimestamps, type StackOperation, type StoredStack, stackId } from '../../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../../store/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { latestRecord } from './lookup.ts';
 
 export function isOperation(stack: StoredStack): stack is StackOperation {
   return stack.Operation !== undefined;
@@ -28,6 +29,22 @@ export function putDeployment(stack: StoredStack): Transaction {
 export function operationsInProgress(view: View): StackOperation[] {
   const active = [...view.list('operation')].filter(({ Deployment }) => Deployment.Phase !== 'ended');
   return active.sort((a, b) => a.Operation.Number - b.Operation.Number);
+}
+
+/**
+ * Returns the operations that a user who waits for a stack needs, oldest first: those in progress, or else the one that
+ * changed the stack last. It returns none if a deployment did.
+ */
+export function latestOperations(view: View, name: string): StackOperation[] {
+  const isOfStack = ({ Operation }: StackOperation) => Operation.Stacks.includes(name);
+  const active = operationsInProgress(view).filter(isOfStack);
+  if (active.length > 0) return active;
+  const ended = [...view.list('operation')].filter(isOfStack);
+  const newest = ended.sort((a, b) => a.Operation.Number - b.Operation.Number).at(-1);
+  const stack = view.get('stack', stackId(name));
+  if (newest === undefined || stack === undefined || stack.Deployment.Phase !== 'ended') return [];
+  const isAfterDeployment = compareTimestamps(latestRecord(newest).CreatedAt, latestRecord(stack).CreatedAt) > 0;
+  return isAfterDeployment ? [newest] : [];
 }
 
 export function nextOperationNumber(view: View): number {
