@@ -21,6 +21,9 @@ const IMMEDIATE = 0.2;
 const START = 0.3;
 const STOP = 1.2;
 
+/** Maximum time for a simulated node to download an image, with the request and the response, in seconds. */
+const DOWNLOAD = 2;
+
 const defaultSpec: ServiceParams = {
   mode: 'replicated',
   replicas: 2,
@@ -112,6 +115,20 @@ function expectWithin(at: number, from: number, duration: number): void {
   expect(at).toBeLessThanOrEqual(from + duration);
 }
 
+/**
+ * Returns when the download for a slot's replacement began and ended. Both are stored on the old task, which keeps
+ * running meanwhile.
+ */
+function downloadOf(history: StoreHistory, slot: string, from: number): { start: number; end: number } {
+  const task = (status: string) => new RegExp(`^task ${slot.replace('.', '\\.')} .*: ${status}$`);
+  const stopRequested = history.at(task('running, desired shutdown'), from);
+  const writes = history.all(task('running, desired running'), from).filter(({ at }) => at < stopRequested);
+  expect(writes).toHaveLength(2);
+  const [start = 0, end = 0] = writes.map(({ at }) => at);
+  expectWithin(end, start, DOWNLOAD);
+  return { start, end };
+}
+
 test('service create: assigns three tasks in one entry and runs them within two seconds, without an update status', async () => {
   const history = await runTimeline({
     workers: 2,
@@ -132,7 +149,7 @@ test('service create: assigns three tasks in one entry and runs them within two 
   expect(history.all(/updating|completed/)).toEqual([]);
 });
 
-test('stop-first update: stops and starts one slot at a time, then monitors for five seconds', async () => {
+test('stop-first update: downloads, stops and starts one slot at a time, then monitors for five seconds', async () => {
   const history = await runTimeline({
     untilS: 20,
     requests: [
@@ -144,22 +161,26 @@ test('stop-first update: stops and starts one slot at a time, then monitors for 
   let stepStartedAt = history.at(/updating: update in progress$/);
   for (const slot of ['web.1', 'web.2']) {
     const task = (statusPattern: string) => new RegExp(`^task ${slot.replace('.', '\\.')} .*: ${statusPattern}$`);
+    const download = downloadOf(history, slot, 5);
+    expectWithin(download.start, stepStartedAt, IMMEDIATE);
+    stepStartedAt = download.end;
     // The entry that creates the new task also shuts down the old one. The new task prepares while the old one stops.
     expectWithin(history.at(task('assigned, desired ready'), 5), stepStartedAt, IMMEDIATE);
-    expect(history.at(task('running, desired shutdown'), 5)).toBe(history.at(task('assigned, desired ready'), 5));
+    const stopRequested = history.at(task('running, desired shutdown'), 5);
+    expect(stopRequested).toBe(history.at(task('assigned, desired ready'), 5));
     const stopped = history.at(task('shutdown, desired shutdown'), 5);
     expectWithin(stopped, stepStartedAt, STOP);
-    expectWithin(history.at(task('[a-z]+, desired running'), stepStartedAt), stopped, IMMEDIATE);
-    stepStartedAt = history.at(task('running, desired running'), stepStartedAt);
+    expectWithin(history.at(task('[a-z]+, desired running'), stopRequested), stopped, IMMEDIATE);
+    stepStartedAt = history.at(task('running, desired running'), stopRequested);
     expectWithin(stepStartedAt, stopped, START);
   }
   expectWithin(history.at(/completed: update completed$/), stepStartedAt + 5, IMMEDIATE);
 });
 
-test('an update of twenty slots, one at a time, adds at most 5% to the container start and stop times', async () => {
+test('an update of twenty slots, one at a time, adds at most 5% to the download, stop and start times', async () => {
   const history = await runTimeline({
     workers: 3,
-    untilS: 40,
+    untilS: 60,
     requests: [
       [0, create({ replicas: 20 })],
       [5, update({ image: 'steady:2' })],
@@ -171,6 +192,8 @@ test('an update of twenty slots, one at a time, adds at most 5% to the container
       history.at(new RegExp(`^task web\\.${slot} .*: ${statusPattern}$`), from);
     const stopRequested = at('running, desired shutdown');
     const stopped = at('shutdown, desired shutdown');
+    const download = downloadOf(history, `web.${slot}`, 5);
+    containerTime += download.end - download.start;
     containerTime +=
       stopped - stopRequested + at('running, desired running', stopped) - at('[a-z]+, desired running', stopped);
   }
@@ -272,10 +295,15 @@ describe('leader restart', () => {
     });
     const created = history.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
     expect(created.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
-    const runningTimes = history.all(/^task web\.\d .*: running, desired running$/, 5).map(({ at }) => at);
-    expect(runningTimes).toHaveLength(3);
-    for (const [index, { at }] of created.slice(1).entries())
-      expectWithin(at, (runningTimes[index] ?? 0) + 3, IMMEDIATE);
+    const runningTimes = created.map(({ text }) =>
+      history.at(new RegExp(` ${text.split(' ')[2]} .*: running, desired running$`)),
+    );
+    for (const [index, { at }] of created.slice(1).entries()) {
+      const previousStart = runningTimes[index] ?? 0;
+      const download = downloadOf(history, `web.${index + 2}`, previousStart);
+      expectWithin(download.start, previousStart + 3, IMMEDIATE);
+      expectWithin(at, download.end, IMMEDIATE);
+    }
     expectWithin(history.at(/completed: update completed$/), (runningTimes[2] ?? 0) + 5, IMMEDIATE);
   });
 });
@@ -331,13 +359,15 @@ describe('drain', () => {
     });
   });
 
-  test('replicated: creates a replacement immediately and starts it after the old task has stopped', () => {
-    const created = history.at(/^task web\.\d .*: assigned, desired ready$/, 5);
-    expectWithin(created, 5, IMMEDIATE);
+  test('replicated: downloads the image, creates a replacement and starts it after the old task has stopped', () => {
+    const [created] = history.all(/^task web\.\d .*: assigned, desired ready$/, 5);
+    const download = downloadOf(history, created?.text.split(' ')[1] ?? '', 5);
+    expectWithin(download.start, 5, IMMEDIATE);
+    expectWithin(created?.at ?? 0, download.end, IMMEDIATE);
     // The container ignores the stop signal, so it is killed after its three-second grace period.
     const stopped = history.at(/^task web\.\d .*: shutdown, desired shutdown$/, 5);
-    expectWithin(stopped, 8, 1);
-    expectWithin(history.at(/^task web\.\d .*: running, desired running$/, 5), stopped, START);
+    expectWithin(stopped, download.end + 3, 1);
+    expectWithin(history.at(/^task web\.\d .*: running, desired running$/, created?.at), stopped, START);
   });
 
   test('global: stops the task and recreates it on reactivation, while replicated tasks do not move back', () => {
