@@ -796,6 +796,7 @@ export {
   type UpdateState,
   type UpdateStatus,
   withNextJobIteration,
+  withSkippedRun,
 } from './service/service.ts';
 export {
   type EndpointSpec,

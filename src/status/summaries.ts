@@ -110,7 +110,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
   const UnreadyTasks = view.taskTotals(ID).unready;
   const UnsharedData = unsharedData(Spec);
   const counts = serviceStatus(view, service);
-  const isSkipped = Cron === undefined && service.JobStatus?.IsSkipped === true;
+  const isSkipped = service.Internal.SkippedRun === 'iteration';
   const isCompleteJob =
     Cron === undefined && serviceModeKind(Spec) === 'replicated-job' && counts.CompletedTasks >= desiredReplicas(Spec);
   return {

@@ -26,8 +26,8 @@ export function specVersionOfSlot({ Internal }: Service, slot: number): number {
 }
 
 /** Returns the number of slots that a service fills. It exceeds the replica count if a canary would otherwise be alone. */
-export function desiredSlots({ Spec, Internal: { Canary, CompletedBeforeRestore } }: Service): number {
-  if (CompletedBeforeRestore) return 0;
+export function desiredSlots({ Spec, Internal: { Canary, SkippedRun } }: Service): number {
+  if (SkippedRun === 'no-tasks') return 0;
   const replicas = desiredReplicas(Spec);
   return Canary === undefined || replicas === 0 ? replicas : Math.max(replicas, Canary.Slots.length + 1);
 }

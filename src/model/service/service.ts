@@ -58,12 +58,7 @@ export interface ServiceInternal extends InternalMeta {
   readonly SpecUnfinished?: true;
   /** A manual rollback saved a `PreviousSpec` whose rollout had failed or was unfinished. */
   readonly PreviousSpecUnfinished?: true;
-  /**
-   * These two tell the task loops not to run the current containers, because the stack has a `JobResult` for them. With the
-   * first, the completed tasks stay in their slots. With the second, those are gone, and the service has no slots.
-   */
-  readonly KeepsCompletion?: true;
-  readonly CompletedBeforeRestore?: true;
+  readonly SkippedRun?: SkippedRun;
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;
   readonly Rebalance?: Rebalance;
@@ -78,6 +73,16 @@ export interface ServiceInternal extends InternalMeta {
   /** Only an autoscaled service has it, and only once its replica count has changed or met an obstacle. */
   readonly Autoscale?: AutoscaleState;
 }
+
+/**
+ * Tells the task loops that the write of the current spec has asked for no run, as a rollback or a rotation does. Whether
+ * a version has ever run is a different fact, which is its `JobResult`. A scheduled job never has this field.
+ *
+ * - `iteration`: a job starts no task for its current iteration. Its next spec ends that.
+ * - `keeps-tasks`: the completed tasks of a one-shot service stay in their slots, until its containers change.
+ * - `no-tasks`: the same, but those tasks are gone, so the service has no slots.
+ */
+export type SkippedRun = 'iteration' | 'keeps-tasks' | 'no-tasks';
 
 /** Limits the current spec to a few slots until it is promoted. All other slots run `PreviousSpec`. */
 export interface Canary {
@@ -126,11 +131,6 @@ export interface Service extends Meta {
   readonly JobStatus?: {
     readonly JobIteration: { readonly Index: number };
     readonly LastExecution?: Timestamp;
-    /**
-     * Accepting the spec started no run, because the job has a schedule or because the rollback of a stack restored the
-     * spec. Clients do not see this field.
-     */
-    readonly IsSkipped?: true;
   };
   readonly Internal: ServiceInternal;
 }
@@ -149,14 +149,18 @@ export function isJob(spec: ServiceSpec): boolean {
  */
 export function withNextJobIteration(service: Service, before: Service | undefined, now: Timestamp): Service {
   if (!isJob(service.Spec)) return service;
-  const { Cron: state, ...Internal } = service.Internal;
+  const { Cron: state, SkippedRun: _skipped, ...Internal } = service.Internal;
   if (isScheduled(service.Spec)) {
     const Cron = acceptSchedule(service.Spec, before && state && { spec: before.Spec, state }, Date.parse(now));
-    const JobStatus = { JobIteration: { Index: 0 }, ...before?.JobStatus, IsSkipped: true } as const;
+    const JobStatus = { JobIteration: { Index: 0 }, ...before?.JobStatus };
     return { ...service, JobStatus, Internal: { ...Internal, Cron } };
   }
   const Index = before?.JobStatus === undefined ? 0 : before.JobStatus.JobIteration.Index + 1;
   return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: now }, Internal };
+}
+
+export function withSkippedRun(service: Service, SkippedRun: SkippedRun): Service {
+  return service.Internal.Cron === undefined ? { ...service, Internal: { ...service.Internal, SkippedRun } } : service;
 }
 
 /** Returns what the current spec of a service runs, whether the cluster pinned it or the client appended a digest. */

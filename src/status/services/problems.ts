@@ -67,7 +67,7 @@ export function serviceProblems(
   includes = (_slot: readonly Task[]) => true,
 ): Problem[] {
   const { Cron } = service.Internal;
-  if (Cron === undefined ? service.JobStatus?.IsSkipped : !Cron.Runs.some(hasTasks)) return [];
+  if (Cron === undefined ? service.Internal.SkippedRun === 'iteration' : !Cron.Runs.some(hasTasks)) return [];
   const isPerNode = serviceModeKind(service.Spec).startsWith('global');
   const iteration = service.JobStatus?.JobIteration.Index;
   const tasks = [...view.tasksOfService(service.ID)].filter(

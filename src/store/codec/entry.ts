@@ -10,13 +10,14 @@ import {
 } from '../change.ts';
 import { storeError } from '../errors.ts';
 import { packer } from './packer.ts';
-import { packPorts, packPreconditions, unpackPorts, unpackPreconditions } from './port-ranges.ts';
+import { packPreconditions, unpackPreconditions } from './port-ranges.ts';
 import { isRetiredTable } from './retired-tables.ts';
+import { fromStoredForm, toStoredForm } from './stored-form.ts';
 
 // entry: | u8 format version | u32 epoch | f64 store time in ms | u32 transaction count | transaction … |
 // transaction: | u32 length | msgpack [preconditions, changes] |
 // The fields are big-endian. An `assign` change is stored in the form that `packAssign` returns, and
-// port-ranges.ts describes the form of long lists of ports.
+// an object in that of `toStoredForm`.
 
 const FORMAT_VERSION = 1;
 const HEADER_BYTES = 17;
@@ -48,7 +49,7 @@ export function encodeTransaction(transaction: LoggedTransaction): Uint8Array {
   }
   const packed = changes.map((change) => {
     if (change.kind === 'assign') return packAssign(change);
-    return change.kind === 'put' ? { ...change, object: packPorts(change.table, change.object) } : change;
+    return change.kind === 'put' ? { ...change, object: toStoredForm(change.table, change.object) } : change;
   });
   const body = packer.pack([packPreconditions(preconditions), packed]);
   if (body.length > MAX_TRANSACTION_BYTES) {
@@ -136,7 +137,7 @@ function decodeTransaction(body: Uint8Array): LoggedTransaction {
   const preconditions = value[0].filter(isCurrent) as Precondition[];
   const changes = value[1].filter(isCurrent).map((change) => unpackAssign(change) ?? (change as LoggedChange));
   try {
-    return { preconditions: unpackPreconditions(preconditions), changes: changes.map(withUnpackedPorts) };
+    return { preconditions: unpackPreconditions(preconditions), changes: changes.map(withDecodedObject) };
   } catch (cause) {
     throw corruptEntry(messageOf(cause), cause);
   }
@@ -147,10 +148,10 @@ function isCurrent(item: { readonly table?: unknown } | null): boolean {
   return !isRetiredTable(item?.table);
 }
 
-function withUnpackedPorts(change: LoggedChange): LoggedChange {
+function withDecodedObject(change: LoggedChange): LoggedChange {
   // `checkEntry` has not run yet, so the change may be null.
   if (change?.kind !== 'put') return change;
-  const object = unpackPorts(change.table, change.object);
+  const object = fromStoredForm(change.table, change.object);
   return object === change.object ? change : ({ ...change, object } as LoggedChange); // The object keeps its type.
 }
 

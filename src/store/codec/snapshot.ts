@@ -4,8 +4,8 @@ import type { Rows } from '../contents.ts';
 import { storeError } from '../errors.ts';
 import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
 import { packer } from './packer.ts';
-import { packPorts, unpackPorts } from './port-ranges.ts';
 import { isRetiredTable } from './retired-tables.ts';
+import { fromStoredForm, toStoredForm } from './stored-form.ts';
 
 // snapshot: header chunk | slice chunk … | end chunk
 // header: | u8 format version | msgpack { index, storeTime } |
@@ -52,7 +52,7 @@ export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
     const rows: readonly Tables[TableName][] = state.tables[table];
     for (let from = 0; from < rows.length; ) {
       const slice = sliceFrom(rows, from);
-      const packed = slice.map((object) => packPorts(table, object));
+      const packed = slice.map((object) => toStoredForm(table, object));
       yield new Uint8Array(packer.pack({ table, objects: packed }));
       from += slice.length;
       objects += slice.length;
@@ -90,7 +90,7 @@ export async function readSnapshot(
     // The cluster is the first table, so a state that is too old is refused before its unknown tables are reached.
     if (slice.table === 'cluster')
       for (const { Internal } of slice.objects as Cluster[]) requireReadableState(Internal);
-    for (const object of slice.objects) put(slice.table, unpackPorts(slice.table, object as Tables[TableName]));
+    for (const object of slice.objects) put(slice.table, fromStoredForm(slice.table, object as Tables[TableName]));
   }
   if (header === undefined || !isComplete) throw corruptSnapshot('the end marker is missing');
   return header;

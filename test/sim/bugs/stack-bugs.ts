@@ -27,7 +27,7 @@ export const stackBugs: readonly Bug[] = [
   }),
   stackBug('stack-rollback-runs-job', 'the rollback of a stack runs the old migration', (change) => {
     if (change.kind !== 'put' || change.table !== 'service' || change.object.JobStatus === undefined) return change;
-    const { IsSkipped: _skipped, ...JobStatus } = change.object.JobStatus;
-    return { ...change, object: { ...change.object, JobStatus } };
+    const { SkippedRun: _skipped, ...Internal } = change.object.Internal;
+    return { ...change, object: { ...change.object, Internal } };
   }),
 ];

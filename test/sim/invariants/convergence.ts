@@ -107,7 +107,7 @@ function findServiceProblem(view: View, service: Service): string | undefined {
  */
 function findJobProblem(view: View, service: Service): string | undefined {
   const { Condition = 'any', MaxAttempts = 0 } = service.Spec.TaskTemplate?.RestartPolicy ?? {};
-  if (service.JobStatus?.IsSkipped) return undefined;
+  if (service.Internal.SkippedRun || service.Internal.Cron) return undefined;
   const retriesForever = Condition !== 'none' && Number(MaxAttempts) === 0;
   const image = service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '';
   const isGlobal = serviceModeKind(service.Spec) === 'global-job';

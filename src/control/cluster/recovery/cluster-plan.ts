@@ -18,6 +18,7 @@ import {
   taskNetworks,
   UNENCRYPTED_BACKUP_WARNING,
   type VolumeRecord,
+  withSkippedRun,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { impossible } from '../../data/operations/index.ts';
@@ -201,8 +202,7 @@ export function completedGlobalJobs(view: View): Service[] {
 
 /** Marks a global job so that it does not run on the new nodes. */
 export function withoutNewRuns(job: Service): Service {
-  if (job.JobStatus !== undefined) return { ...job, JobStatus: { ...job.JobStatus, IsSkipped: true } };
-  return { ...job, Internal: { ...job.Internal, CompletedBeforeRestore: true } };
+  return withSkippedRun(job, isJob(job.Spec) ? 'iteration' : 'no-tasks');
 }
 
 function globalJobWarning(job: Service): Warning {

@@ -19,6 +19,7 @@ import {
   stackId,
   type Task,
   type VolumeRecord,
+  withSkippedRun,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { type Warning, warning } from '../../runtime/write-context.ts';
@@ -41,7 +42,7 @@ export function completionsOf(view: View, service: Service): Task[] {
 
 /** Reports whether a service is not a job by its mode, but all its replicas have completed. */
 export function isCompletedOneShot(view: View, service: Service): boolean {
-  if (service.Internal.CompletedBeforeRestore) return true;
+  if (service.Internal.SkippedRun === 'no-tasks') return true;
   if (isJob(service.Spec) || view.taskTotals(service.ID).running > 0) return false;
   const completed = completionsOf(view, service).length;
   return completed > 0 && completed >= slotsOf(view, service).desired;
@@ -81,8 +82,7 @@ export function withoutRepetition(view: View, service: Service): Service {
   const tasks = [...view.tasksOfService(service.ID)].filter(({ DesiredState }) => DesiredState !== 'remove');
   const slots = [...Map.groupBy(tasks, slotKeyOf).values()];
   const hasTasks = slots.length > 0 && slots.every((slot) => slot.some(({ Status }) => Status.State === 'complete'));
-  const flag = hasTasks ? { KeepsCompletion: true as const } : { CompletedBeforeRestore: true as const };
-  return { ...service, Internal: { ...service.Internal, ...flag } };
+  return withSkippedRun(service, hasTasks ? 'keeps-tasks' : 'no-tasks');
 }
 
 /**
@@ -90,9 +90,7 @@ export function withoutRepetition(view: View, service: Service): Service {
  * version is still in place, because that has completed. The rotation of a secret skips a run too, but it leaves nothing to redo.
  */
 export function hasSkippedRun(view: View, live: Service, version: ServiceVersion): boolean {
-  const { Spec, JobStatus, Internal } = live;
-  const isSkipped = isJob(Spec) ? JobStatus?.IsSkipped : (Internal.KeepsCompletion ?? Internal.CompletedBeforeRestore);
-  if (!isSkipped || isScheduled(Spec)) return false;
+  if (live.Internal.SkippedRun === undefined) return false;
   const last = resultsOf(view, live).at(-1);
   return last?.Outcome === 'completed' && !isResultOf(version)(last);
 }

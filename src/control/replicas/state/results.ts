@@ -89,14 +89,15 @@ function newResults(view: View, service: Service, stored: readonly JobResult[]):
   if (isScheduled(Spec) || Internal.Run !== undefined) return [];
   // Most services never complete, and their tasks need not be read.
   const hasNone = stored.length === 0 && view.taskTotals(ID).complete === 0;
-  if (hasNone && !isJob(Spec) && !Internal.CompletedBeforeRestore) return [];
+  const hasLostTasks = Internal.SkippedRun === 'no-tasks';
+  if (hasNone && !isJob(Spec) && !hasLostTasks) return [];
 
   const tasks = [...view.tasksOfService(ID)].filter(({ DesiredState }) => DesiredState !== 'remove');
   const runs = Map.groupBy(tasks, (task) => `${task.Internal.SpecVersion} ${task.JobIteration?.Index}`);
   const observed = [...runs.values()].flatMap((run) => resultOfRun(view, service, run) ?? []);
   const all = [...stored, ...observed];
-  // A service that was restored without its tasks by version 0.6 has only this flag.
-  if (Internal.CompletedBeforeRestore && !all.some(isResultOf(versionOf(service))))
+  // A service that was restored without its tasks by version 0.6 has no result yet.
+  if (hasLostTasks && !all.some(isResultOf(versionOf(service))))
     return [resultFor(service, 'completed', Date.parse(service.CreatedAt) - clockOffsetMs(view))];
   const isNew = ({ Version, At }: JobResult) =>
     !stored.some((old) => isSameJobVersion(old.Version, Version) && old.At >= At);

@@ -14,7 +14,8 @@ interface Slots {
 
 /** Groups the tasks of a service by replica. Reads all its tasks, and all nodes if it is global. */
 export function slotsOf(view: View, service: Service): Slots {
-  if (service.JobStatus?.IsSkipped || service.Internal.CompletedBeforeRestore)
+  const { Cron, SkippedRun } = service.Internal;
+  if (Cron !== undefined || SkippedRun === 'iteration' || SkippedRun === 'no-tasks')
     return { slots: [], desired: 0, scanned: 0 };
   const tasks = [...view.tasksOfService(service.ID)];
   const nodes = serviceModeKind(service.Spec).startsWith('global') ? eligibleNodes(view, service) : undefined;

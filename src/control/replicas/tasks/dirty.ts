@@ -34,7 +34,7 @@ export function isOutdated(view: View, service: Service, task: Task): boolean {
 
 function differsFrom(view: View, service: Service, task: Task, specVersion: number): boolean {
   if (task.Internal.SpecVersion === specVersion) return false;
-  if (service.Internal.KeepsCompletion && task.Status.State === 'complete') return false;
+  if (service.Internal.SkippedRun === 'keeps-tasks' && task.Status.State === 'complete') return false;
   const old = view.template(service.ID, task.Internal.SpecVersion);
   const current = view.template(service.ID, specVersion);
   if (old === undefined || current === undefined) return true;

@@ -41,7 +41,7 @@ type GlobalService = Pick<Service, 'Spec'> & Partial<Pick<Service, 'Internal'>>;
 
 /** Returns whether a node is up, is not drained and has what a global service requires. It may be paused. */
 export function isEligibleForGlobal(service: GlobalService, node: Node): boolean {
-  if (service.Internal?.CompletedBeforeRestore) return false;
+  if (service.Internal?.SkippedRun === 'no-tasks') return false;
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
   const { TaskTemplate } = service.Spec;
   if (unmetNeeds(hostNeedsOf(TaskTemplate?.ContainerSpec, service.Spec.Labels), node).length > 0) return false;

@@ -95,7 +95,7 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
   const last = lastTask(view, service, tasks);
   if (last === undefined) return undefined;
   const isOutdated = last.Internal.SpecVersion !== service.Internal.SpecVersion;
-  const isRefilled = service.UpdateStatus?.State === 'rollback_started' && !service.Internal.KeepsCompletion;
+  const isRefilled = service.UpdateStatus?.State === 'rollback_started' && service.Internal.SkippedRun !== 'keeps-tasks';
   if (isRefilled && isOutdated) return undefined;
   if (isFinalTask(view, service, last)) return last;
   // A completion that a rollback has kept occupies its slot until the next update replaces it. A free slot would lose its history.
@@ -136,7 +136,7 @@ export function isFinalTask(view: View, service: Service, last: Task): boolean {
  * of that slot belong to a release that was undone, so they stop without a replacement.
  */
 export function keptCompletion(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
-  return service.Internal.KeepsCompletion ? lastCompletion(view, service, tasks) : undefined;
+  return service.Internal.SkippedRun === 'keeps-tasks' ? lastCompletion(view, service, tasks) : undefined;
 }
 
 function lastCompletion(view: View, service: Service, tasks: readonly Task[]): Task | undefined {

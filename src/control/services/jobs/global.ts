@@ -39,7 +39,7 @@ function decideJobOnNode(
   const last = newestOf(current);
   const isDone = current.some(({ Status }) => Status.State === 'complete');
   const isSettled = isDone || live.length > 0 || (last !== undefined && isFinalTask(view, service, last));
-  if (isSettled || service.JobStatus?.IsSkipped || node.Spec.Availability === 'pause') return decided;
+  if (isSettled || service.Internal.SkippedRun || node.Spec.Availability === 'pause') return decided;
   return [...decided, createOnNode(service, node, startDelayForSlot(view, tasks, context.now), context)];
 }
 

@@ -36,7 +36,7 @@ export class JobRun {
     this.#unloadedSlots = [...view.slotsOfService(service.ID)];
     this.version = service.Version.Index;
     this.#service = service;
-    this.#concurrent = service.JobStatus?.IsSkipped ? 0 : maxConcurrent(service.Spec);
+    this.#concurrent = service.Internal.SkippedRun ? 0 : maxConcurrent(service.Spec);
     this.#completions = desiredReplicas(service.Spec);
   }
 

@@ -191,13 +191,12 @@ function withSpecs(
     Canary: _canary,
     SpecUnfinished: _unfinished,
     PreviousSpecUnfinished: _previousUnfinished,
-    KeepsCompletion,
-    CompletedBeforeRestore,
+    SkippedRun,
     ReleaseCheck,
     ...internal
   } = service.Internal;
   const keepsTasks =
-    (KeepsCompletion || CompletedBeforeRestore || ReleaseCheck) &&
+    (SkippedRun || ReleaseCheck) &&
     haveSameContainers(service.Spec, current.spec) &&
     isSameImage(service.Internal.Image, current.image);
   return {
@@ -210,8 +209,7 @@ function withSpecs(
       ...(previous?.credentials && { PreviousCredentials: previous.credentials }),
       ...(current.image && { Image: current.image }),
       ...(previous?.image && { PreviousImage: previous.image }),
-      ...(keepsTasks && KeepsCompletion && { KeepsCompletion }),
-      ...(keepsTasks && CompletedBeforeRestore && { CompletedBeforeRestore }),
+      ...(keepsTasks && SkippedRun && { SkippedRun }),
       ...(keepsTasks && ReleaseCheck && { ReleaseCheck }),
       ...flags,
     },

@@ -8,6 +8,7 @@ import {
   type Service,
   type ServiceProgress,
   type ServiceSpec,
+  withSkippedRun,
 } from '../../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
@@ -83,7 +84,8 @@ export function updateWithoutRun(view: View, service: Service, spec: ServiceSpec
   } as const;
   const write = serviceUpdate(view, service, request, context);
   const withoutRun = (updated: Service): Service => {
-    if (isJob(spec) && JobStatus) return { ...updated, JobStatus };
+    const restored = Internal.SkippedRun === 'iteration' ? withSkippedRun(updated, 'iteration') : updated;
+    if (isJob(spec) && JobStatus) return { ...restored, JobStatus };
     return isCompletedOneShot(view, service) ? withoutRepetition(view, updated) : updated;
   };
   const changes = write.transaction.changes.map((change): Change => {

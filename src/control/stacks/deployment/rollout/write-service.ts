@@ -8,6 +8,7 @@ import {
   type RevisionService,
   type Service,
   type ServiceId,
+  withSkippedRun,
 } from '../../../../model/index.ts';
 import type { Change, View } from '../../../../store/index.ts';
 import type { RouteOwners } from '../../../network/ingress/index.ts';
@@ -72,7 +73,7 @@ export function writeService(
  * deployed again as it is, its old result would count for the new attempt, and nothing would run.
  */
 function leavesKeptCompletion(live: Service, desired: RevisionService): boolean {
-  if (live.Internal.KeepsCompletion !== true) return false;
+  if (live.Internal.SkippedRun !== 'keeps-tasks') return false;
   return !haveSameContainers(live.Spec, specFor(live, desired)) || !hasPin(live, desired);
 }
 
@@ -114,5 +115,5 @@ function withoutRun(service: Service, before: Service | undefined): Service {
   if (service.JobStatus === undefined) return service;
   const { JobIteration } = service.JobStatus;
   const LastExecution = before?.JobStatus?.LastExecution;
-  return { ...service, JobStatus: { JobIteration, ...(LastExecution && { LastExecution }), IsSkipped: true } };
+  return withSkippedRun({ ...service, JobStatus: { JobIteration, ...(LastExecution && { LastExecution }) } }, 'iteration');
 }
