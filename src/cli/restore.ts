@@ -15,7 +15,7 @@ import { deploymentReader, followRestore, followVolumeSteps } from './stack/oper
 import { reportResult, watchDeployment } from './stack/wait.ts';
 import { usageError } from './volume/errors.ts';
 import { START_OPTIONS } from './volume/operation.ts';
-import { restore, restoreIfStack, restoreVolumes } from './volume/restore.ts';
+import { restore, restoreVolumes } from './volume/restore.ts';
 import { chooseTrashedVolume, fetchTrashedStacks } from './volume/trash.ts';
 
 interface RestoreFlags extends ConnectionOptions {
@@ -77,13 +77,8 @@ async function restoreByName(
   // A short name from the project must never reach another stack that happens to have that name.
   const meansStack = fullName === typed || typed === (await selectedStack(undefined));
   const stack = await requireStack(meansStack ? typed : fullName, 'a stack, a service or a volume');
-  const daemon = await resolveDaemon(flags);
-  if (flags.fromTrash || flags.at === undefined) return await restoreFromTrash(daemon, stack, fullName ?? stack, flags);
-  if (await restoreIfStack(daemon, stack, flags.at, flags)) return;
-  if (fullName !== undefined) return await restore(fullName, flags);
-  throw usageError(
-    `the stack ${stack} has no data that you can access; if it was removed, run: ruche restore --from-trash`,
-  );
+  if (!flags.fromTrash) return await restore(fullName, flags, stack);
+  await restoreFromTrash(await resolveDaemon(flags), stack, fullName ?? stack, flags);
 }
 
 async function restoreFromTrash(

@@ -118,6 +118,7 @@ export type { Remedy } from './remedies.ts';
 export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
+export { backupsOf, findStackData, localSnapshotsOf, recordsOf, type StackData } from './snapshot-owners.ts';
 export { type PlanQuery, type StackChange, stackChangeRequest } from './stack-change.ts';
 export type { OperationStatus } from './stack-operations.ts';
 export {

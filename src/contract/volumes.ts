@@ -678,6 +678,31 @@ export const volumeOperations = {
     deadline: 'unbounded',
     response: localSnapshotsSchema,
   },
+  'GET /snapshot-choice': {
+    id: 'chooseSnapshots',
+    summary: 'Choose the snapshots that show a stack, a service or a volume at a time, and that belong together',
+    permission: ['snapshot', 'list'],
+    deadline: 'unbounded',
+    query: {
+      stack: text('With `at`, chooses all data of this stack. If it has none, `name` applies.'),
+      name: text('The full name of a volume or a service.'),
+      at: text('An RFC 3339 time.'),
+      snapshot: Type.Array(text('the start of an ID, or `latest`'), { description: 'Applies without `at`.' }),
+      use: choice(
+        ['restore', 'load', 'export'],
+        'With `load` and `export`, `latest` prefers a dump. Only `export` accepts a state that is over an hour too old.',
+      ),
+    },
+    response: Type.Object(
+      {
+        Steps: Type.Array(snapshotsSchema, { description: 'The snapshots of each step are restored together.' }),
+        IsStack: Type.Boolean(),
+        Warnings: Type.Array(text('Data that is left out, or that does not show the same instant.')),
+        Notes: Type.Array(text('A node or a repository that could not be searched.')),
+      },
+      { title: 'SnapshotChoice' },
+    ),
+  },
   'POST /local-snapshots': {
     id: 'createLocalSnapshots',
     summary: 'Take snapshots of a volume, a service or a stack. The result includes the other volumes of their groups.',

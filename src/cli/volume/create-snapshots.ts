@@ -1,13 +1,12 @@
 /** `ruche volume snapshot create` */
 import { fetchApi } from '../../client/index.ts';
-import { v1 } from '../../contract/index.ts';
-import { describeVolumes } from '../../model/index.ts';
+import { findStackData, v1 } from '../../contract/index.ts';
+import { describeVolumes, type Service } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printJson, printNote, printPlain } from '../output.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId } from './output.ts';
-import { findStackData } from './stack-restore.ts';
 
 export async function createSnapshots(Name: string, flags: ConnectionOptions & ListFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
@@ -22,7 +21,8 @@ export async function createSnapshots(Name: string, flags: ConnectionOptions & L
 
   if (new Set(snapshots.map(({ NodeID }) => NodeID)).size > 1)
     printNote('Warning: the volumes are on several nodes, so their snapshots do not show the same instant.');
-  const { records = [] } = (await findStackData(daemon, Name)) ?? {};
+  const services = await fetchApi<Service[]>(daemon, '/services');
+  const { records = [] } = findStackData(Name, services, await fetchApi(daemon, v1('GET /volume-records'))) ?? {};
   const omitted = records.filter(({ ID }) => !snapshots.some(({ VolumeIDs }) => VolumeIDs?.includes(ID)));
   const names = [...new Set(omitted.map((record) => record.Name))];
   if (names.length > 0) printNote(`Warning: no snapshot was taken of ${describeVolumes(names)}.`);

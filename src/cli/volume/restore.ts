@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { formatBytes, formatMs } from '../../base/index.ts';
+import { formatBytes } from '../../base/index.ts';
 import { type DaemonAddress, downloadTo, fetchApi } from '../../client/index.ts';
 import {
   describeRestorePlan,
@@ -13,15 +13,14 @@ import {
 import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { formatUtcTime, printPlain, writeError } from '../output.ts';
+import { printPlain, writeError } from '../output.ts';
 import { selectedStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
 import { followRestore } from '../stack/operation.ts';
 import { usageError } from './errors.ts';
 import { awaitOperation, cancelOperation, START_OPTIONS } from './operation.ts';
 import { ownerOfVolume } from './owner.ts';
-import { chooseSnapshots, currentUntil, type SnapshotChoice } from './snapshots.ts';
-import { chooseStackState, findStackData, MAX_STATE_AGE_MS, type StackState } from './stack-restore.ts';
+import { chooseSnapshots, type SnapshotChoice } from './snapshots.ts';
 
 interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly toStack?: string;
@@ -44,7 +43,8 @@ export async function restoreAsTyped(fullName: string | undefined, flags: Restor
   await restore(meansStack ? typed : fullName, flags);
 }
 
-export async function restore(name: string | undefined, flags: RestoreFlags): Promise<void> {
+/** @param stack With `--at`, all data of this stack is restored, if it has any. */
+export async function restore(name: string | undefined, flags: RestoreFlags, stack = name): Promise<void> {
   if ((flags.snapshot ?? flags.at ?? flags.cancel) === undefined)
     throw usageError(
       'choose what to restore with --snapshot or --at; to list the snapshots, run: ruche volume snapshot ls',
@@ -54,45 +54,29 @@ export async function restore(name: string | undefined, flags: RestoreFlags): Pr
   if (flags.output !== undefined && existsSync(flags.output))
     throw cliError('output-file-exists', { file: flags.output });
 
-  if (name !== undefined && flags.at !== undefined && (await restoreIfStack(daemon, name, flags.at, flags))) return;
-  const snapshots = await chooseSnapshots(daemon, name, flags);
-  if (flags.output === undefined) return await restoreState(daemon, { steps: [snapshots], warnings: [] }, flags);
+  const use = flags.volume === undefined ? 'restore' : 'load';
+  const choice = await chooseSnapshots(daemon, { name, stack }, flags, flags.output === undefined ? use : 'export');
+  if (choice.IsStack && (flags.as ?? flags.volume ?? flags.output) !== undefined)
+    throw usageError(`${stack} is a stack, but --as, --volume and --output need a volume or a service`);
+  if (flags.output === undefined) return await restoreState(daemon, choice, flags);
 
-  const [snapshot, other] = snapshots;
+  const [snapshot, other] = choice.Steps.flat();
   if (snapshot === undefined || other !== undefined) throw usageError('--output needs exactly one snapshot');
   if (snapshot.Local === undefined) writeError(`Downloading ${formatBytes(snapshot.SizeBytes)}\n`);
   await downloadTo(flags.output, daemon, v1('POST /snapshots/{id}/export', { id: snapshot.ID }).path, {});
   printPlain(`Saved ${describeSnapshot(snapshot)} to ${flags.output}.`);
 }
 
-/** Restores all data of a stack to a time. Returns false, and does nothing, if no stack with data has this name. */
-export async function restoreIfStack(
-  daemon: DaemonAddress,
-  stack: string,
-  at: string,
-  flags: RestoreFlags,
-): Promise<boolean> {
-  const data = await findStackData(daemon, stack);
-  if (data === undefined) return false;
-  if ((flags.as ?? flags.volume ?? flags.output) !== undefined)
-    throw usageError(`${stack} is a stack, but --as, --volume and --output need a volume or a service`);
-  await restoreState(daemon, await chooseStackState(daemon, data, at), flags, { isWholeStack: true });
-  return true;
-}
-
 export function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
-  // The time of a copy in the trash is that of its removal.
-  return restoreState(daemon, { steps: [snapshots], warnings: [] }, { ...flags, at: undefined });
+  return restoreState(daemon, { Steps: [[...snapshots]], Warnings: [], IsStack: false }, flags);
 }
 
 /** Shows the plans of all steps, asks once, and then follows them. */
 async function restoreState(
   daemon: DaemonAddress,
-  { steps, warnings }: StackState,
+  { Steps: steps, Warnings: warnings, IsStack: isWholeStack }: Omit<ResponseOf<'GET /snapshot-choice'>, 'Notes'>,
   flags: RestoreFlags,
-  { isWholeStack = false } = {},
 ): Promise<void> {
-  if (flags.at !== undefined) requireRecent(steps.flat(), flags.at);
   const submit = (options: SubmitOptions) =>
     steps.length > 1 ? submitSteps(daemon, steps, flags, options) : submitOne(daemon, steps.flat(), flags, options);
   const { Steps: plans } = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
@@ -121,29 +105,12 @@ function printResult({ Volumes, Target, Message, UndoCommand }: VolumeOperationI
   if (UndoCommand !== undefined) printPlain(`To undo this, run: ${UndoCommand}`);
 }
 
-/** Throws if a snapshot would discard much more than the user has asked for. */
-export function requireRecent(snapshots: readonly BackupSnapshot[], at: string): void {
-  const ageOf = (snapshot: BackupSnapshot) => Date.parse(at) - Date.parse(currentUntil(snapshot));
-  const stale = snapshots.find((snapshot) => ageOf(snapshot) > MAX_STATE_AGE_MS);
-  if (stale === undefined) return;
-  // Printed times have whole seconds, and an earlier time would select the snapshot before.
-  const newestMs = Math.max(...snapshots.map(({ Time }) => Date.parse(Time)));
-  const exact = new Date(Math.ceil(newestMs / 1_000) * 1_000).toISOString();
-  const isReachable = snapshots.every((each) => Date.parse(exact) - Date.parse(currentUntil(each)) <= MAX_STATE_AGE_MS);
-  const advice = isReachable
-    ? `use --at ${formatUtcTime(exact)}`
-    : 'name it with --snapshot, and restore each service on its own';
-  throw usageError(
-    `the best state of ${stale.Volume ?? stale.Service} is ${describeSnapshot(stale)}, which is ${formatMs(ageOf(stale))} older than requested; to accept that, ${advice}`,
-  );
-}
-
 type SubmitOptions = Pick<RestoreRequest, 'Node' | 'DryRun' | 'Confirmed'>;
 type Submitted = Promise<ResponseOf<'POST /operations/restore'>>;
 
 function submitSteps(
   daemon: DaemonAddress,
-  steps: StackState['steps'],
+  steps: readonly (readonly BackupSnapshot[])[],
   flags: RestoreFlags,
   options: SubmitOptions,
 ): Submitted {

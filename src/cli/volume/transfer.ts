@@ -118,7 +118,8 @@ async function planExport(daemon: DaemonAddress, name: string, { node }: Transfe
 }
 
 async function planSnapshotExport(daemon: DaemonAddress, name: string, choice: SnapshotChoice) {
-  const [snapshot, other] = (await chooseSnapshots(daemon, name, choice)).filter(({ Volume }) => Volume === name);
+  const { Steps } = await chooseSnapshots(daemon, { name }, choice, 'export');
+  const [snapshot, other] = Steps.flat().filter(({ Volume }) => Volume === name);
   if (snapshot === undefined || other !== undefined)
     throw usageError(
       `an export needs one snapshot of the files of a volume; to list them, run: ruche volume snapshot ls ${formatShellArgument(name)}`,

@@ -60,7 +60,7 @@ export function recordHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-function listRecords(view: View, permissions: Permissions | undefined): VolumeRecordInfo[] {
+export function listRecords(view: View, permissions: Permissions | undefined): VolumeRecordInfo[] {
   const visible = visibleView(view, permissions);
   const records = [...view.list('volumeRecord')].filter(({ Stack }) => permissions?.views(Stack) ?? true);
   return records.map((record) => {

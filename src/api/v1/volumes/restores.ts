@@ -49,7 +49,7 @@ export function restoreHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange): Promise<BackupSnapshot[]> {
+export async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange): Promise<BackupSnapshot[]> {
   const view = await consistentView(ports.swarm, signal);
   // A cluster can use only local snapshots.
   if (view.count('backupRepository') === 0) return [];

@@ -4,6 +4,7 @@ import type { Route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import { backupHandlers } from './backups.ts';
+import { snapshotChoiceHandlers } from './choice/routes.ts';
 import { exportHandlers } from './exports.ts';
 import { importHandlers } from './imports.ts';
 import { volumeListHandlers } from './list.ts';
@@ -24,6 +25,7 @@ export function volumeHandlers(ports: ApiPorts) {
     ...repositoryHandlers(ports),
     ...backupHandlers(ports),
     ...localSnapshotHandlers(ports),
+    ...snapshotChoiceHandlers(ports),
     ...restoreHandlers(ports),
     ...recoveryHandlers(ports),
     ...importHandlers(ports),

@@ -1,48 +1,17 @@
-/** Returns all data of a stack to an earlier time. See "The whole application" in docs/design/standby.md. */
-import { formatList, messageOf, RucheError } from '../../base/index.ts';
-import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { usersOf, type VolumeRecordInfo, v1, withoutSharedData } from '../../contract/index.ts';
-import {
-  type BackupSnapshot,
-  describeSpread,
-  isInHistory,
-  matchOlderBackup,
-  type Service,
-  STACK_LABEL,
-} from '../../model/index.ts';
-import { usageError } from './errors.ts';
+/** Finds the snapshots that show all data of a stack at a time. See "The whole application" in docs/design/standby.md. */
+import { formatList, messageOf, RucheError } from '../../../../base/index.ts';
+import { type StackData, usersOf, type VolumeRecordInfo, withoutSharedData } from '../../../../contract/index.ts';
+import { type BackupSnapshot, describeSpread, isInHistory, matchOlderBackup } from '../../../../model/index.ts';
+import { invalid } from '../../../http/errors.ts';
+import { chooseByTime, currentUntil, MAX_STATE_AGE_MS, newestCommonInstant, requireAllNodes } from './by-time.ts';
+import type { SnapshotCatalog } from './catalog.ts';
 import { hasOtherData, recordsLiveAt } from './live-records.ts';
-import { chooseByTime, currentUntil, listLocalSnapshots, newestCommonInstant, requireAllNodes } from './snapshots.ts';
 
 export interface StackState {
   /** Each list of snapshots is restored in one operation. */
   readonly steps: readonly (readonly BackupSnapshot[])[];
   /** Sentences about data that is left out, or that does not show the same instant. */
   readonly warnings: readonly string[];
-}
-
-/** `--at` does not choose a state that is older than the requested time by more than this. */
-export const MAX_STATE_AGE_MS = 3_600_000;
-
-/** The data that the services of a stack write to. An external volume counts too, although its record names no stack. */
-export interface StackData {
-  readonly stack: string;
-  readonly records: readonly VolumeRecordInfo[];
-  /** The records to which services of other stacks write too. */
-  readonly shared: readonly VolumeRecordInfo[];
-}
-
-/** Returns `undefined` if no stack with data has this name. */
-export async function findStackData(daemon: DaemonAddress, stack: string): Promise<StackData | undefined> {
-  const services = await fetchApi<Service[]>(daemon, '/services');
-  const names = new Set(
-    services.filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === stack).map(({ Spec }) => Spec.Name),
-  );
-  if (names.size === 0) return undefined;
-  const all = await fetchApi(daemon, v1('GET /volume-records'));
-  const records = all.filter((record) => usersOf(record).some((name) => names.has(name)));
-  const shared = records.filter((record) => usersOf(record).some((name) => !names.has(name)));
-  return records.length === 0 ? undefined : { stack, records, shared };
 }
 
 /**
@@ -52,11 +21,11 @@ export async function findStackData(daemon: DaemonAddress, stack: string): Promi
  * @throws {RucheError} If no service has a snapshot from that time, or if a node with data does not respond.
  */
 export async function chooseStackState(
-  daemon: DaemonAddress,
+  catalog: SnapshotCatalog,
   { stack, records, shared }: StackData,
   at: string,
 ): Promise<StackState> {
-  const { Snapshots, Missing } = await listLocalSnapshots(daemon);
+  const { Snapshots, Missing } = await catalog.local();
   requireAllNodes(records, Missing, 'ruche volume snapshot ls');
   const obstacles = new Map<string, string>(
     shared.flatMap((record) =>
@@ -72,22 +41,22 @@ export async function chooseStackState(
   const chosen: BackupSnapshot[][] = [];
   for (const service of new Set(own.flatMap(usersOf))) {
     try {
-      chosen.push(await chooseByTime(daemon, service, at));
+      chosen.push(await chooseByTime(catalog, service, at));
     } catch (error) {
-      if (!(error instanceof RucheError) || error.code !== 'volume-usage') throw error;
+      if (!(error instanceof RucheError) || error.code !== 'access-request-invalid') throw error;
       obstacles.set(service, messageOf(error));
     }
   }
   if (chosen.length === 0)
-    throw usageError(`nothing of the stack ${stack} can be restored: ${[...obstacles.values()].join('; ')}`);
-  return describeState(mergeSteps(await withCompleteBackups(daemon, chosen.flat()), records), records, obstacles);
+    throw invalid(`nothing of the stack ${stack} can be restored: ${[...obstacles.values()].join('; ')}`);
+  return describeState(mergeSteps(await withCompleteBackups(catalog, chosen.flat()), records), records, obstacles);
 }
 
 /** Replaces the archives of a group's incomplete backup with those of its last complete one. */
-async function withCompleteBackups(daemon: DaemonAddress, chosen: BackupSnapshot[]): Promise<BackupSnapshot[]> {
+async function withCompleteBackups(catalog: SnapshotCatalog, chosen: BackupSnapshot[]): Promise<BackupSnapshot[]> {
   const hasBackup = chosen.some(({ Local }) => Local === undefined);
   if (!hasBackup || describeSpread(chosen) === undefined) return chosen;
-  const available = await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
+  const available = await catalog.backups();
   return chosen.map((snapshot) => matchOlderBackup(snapshot, chosen, available));
 }
 

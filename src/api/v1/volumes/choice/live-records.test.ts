@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type BackupSnapshot, isInHistory } from '../../model/index.ts';
+import { type BackupSnapshot, isInHistory } from '../../../../model/index.ts';
 import { hasOtherData, recordsLiveAt } from './live-records.ts';
 
 const minute = (count: number) => `2030-01-01T00:${count}:00Z`;

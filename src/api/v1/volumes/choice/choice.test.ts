@@ -1,6 +1,13 @@
 import { expect, test } from 'vitest';
-import type { BackupSnapshot } from '../../model/index.ts';
-import { selectLocalAt, selectSnapshots } from './snapshots.ts';
+import type { VolumeRecordInfo } from '../../../../contract/index.ts';
+import type { BackupSnapshot } from '../../../../model/index.ts';
+import { selectSnapshots as select } from './by-id.ts';
+import { selectLocalAt } from './by-time.ts';
+
+function selectSnapshots(snapshots: readonly BackupSnapshot[], id: string, name: string | undefined, IsReplicated = false) {
+  const records = [{ Name: 'data', Replicas: ['db.1'], IsReplicated } as VolumeRecordInfo];
+  return select(snapshots, id, name, { records, nowMs: Date.UTC(2030, 0) });
+}
 
 const snapshot = (ID: string, Time: string, Volume: string, NodeID = 'node1'): BackupSnapshot => ({
   ...{ ID, Time, Volume, NodeID, Path: `/${Volume}.tar` },

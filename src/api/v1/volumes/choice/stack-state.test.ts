@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { serveJson } from '../../../test/support/json-server.ts';
-import type { VolumeRecordInfo } from '../../contract/index.ts';
-import { type BackupSnapshot, STACK_LABEL } from '../../model/index.ts';
-import { requireRecent } from './restore.ts';
-import { chooseSnapshots } from './snapshots.ts';
-import { chooseStackState, describeState, findGroupInstant, findStackData, mergeSteps } from './stack-restore.ts';
+import { findStackData, type VolumeRecordInfo } from '../../../../contract/index.ts';
+import { type BackupSnapshot, type Service, STACK_LABEL } from '../../../../model/index.ts';
+import { requireRecent } from './by-time.ts';
+import type { SnapshotCatalog } from './catalog.ts';
+import { chooseSnapshots } from './routes.ts';
+import { chooseStackState, describeState, findGroupInstant, mergeSteps } from './stack-state.ts';
 
 const time = (clock: string) => `2020-01-31T${clock}:00.000Z`;
 const record = (Name: string, service: string): VolumeRecordInfo => ({
@@ -24,6 +24,12 @@ function local(volume: string, clock: string, unchangedUntil = clock): BackupSna
 }
 
 const idsOf = (snapshots: readonly BackupSnapshot[] = []) => snapshots.map(({ ID }) => ID);
+
+const catalogOf = (records: VolumeRecordInfo[], backups: BackupSnapshot[], services: object[] = []): SnapshotCatalog => ({
+  ...{ nowMs: Date.UTC(2030, 0), records, services: services as Service[], notes: new Set() },
+  local: async () => ({ Snapshots: [], Unverified: [], Missing: [] }),
+  backups: async () => backups,
+});
 
 test('finds the newest instant that all volumes with snapshots share', () => {
   const snapshots = ['10:00', '10:05', '10:15'].flatMap((clock) => [local('files', clock), local('rows', clock)]);
@@ -51,31 +57,22 @@ test('restores the backup of a group in one step, unless its services are on dif
 
 test('chooses the last complete backup of a group over a newer one that was interrupted', async () => {
   const complete = [backup('files', 'app', '10:00'), backup('rows', 'db', '10:00')];
-  const responses: Record<string, unknown> = {
-    'local-snapshots': { Snapshots: [], Missing: [] },
-    'volume-records': [files, rows],
-    services: [],
-    snapshots: [...complete, backup('files', 'app', '10:30')],
-  };
-  const daemon = await serveJson(({ url = '' }) => responses[url.split('/').at(-1) ?? '']);
-  const state = await chooseStackState(daemon, { stack: 'shop', records: [files, rows], shared: [] }, time('10:40'));
+  const catalog = catalogOf([files, rows], [...complete, backup('files', 'app', '10:30')]);
+  const state = await chooseStackState(catalog, { stack: 'shop', records: [files, rows], shared: [] }, time('10:40'));
   expect(state).toEqual({ steps: [complete], warnings: [] });
 });
 
 test.each([
   { at: time('10:40') },
-  { snapshot: ['latest'] },
+  { ids: ['latest'] },
 ])('a service is not restored from a volume that it no longer mounts, with %j', async (choice) => {
   const TaskTemplate = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'rows' }] } };
-  const responses: Record<string, unknown> = {
-    'local-snapshots': { Snapshots: [], Missing: [] },
-    'volume-records': [{ ...rows, CreatedAt: time('11:00') }],
-    snapshots: [backup('former', 'db', '10:00')],
-    services: [{ Spec: { Name: 'db', TaskTemplate } }],
-  };
-  const daemon = await serveJson(({ url = '' }) => responses[url.split('/').at(-1) ?? '']);
-  await expect(chooseSnapshots(daemon, 'db', choice)).rejects.toThrow(/which db no longer uses.* --as rows$/);
-  expect(idsOf(await chooseSnapshots(daemon, 'former', choice))).toEqual(['former@10:00']);
+  const services = [{ Spec: { Name: 'db', TaskTemplate } }];
+  const catalog = catalogOf([{ ...rows, CreatedAt: time('11:00') }], [backup('former', 'db', '10:00')], services);
+  const choose = (name: string) =>
+    chooseSnapshots(catalog, { stack: name, name, at: undefined, ids: [], use: 'restore', ...choice });
+  await expect(choose('db')).rejects.toThrow(/which db no longer uses.* --as rows$/);
+  expect((await choose('former')).Steps.map(idsOf)).toEqual([['former@10:00']]);
 });
 
 test('names the services that are left out', () => {
@@ -105,12 +102,19 @@ test('refuses a state that is much older than requested, and says how to accept 
   expect(() => requireRecent([...nightly, local('cache', '11:55')], time('12:00'))).toThrow('name it with --snapshot');
 });
 
-test("a stack's data includes its external volumes, and not those of other stacks", async () => {
+test("a stack's data includes its external volumes, and not those of other stacks", () => {
   const serviceOf = (Name: string, stack: string) => ({ Spec: { Name, Labels: { [STACK_LABEL]: stack } } });
   const services = [serviceOf('app', 'shop'), serviceOf('db', 'shop'), serviceOf('redis', 'blog')];
   const { Stack: _stack, ...external } = rows;
   const shared = { ...files, Replicas: ['app.1', 'redis.1'] };
-  const daemon = await serveJson(({ url }) => (url === '/services' ? services : [shared, external, cache]));
-  expect(await findStackData(daemon, 'shop')).toEqual({ stack: 'shop', records: [shared, external], shared: [shared] });
-  expect(await findStackData(daemon, 'db')).toBeUndefined();
+  const find = (stack: string) => findStackData(stack, services as Service[], [shared, external, cache]);
+  expect(find('shop')).toEqual({ stack: 'shop', records: [shared, external], shared: [shared] });
+  expect(find('db')).toBeUndefined();
+});
+
+test('only an export accepts a state that is much older than requested', async () => {
+  const catalog = catalogOf([rows], [backup('rows', 'db', '01:00')]);
+  const request = { stack: 'db', name: 'db', at: time('12:00'), ids: [] };
+  await expect(chooseSnapshots(catalog, { ...request, use: 'restore' })).rejects.toThrow('older than requested');
+  expect((await chooseSnapshots(catalog, { ...request, use: 'export' })).Steps.map(idsOf)).toEqual([['rows@01:00']]);
 });

@@ -3,8 +3,8 @@
  * removal, give the name to a new volume record. The snapshots of the previous record keep that name, but `--at` must
  * choose them only for a time before the change. See docs/design/copies.md.
  */
-import type { VolumeRecordInfo } from '../../contract/index.ts';
-import type { BackupSnapshot, Timestamp } from '../../model/index.ts';
+import type { VolumeRecordInfo } from '../../../../contract/index.ts';
+import type { BackupSnapshot, Timestamp } from '../../../../model/index.ts';
 
 type KnownRecord = Pick<
   VolumeRecordInfo,
