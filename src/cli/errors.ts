@@ -436,7 +436,7 @@ export const cliError = defineErrors({
   'stack-ingress-failed': {
     kind: 'unavailable',
     message: ({ name, reason }: { name: string; reason: string }) =>
-      `${reason}\nThe stack ${name} was not deployed. Fix the cause, and run this command again.`,
+      `${reason}\nThe nodes keep trying, and the deployment continues. To follow it, run: ruche stack wait ${name}`,
   },
   'stack-plan-refused': {
     kind: 'invalid',

@@ -11,7 +11,6 @@ import {
   parseAddress,
   parsePrefix,
   prefixContains,
-  ROUTED_INGRESS_ADDRESSES,
 } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -142,7 +141,7 @@ const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'
  *
  * @throws {RucheError} `ingress-not-running` if it does not. The ingress stays enabled, and the nodes keep trying.
  */
-export async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<IngressStatus> {
+async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<IngressStatus> {
   const before = await readStatus(daemon);
   const hasZone = flags.dnsZone === undefined ? before.DNSZone !== undefined : flags.dnsZone !== false;
   if (flags.dnsServers !== undefined && !hasZone) throw cliError('dns-zone-missing');
@@ -167,7 +166,6 @@ export async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {
   // The credentials come first, because the labels can start orders.
   await updateAcmeAccount(daemon, flags);
   await setLabels(daemon, labels);
-  await prepareNetwork(daemon, before);
   return await waitForProxies(daemon);
 }
 
@@ -296,23 +294,12 @@ async function setLabels(
     if (value === false) delete Labels[`ruche.ingress.${name}`];
     else if (value !== undefined) Labels[`ruche.ingress.${name}`] = String(value);
   }
-  await fetchApi(daemon, `/swarm/update?version=${Version.Index}`, { body: { ...Spec, Labels } });
+  const query = `version=${Version.Index}&prepareIngress=${settings.enabled === true}`;
+  await fetchApi(daemon, `/swarm/update?${query}`, { body: { ...Spec, Labels } });
 }
 
-/**
- * Every routed task needs an address on the ingress network, which is small at first, as in Swarm. While the ingress is
- * enabled, the allocator gives a new ingress network a larger subnet. The default network is therefore created again.
- */
-async function prepareNetwork(daemon: DaemonAddress, { Enabled, Network }: IngressStatus): Promise<void> {
-  if (Network !== undefined) {
-    const isSmall = Network.Addresses < ROUTED_INGRESS_ADDRESSES / 2;
-    if (Enabled || !Network.Replaceable || !isSmall) return;
-    await fetchApi(daemon, `/networks/${Network.ID}`, { method: 'DELETE' });
-  }
-  await fetchApi(daemon, '/networks/create', { body: { Name: 'ingress', Driver: 'overlay', Ingress: true } });
-}
-
-async function waitForProxies(daemon: DaemonAddress): Promise<IngressStatus> {
+/** @throws {RucheError} `ingress-not-running` unless the proxy starts on all ingress nodes that are up. */
+export async function waitForProxies(daemon: DaemonAddress): Promise<IngressStatus> {
   const startedAt = performance.now();
   for (;;) {
     const status = await readStatus(daemon);

@@ -519,6 +519,7 @@ export const stackOperations = {
     deadline: 'unbounded',
     query: {
       ...planQuery,
+      'enable-ingress': flag('With `true`, the ingress is enabled first. This is only for administrators.'),
       'check-only': flag(
         'With `true`, a dry run only validates and authorizes the request. It neither resolves tags nor predicts whether the tasks fit.',
       ),

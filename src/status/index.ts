@@ -18,7 +18,7 @@ export { catalogImages, describeUpload, visibleUses } from './images.ts';
 export {
   certificateContext,
   type IngressEnvironment,
-  ingressStatus,
+  ingressNetworkStatus, ingressStatus,
   routeNeedsTasks,
   routeStatuses,
   singleServerWarnings,

@@ -85,7 +85,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
     ...(FloatingAddress && { FloatingAddress }),
     ...(DNSZone && { DNSZone }),
     ...(Problem !== undefined && { Problem }),
-    ...(network && { Network: networkStatus(view, network) }),
+    ...(network && { Network: ingressNetworkStatus(view, network) }),
     ...(ca && { CACertificate: ca.Spec.Certificate }),
     Nodes,
     Routes,
@@ -159,7 +159,7 @@ function clusterProblem(network: Network | undefined, nodes: readonly NodeStatus
   return undefined;
 }
 
-function networkStatus(view: View, network: Network): NonNullable<IngressStatus['Network']> {
+export function ingressNetworkStatus(view: View, network: Network): NonNullable<IngressStatus['Network']> {
   const { IPAM, Options = {}, Labels = {}, EnableIPv6 } = network.Spec;
   const hasSettings =
     (IPAM?.Config ?? []).length > 0 || Object.keys({ ...Options, ...Labels }).length > 0 || EnableIPv6;

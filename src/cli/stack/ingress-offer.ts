@@ -1,4 +1,4 @@
-// The plan of a cluster's first route also enables the ingress. The command does that itself, with the user's permissions.
+// The plan of a cluster's first route also enables the ingress. The manager does that with the deployment, if the user agrees.
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type Plan, v1 } from '../../contract/index.ts';
 import type { PortConfig, Service, ServiceSpec } from '../../model/index.ts';

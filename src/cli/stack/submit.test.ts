@@ -71,9 +71,9 @@ test('a script needs --yes for a plan that enables the ingress', async () => {
   expect(await submit(plan, { dryRun: true })).toHaveLength(1);
 });
 
-test('says that nothing was deployed if the ingress does not start', async () => {
+test('says that the deployment continues if the ingress does not start', async () => {
   const plan = { ...routine, WarningDetails: [{ Code: 'ingress-enabled', Subject: 'cluster', Message: '' }] };
-  await expect(submit(plan, { yes: true })).rejects.toThrow(/no proxy.*The stack shop was not deployed/s);
+  await expect(submit(plan, { yes: true })).rejects.toThrow(/no proxy.*ruche stack wait shop/s);
 });
 
 test('--yes does not apply a plan with a service that every node would reject', async () => {

@@ -3,7 +3,7 @@ import { messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
 import {
   type Plan,
-  type PlanQuery,
+  type QueryOf,
   planObstacle,
   planRisks,
   type StackChange,
@@ -13,7 +13,7 @@ import {
 import { describeVolumes } from '../../model/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { startIngress } from '../ingress.ts';
+import { waitForProxies } from '../ingress.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
 import { parseSeconds } from '../options.ts';
 import { printable, printJson, terminalText, writeError } from '../output.ts';
@@ -49,7 +49,7 @@ interface LocalFindings extends LocalNotes {
 type Request = StackChange & {
   /** Returns the notes about the Compose files that belong in this plan, and further risks that need confirmation. */
   readonly notesFor?: (plan: Plan) => LocalFindings;
-  /** Adds the steps that the command performs itself, such as enabling the ingress. */
+  /** Adds further steps to the plan, such as enabling the ingress. */
   readonly amend?: (plan: Plan) => Promise<Plan>;
   /** The user has already asked for this change, so only a risk leads to a prompt, even on a terminal. */
   readonly isAgreed?: true;
@@ -115,14 +115,14 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const ingressSteps = enablesIngress(plan) ? ['enables the ingress'] : [];
   const reasons = [...planRisks(plan), ...questions, ...ingressSteps];
   if (!flags.yes && (reasons.length > 0 || !request.isAgreed)) await confirmPlan(reasons);
+  await request.beforeApply?.(plan);
+  await apply(daemon, request, plan);
   if (enablesIngress(plan)) {
     print('', 'Enabling the ingress.');
-    await startIngress(daemon).catch((cause: unknown) => {
+    await waitForProxies(daemon).catch((cause: unknown) => {
       throw cliError('stack-ingress-failed', { name, reason: messageOf(cause) });
     });
   }
-  await request.beforeApply?.(plan);
-  await apply(daemon, request, plan);
   if (plan.Unchanged) {
     print(`The labels are updated. Revision ${plan.Revision} is still running.`);
     return finish(plan);
@@ -165,12 +165,12 @@ async function confirmPlan(risks: readonly string[]): Promise<void> {
   if (risks.length > 0) throw cliError('stack-plan-unconfirmed', { risks: printable(risks.join(' and ')) });
 }
 
-async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: Plan): Promise<void> {
+async function apply(daemon: DaemonAddress, request: Request, plan: Plan): Promise<void> {
   const { name } = request;
   const advice = `The deployment may have started. To find out, run "ruche stack history ${name}".`;
   const stopListening = detachOnInterrupt(() => advice);
   try {
-    await send(daemon, request, { plan: Fingerprint });
+    await send(daemon, request, { plan: plan.Fingerprint, ...(enablesIngress(plan) && { 'enable-ingress': true }) });
   } catch (cause) {
     const isUnanswered = cause instanceof RucheError && cause.code === 'daemon-unreachable';
     throw isUnanswered ? cliError('stack-submission-unknown', { name, cause: cause.cause }) : cause;
@@ -179,7 +179,7 @@ async function apply(daemon: DaemonAddress, request: Request, { Fingerprint }: P
   }
 }
 
-async function send(daemon: DaemonAddress, change: StackChange, query: PlanQuery): Promise<Plan> {
+async function send(daemon: DaemonAddress, change: StackChange, query: QueryOf<'POST /stacks/{name}/deploy'>): Promise<Plan> {
   const isDeploy = change.action === 'deploy';
   const waiting = isDeploy
     ? 'Waiting for the manager, which is checking the images and the nodes.'

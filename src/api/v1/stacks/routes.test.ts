@@ -365,3 +365,12 @@ test("a stack's list of operations keeps the last one after it has ended", async
   await deployAsRoot(project({ User: 'nobody' }));
   expect(await list('shop')).toEqual([]);
 });
+
+test("only an administrator's deployment enables the ingress, and a dry run does not", async () => {
+  const path = `${SHOP}/deploy?enable-ingress=true`;
+  expect((await api.call(operator, 'POST', path, web())).status).toBe(403);
+  await api.root('POST', `${path}&dry-run=true`, web());
+  expect((await api.root('GET', '/ruche/v1/ingress')).Enabled).toBe(false);
+  await api.root('POST', path, web());
+  expect(await api.root('GET', '/ruche/v1/ingress')).toMatchObject({ Enabled: true, Network: {} });
+});

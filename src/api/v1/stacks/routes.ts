@@ -26,6 +26,7 @@ import { assessStandbys, undoneJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { authorizeRollback } from '../../access/stack-rules.ts';
+import { enableIngress } from '../../docker/swarm/cluster/ingress.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
 import { denied } from '../../http/errors.ts';
@@ -118,6 +119,9 @@ async function deploy(
   const isCheckOnly = booleanParameter(exchange, 'check-only');
   if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
     throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
+  const enablesIngress = booleanParameter(exchange, 'enable-ingress');
+  if (enablesIngress && exchange.identity?.permissions.isAdmin === false)
+    throw denied('only an administrator can enable the ingress');
   const membership = ports.swarm.membership();
   const localNode = membership.kind === 'active' ? membership.nodeId : undefined;
   const { TimeoutSeconds: timeoutSeconds } = body;
@@ -138,7 +142,10 @@ async function deploy(
     inputs: { volumes: data.volumes, localNode, hosts, findings, acceptedStatus: body.AcceptedStatus || undefined },
     timeoutSeconds,
     comparesRelease: true,
-    beforeWrites: data.adopt,
+    beforeWrites: async () => {
+      if (enablesIngress) await enableIngress(ports, exchange.signal);
+      await data.adopt?.();
+    },
     filePolicy: {
       resolution: body.FileConflicts,
       unversioned: body.UnversionedVolumes ?? [],

@@ -5,6 +5,7 @@ import {
   presentSwarm,
   type SwarmSpec,
   type SwarmUnlockRequest,
+  proxySettings,
   swarmSpecSchema,
   swarmUnlockRequestSchema,
 } from '../../../../model/index.ts';
@@ -19,6 +20,7 @@ import { consistentView, requireManager } from '../../../manager/manager-access.
 import type { ApiPorts } from '../../../ports.ts';
 import { keepingEncryption, verifyEncryption, waitForOverlays } from './encryption.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
+import { prepareIngressNetwork } from './ingress.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 
 /** The wait for the nodes ends before the request's deadline, so that the response can name them. */
@@ -63,6 +65,9 @@ async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResp
   const mustVerify = changesEncryption || plainStrictFlag(exchange.query, 'verifyEncryption');
   const Spec = mustVerify ? await verifyEncryption(ports, before, requested, exchange.signal) : requested;
   await applySwarmUpdate(ports.swarm, { before, Spec, caConfig: body.CAConfig, rotation }, exchange.signal);
+  // This parameter is Ruche's own too.
+  if (plainStrictFlag(exchange.query, 'prepareIngress'))
+    await prepareIngressNetwork(ports, proxySettings(before.Spec) !== undefined, exchange.signal);
   if (!mustVerify) return empty();
   const limit = { timeoutMs: Math.max(1, deadline - ports.clock.now()), signal: exchange.signal };
   return json({ UnconfirmedNodes: await waitForOverlays(ports, Spec, limit) });
