@@ -46,13 +46,13 @@ async function rebalance(daemon: DaemonAddress, names: readonly string[], option
     await confirm('Move these tasks?');
   }
 
-  const started: RebalancePlan['Services'] = [];
-  for (const service of plan.Services) {
+  const start = async (service: RebalancePlan['Services'][number]) => {
     const body = { Moves: service.Moves.map(({ Task, To }) => ({ Task, To })) };
     const response = await callApi(daemon, v1('POST /services/{id}/rebalance', { id: service.ID, body }));
-    if (response.ok) started.push(service);
-    else print(paint('red', printable(`${service.Name}: ${messageOf(responseError(response))}`)));
-  }
+    if (!response.ok) print(paint('red', printable(`${service.Name}: ${messageOf(responseError(response))}`)));
+    return response.ok ? [service] : [];
+  };
+  const started = (await Promise.all(plan.Services.map(start))).flat();
   if (started.length === 0) return false;
   print('\nThe cluster moves the tasks, even if this command ends. To stop it, run: ruche rebalance --cancel');
   const hasFinished = options.detach || (await follow(daemon, started));

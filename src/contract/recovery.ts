@@ -127,7 +127,7 @@ export const recoveryOperations = {
   },
   'POST /nodes/{id}/recovery': {
     id: 'recoverNode',
-    summary: 'Remove a worker that is down, and restore its volumes on other nodes',
+    summary: 'Demote and remove a node that is down, and restore its volumes on other nodes',
     permission: ['recovery', 'create'],
     deadline: 'unbounded',
     request: Type.Object(

@@ -495,6 +495,13 @@ export const volumeOperations = {
     permission: ['backupRecord', 'list'],
     response: list(backupStatusSchema),
   },
+  'POST /backups': {
+    id: 'startFullBackup',
+    summary:
+      'Ask the leader to back up each service with data or backup settings, and then the cluster state. The response has one member of each group.',
+    permission: ['backupRepository', 'update'],
+    response: Type.Array(backupStatusSchema),
+  },
   'POST /backups/state': {
     id: 'startStateBackup',
     summary:

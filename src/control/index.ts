@@ -79,6 +79,7 @@ export {
   type BackupTarget,
   backupCancellation,
   backupGroupOf,
+  servicesToBackUp,
   backupJob,
   backupProgress,
   backupRequest,

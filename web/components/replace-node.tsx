@@ -4,17 +4,15 @@ import { useLocation } from 'wouter';
 import { describeReplacement, nodeAddCommand } from '../../src/contract/wording/recovery.ts';
 import { commandOf } from '../../src/contract/wording/remedies.ts';
 import { inheritedLabels } from '../../src/model/node/machine-labels.ts';
-import { get, post, send, sleep, useApi, v1 } from '../data/api.ts';
+import { send, useApi, v1 } from '../data/api.ts';
 import { dateTime, sentence } from '../data/format.ts';
 import type { State } from '../data/states.ts';
-import type { Node, NodeSummary, RecoveryPlan, RecoveryProgress } from '../data/types.ts';
+import type { NodeSummary, RecoveryPlan, RecoveryProgress } from '../data/types.ts';
 import { PROGRESS_MS } from '../data/volumes.ts';
 import { Command, Failure, Loading, Notice } from './basics.tsx';
 import { BackUp, ProgressFooter } from './data-actions.tsx';
 import { Checkbox } from './fields.tsx';
 import { PlannedAction } from './planned-action.tsx';
-
-const DEMOTION_TIMEOUT_MS = 60_000;
 
 const settingsOf = ({ Role, Labels }: NodeSummary) => ({ role: Role, labels: inheritedLabels({ Labels }) });
 
@@ -31,7 +29,6 @@ export function ReplaceNode({ node }: { node: NodeSummary }) {
     ],
   });
   const run = async () => {
-    await demote(node);
     const plan = await submit(false);
     // The node's own page no longer exists.
     navigate('/');
@@ -60,19 +57,6 @@ function describeItem({ Name, Snapshot }: RecoveryPlan['Items'][number]): string
   if (Snapshot === undefined)
     return `${Name} has no backup. Its services wait until you supply the data or give it up.`;
   return `${Name} is restored from its backup of ${dateTime(Snapshot.Time)}.`;
-}
-
-/** Makes a node a worker, and waits until it has left the Raft group. */
-async function demote({ ID, Name }: NodeSummary): Promise<void> {
-  const read = () => get<Node>(`/nodes/${ID}`);
-  const { Spec, Version } = await read();
-  if (Spec.Role === 'manager') await post(`/nodes/${ID}/update?version=${Version.Index}`, { ...Spec, Role: 'worker' });
-  const deadline = performance.now() + DEMOTION_TIMEOUT_MS;
-  while ((await read()).ManagerStatus) {
-    if (performance.now() > deadline)
-      throw new Error(`${Name} is still a manager; check the other managers, and try again`);
-    await sleep(PROGRESS_MS);
-  }
 }
 
 /** Lists the volumes and the services that are not back yet. Only the `busy` ones can return without the user. */

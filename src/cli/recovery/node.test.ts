@@ -32,7 +32,6 @@ async function replace(
       Status: { State: 'down' },
     },
     '/nodes': [],
-    '/nodes/old/update?version=1': {},
     '/ruche/v1/nodes/old/recovery': { Items: [], Warnings: [], Services: ['db'], CanBackUp: true, ...plan },
     '/ruche/v1/recovery': { IsWorking: false, Volumes: [], Services: [], ...progress },
     '/ruche/v1/backups/state': {

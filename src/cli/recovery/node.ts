@@ -3,7 +3,7 @@ import { messageOf, plural, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeReplacement, nodeAddCommand, type RecoveryPlan, v1 } from '../../contract/index.ts';
 import { inheritedLabels, type Node } from '../../model/index.ts';
-import { demoteNode, getNode, type NodeSettings, type Report } from '../../provision/index.ts';
+import { getNode, type NodeSettings, type Report } from '../../provision/index.ts';
 import { withdrawManager } from '../access/endpoint-names.ts';
 import { warnAboutFormerManager } from '../former-manager.ts';
 import { printable, printPlain } from '../output.ts';
@@ -59,7 +59,6 @@ export class NodeReplacement {
     if (!this.#flags.yes) await confirm(`Give up ${this.#name}, with all data that exists only there?`);
 
     this.advice = [`If ${this.#name} is still in "ruche node ls", run the command again with: --role ${settings.role}`];
-    await demoteNode(this.#daemon, node.ID);
     const plan = await this.#submit(node.ID, { DryRun: false });
     this.#report(this.#name, 'removed');
     const statusAdvice = `${this.#name} is removed. To see what the cluster still waits for, run: ruche status`;

@@ -25,21 +25,29 @@ async function scale(words: readonly string[], flags: ChangeFlags & { readonly y
   const counts = new Map(words.map(parseCount));
   const daemon = await resolveDaemon(flags);
   const inventory = await readInventory(daemon, ['service']);
-  const targets = [...counts].flatMap(([name, count]) =>
+  const named = [...counts].flatMap(([name, count]) =>
     pickServices(inventory, [name]).map((service) => ({ ...service, count })),
   );
+  const targets = [...new Map(named.map((target) => [target.ID, target])).values()];
   const unscalable = targets.find(({ Mode }) => Mode !== 'replicated');
   if (unscalable !== undefined) throw cliError('scale-mode-invalid', { name: unscalable.Name, mode: unscalable.Mode });
   const risks = targets.flatMap((target) => describeSplitRisk(target, target.count) ?? []);
   for (const risk of risks) printNote(`Warning: ${risk}`);
   if (risks.length > 0 && !flags.yes) await confirm('Scale anyway?');
 
-  const changes: Change[] = [];
-  for (const { ID, Name, count } of targets) {
-    await setReplicas(daemon, ID, count);
+  // The services are independent, so no request waits for another.
+  const results = await Promise.allSettled(
+    targets.map(async ({ ID, count }): Promise<Change> => {
+      await setReplicas(daemon, ID, count);
+      return { kind: 'scale', started: await readRollout(daemon, ID) };
+    }),
+  );
+  for (const { Name, count } of targets.filter((_target, at) => results[at]?.status === 'fulfilled'))
     printPlain(`Scaling ${Name} to ${plural(count, 'replica')}.`);
-    changes.push({ kind: 'scale', started: await readRollout(daemon, ID) });
-  }
+  const changes = results.map((result) => {
+    if (result.status === 'rejected') throw result.reason;
+    return result.value;
+  });
   if (targets.some(({ Stack, Autoscaled }) => Stack !== undefined && !Autoscaled))
     printNote('To keep the count after the next deployment, set deploy.replicas in the Compose file.');
   if (flags.detach) return;

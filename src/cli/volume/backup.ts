@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
-import { type ApiTarget, callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type BackupStatus, describeSavedSnapshots, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { hasBackupSchedule, isHostPath, isJob, type Service, STACK_LABEL } from '../../model/index.ts';
+import { isHostPath } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -99,54 +99,29 @@ export async function backUpState(daemon: DaemonAddress): Promise<void> {
 /** Backs up each service that has a schedule or data, and then the cluster state. One failure does not stop the others. */
 export async function backUpEverything(flags: ConnectionOptions): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  // This rejects a cluster without a repository, and a user who cannot save its state.
-  const repository = await callApi(daemon, v1('GET /backup-repository'));
-  if (!repository.ok) throw repository.status === 403 ? usageError(OPERATOR_ADVICE) : responseError(repository);
-  const isSaved = await excludingPreviews(daemon);
-  const records = (await fetchApi(daemon, v1('GET /volume-records'))).filter(({ Stack }) => isSaved(Stack));
-  const allServices = await fetchApi<Service[]>(daemon, '/services');
-  const services = allServices.filter(({ Spec }) => isSaved(Spec.Labels?.[STACK_LABEL]));
   const earlier = await savedSnapshotIds(daemon);
+  const response = await callApi(daemon, v1('POST /backups'));
+  if (!response.ok) throw response.status === 403 ? usageError(OPERATOR_ADVICE) : responseError(response);
   const failed: string[] = [];
-  const handled = new Set<string>();
   const reportFailure = (name: string, problem: string | undefined) => {
     printNote(`${name}: ${problem}`);
     failed.push(name);
   };
-  const save = async (name: string, start: ApiTarget<BackupStatus>) => {
+  const stopDetaching = detachOnInterrupt(() => 'The backups continue. To see their state, run: ruche backup ls');
+  for (const started of response.body) {
     try {
-      for (const status of await withPeers(daemon, await follow(daemon, await fetchApi(daemon, start)))) {
-        handled.add(status.Name);
+      for (const status of await withPeers(daemon, await follow(daemon, started))) {
         printAttempt(status, earlier);
         if (status.State === 'failed') reportFailure(status.Name, status.Problem);
       }
     } catch (error) {
-      reportFailure(name, messageOf(error));
+      reportFailure(started.Name, messageOf(error));
     }
-  };
-  const stopDetaching = detachOnInterrupt(() => 'The current backup continues, and the others were not started.');
-  for (const id of servicesToBackUp(services, records))
-    if (!handled.has(id)) await save(id, v1('POST /services/{id}/backup', { id, body: {} }));
-  await save('the cluster state', v1('POST /backups/state'));
+  }
   stopDetaching();
   printUnprotected(await findUnprotected(daemon, await fetchApi(daemon, v1('GET /backups'))));
   if (failed.length > 0)
     throw volumeCliError('volume-backup-failed', { service: formatList(failed), reason: 'see the errors above' });
-}
-
-/** Returns the names of the services that have backup settings, and of one writer of each other volume. */
-function servicesToBackUp(services: readonly Service[], records: readonly VolumeRecordInfo[]): Set<string> {
-  const configured = services.filter(
-    ({ Spec }) => hasBackupSchedule(Spec) || Spec.Labels?.['ruche.backup.command'] !== undefined,
-  );
-  const names = new Set(configured.map(({ Spec }) => Spec.Name ?? ''));
-  const jobs = new Set(services.filter(({ Spec }) => isJob(Spec)).map(({ Spec }) => Spec.Name));
-  for (const record of records.filter(({ Name }) => !isHostPath(Name))) {
-    const users = usersOf(record);
-    const writer = users.find((name) => names.has(name)) ?? users.find((name) => !jobs.has(name)) ?? users[0];
-    if (writer !== undefined) names.add(writer);
-  }
-  return names;
 }
 
 /** Returns a test for the stacks that can have backups. */

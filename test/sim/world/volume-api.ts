@@ -45,6 +45,7 @@ export function openVolumeApi(world: World, { manager, process }: Server, random
     view: () => manager.view(),
     storeNow: () => manager.storeNow(),
     readBarrier: () => process.receive(manager.readBarrier()),
+    watch: (listener: Parameters<typeof manager.watch>[0]) => manager.watch(listener),
     update: (build: Parameters<typeof manager.update>[0]) => process.receive(manager.update(build)),
   };
   const volumes = simulatedVolumesPort(world, clock, random);

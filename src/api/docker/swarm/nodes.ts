@@ -76,6 +76,18 @@ async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiRespo
   return empty();
 }
 
+/** Makes the request's node a worker, and waits for a while until it has left the Raft group. */
+export async function demoteNode(ports: ApiPorts, exchange: Exchange): Promise<void> {
+  await commit(ports.swarm, exchange.signal, 'the node', (view) => {
+    const node = findSubject(view, 'node', exchange);
+    return buildNodeUpdate(view, node, { ...node.Spec, Role: 'worker' }, node.Version.Index);
+  });
+  await waitForRoleChange(ports, exchange, (_view, node) => isManager(node));
+}
+
+export const isManager = ({ Spec, Internal, ManagerStatus }: Node): boolean =>
+  Spec.Role === 'manager' || Internal.Role === 'manager' || ManagerStatus !== undefined;
+
 /** Waits while `isChanging` is true for the request's node, so that a script can run node commands back to back. */
 async function waitForRoleChange(
   { swarm, clock }: ApiPorts,

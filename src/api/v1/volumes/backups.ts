@@ -5,6 +5,7 @@ import {
   backupStateOf,
   controlError,
   isPreview,
+  servicesToBackUp,
   stackOf,
   stateBackupRequest,
 } from '../../../control/index.ts';
@@ -36,13 +37,14 @@ export function backupHandlers(ports: ApiPorts) {
       const view = await consistentView(swarm, signal);
       return json(backupStatuses(view, requireManager(swarm).storeNow(), identity?.permissions));
     },
+    'POST /backups': async ({ signal }) => {
+      const services = servicesToBackUp(await consistentView(swarm, signal));
+      return json(await requestWithState(ports, services, signal));
+    },
     'POST /backups/state': async ({ signal }) => {
-      const id = newId(ports.random);
-      await commit(swarm, signal, 'the backup', (view, now) => stateBackupRequest(view, id, now));
-      const view = await consistentView(swarm, signal);
-      const state = backupStateOf(view, CLUSTER_BACKUP);
-      assert(state !== undefined, 'the cluster state is always a subject of backups');
-      return json(describeBackups(view, state, requireManager(swarm).storeNow()));
+      const [status] = await requestWithState(ports, [], signal);
+      assert(status !== undefined, 'the cluster state is always a subject of backups');
+      return json(status);
     },
     'GET /services/{id}/backup': describe,
     'POST /services/{id}/backup': async (exchange, { CopiesFiles = false, AcceptsSize }) => {
@@ -62,4 +64,21 @@ export function backupHandlers(ports: ApiPorts) {
       return describe(exchange);
     },
   } satisfies Handlers;
+}
+
+/** The requests share an ID, so the backup of the cluster state waits for the others. One that is pending already is kept. */
+async function requestWithState({ swarm, random }: ApiPorts, services: readonly Service[], signal: AbortSignal) {
+  const ID = newId(random);
+  const request = (service: Service) =>
+    commit(swarm, signal, 'the backup', (view, now) =>
+      backupStateOf(view, service.ID)?.pendingRequest === undefined
+        ? backupRequest(view, service, { ID, CopiesFiles: false }, now)
+        : { preconditions: [], changes: [] },
+    );
+  await Promise.all(services.map(request));
+  await commit(swarm, signal, 'the backup', (view, now) => stateBackupRequest(view, ID, now));
+  const view = await consistentView(swarm, signal);
+  const subjects = [...services.map((service) => service.ID), CLUSTER_BACKUP];
+  const states = subjects.flatMap((subject) => backupStateOf(view, subject) ?? []);
+  return states.map((state) => describeBackups(view, state, requireManager(swarm).storeNow()));
 }

@@ -42,6 +42,7 @@ import {
 } from '../../../model/index.ts';
 import { describeRecoveries } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
+import { demoteNode, isManager } from '../../docker/swarm/nodes.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -301,7 +302,7 @@ async function recoverNode(
   const view = await consistentView(swarm, signal);
   const node = findLostNode(view);
   const plannedAt = requireManager(swarm).storeNow();
-  // The removal checks this too, but by then the client has demoted the node.
+  // The removal checks this too, but by then the node has been demoted.
   if (!isForced && node.Internal.HasLeft !== true) rejectUnstoppedWriter(view, node, plannedAt);
   const plan = planNodeRecovery(view, node, sources);
   rejectRefusedBackups(
@@ -320,6 +321,7 @@ async function recoverNode(
   const ofClock = futureWarnings(description.Items, plannedAt + clockOffsetMs(view));
   const warnings = [...(listing?.warnings ?? []), ...plan.warnings, ...ofClock];
   if (DryRun) warnings.push(...(await newerCopyWarnings(ports, exchange, view, replacedByBackups(view, plan))));
+  if (!DryRun && isManager(node)) await demoteNode(ports, exchange);
   if (!DryRun)
     await commit(swarm, signal, 'the node', (latest, now) =>
       nodeRecovery(latest, findLostNode(latest), { ...sources, isForced }, { now, random }),

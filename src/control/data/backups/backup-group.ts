@@ -1,5 +1,5 @@
 /** Decides which services share their backups. See "Backups" in docs/design/snapshots.md. */
-import { archivedMounts, isHostPath, type Service, STACK_LABEL, type VolumeRecord } from '../../../model/index.ts';
+import { archivedMounts, hasBackupSchedule, isHostPath, isJob, type Service, STACK_LABEL, stackId, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findGroup } from '../../placement/groups/index.ts';
 import { canSnapshot } from '../../volumes/records/index.ts';
@@ -23,6 +23,21 @@ export function backupGroupOf(view: View, service: Service): readonly Service[] 
   );
   // A global service is in no group, although it can share a volume with one.
   return members.some(({ ID }) => ID === service.ID) ? members : [service];
+}
+
+/** Returns the services that have backup settings, and one writer of each other volume. It has one member of each group. */
+export function servicesToBackUp(view: View): Service[] {
+  const isPreview = ({ Spec }: Service) => view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''))?.Preview;
+  const hasSettings = ({ Spec }: Service) => hasBackupSchedule(Spec) || Spec.Labels?.['ruche.backup.command'];
+  const chosen = new Set([...view.list('service')].filter(hasSettings));
+  for (const { Name, Claims } of view.list('volumeRecord')) {
+    const writers = isHostPath(Name) ? [] : Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+    const writer = writers.find((each) => chosen.has(each)) ?? writers.find(({ Spec }) => !isJob(Spec)) ?? writers[0];
+    if (writer !== undefined) chosen.add(writer);
+  }
+  const saved = [...chosen].filter((service) => !isPreview(service));
+  const groups = Map.groupBy(saved, (service) => backupGroupOf(view, service)[0]?.ID);
+  return [...groups.values()].flatMap((members) => members.slice(0, 1));
 }
 
 /** Returns a volume that the backups of a service read from a snapshot, provided that all its data is on one node. */

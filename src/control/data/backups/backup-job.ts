@@ -83,6 +83,7 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
       const members = state.service === undefined ? [] : backupGroupOf(view, state.service);
       if (members.some((member) => awaitsRestore(view, member))) return undefined;
       if (!state.pendingRequest && (members[0]?.ID ?? subject) !== subject) return undefined;
+      if (subject === CLUSTER_BACKUP && awaitsData(view, state)) return undefined;
       // A restored state is incomplete until the new nodes have the labels of the lost ones.
       if (view.get('clusterRestore', CLUSTER_RESTORE_ID)?.IsStarted === false) return undefined;
       // A scheduled backup waits until a recovery has restored the data. A requested one runs, and fails with the reason.
@@ -103,6 +104,15 @@ export function backupJob(io: BackupIo): LeaderJob<BackupInput, BackupResult | u
       input.kind === 'forget' ? undefined : await io.backUp(input.subject, input.copiesFiles, signal),
     record: (view, subject, outcome, { now }) => recordAttempt(view, subject, outcome, now),
   };
+}
+
+/** Reports whether a request for the cluster state is also pending for a service. The state then records those backups. */
+function awaitsData(view: View, { pendingRequest }: BackupState): boolean {
+  if (pendingRequest === undefined) return false;
+  return [...view.list('backupRecord')].some(
+    ({ Spec: { Subject } }) =>
+      Subject !== CLUSTER_BACKUP && backupStateOf(view, Subject)?.pendingRequest?.ID === pendingRequest.ID,
+  );
 }
 
 /** Returns a subject, and the other services that its backup saves. */
@@ -142,7 +152,7 @@ function* regroupedServices(view: View, changes: readonly Changed[]): Generator<
 function affectsStateBackup({ table, before, after }: Changed): boolean {
   if (table === 'stack') return after?.Deployment.Phase === 'ended';
   if (table === 'service' || table === 'volumeRecord') return before?.Version.Index !== after?.Version.Index;
-  return table === 'certificate' || table === 'cluster';
+  return table === 'certificate' || table === 'cluster' || table === 'backupRecord';
 }
 
 function recordAttempt(

@@ -36,6 +36,8 @@ import {
   missingSnapshotsUpdate,
   planBackup,
   repositoryUpdate,
+  servicesToBackUp,
+  stateBackupRequest,
   verificationUpdate,
 } from './index.ts';
 import { OVERDUE_GRACE_MS } from './state.ts';
@@ -651,4 +653,18 @@ describe('an import', () => {
     world.run(30);
     expect(plan(other).moved).toEqual(['db.1']);
   });
+});
+
+test('a backup of everything saves one writer of each volume, and the cluster state after them', () => {
+  const { world, apply, record, now } = start(database());
+  world.createService(database({}, 1, 'data', 'reader'));
+  world.createService(web(1, { Name: 'stateless' }));
+  world.run(10);
+  const [writer = expect.unreachable(), ...others] = servicesToBackUp(world.view);
+  expect([writer.Spec.Name, others]).toEqual(['db', []]);
+  apply(backupRequest(world.view, writer, { ID: 'all', CopiesFiles: false }, now()));
+  apply(stateBackupRequest(world.view, 'all', now()));
+  expect(backups.input(world.view, CLUSTER_BACKUP)).toBeUndefined();
+  record(backups, writer.ID, { kind: 'failed', error: new Error('full') });
+  expect(backups.input(world.view, CLUSTER_BACKUP)).toMatchObject({ requestId: 'all' });
 });
