@@ -36,7 +36,8 @@ export {
   startObstacles,
 } from './plan/placement/start-requirements.ts';
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
-export { type InheritedInput, type ProposedRevision, reusableCredentials } from './plan/proposed-revision.ts';
+export type { InheritedInput, ProposedRevision } from './plan/proposed-revision.ts';
+export { reusableCredentials } from './revisions/live-content.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
 export { defaultRollbackTarget } from './plan/rollback/rollback-target.ts';
 export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';

@@ -120,7 +120,7 @@ export function volumeQueries(
   accepted: AcceptedRequest,
   images: VolumeInputs['images'],
 ): { readonly anonymous: readonly AnonymousData[]; readonly names: readonly string[] } {
-  const { request, anonymous } = nameImplicitVolumes(view, accepted, images);
-  const specs = request.services.map(({ Spec }) => Spec);
-  return { anonymous, names: volumesToLookUp(view, request.stack, specs).map(({ mount }) => mount.name) };
+  const { services, anonymous } = nameImplicitVolumes(view, accepted, images);
+  const specs = services.map(({ Spec }) => Spec);
+  return { anonymous, names: volumesToLookUp(view, accepted.stack, specs).map(({ mount }) => mount.name) };
 }

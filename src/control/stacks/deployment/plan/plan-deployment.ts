@@ -8,7 +8,8 @@ import { emptiedVariables } from './checkout/emptied-variables.ts';
 import { dataAtRisk, dataLeftBehind } from './effects/change-effects.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { withCurrentNodes } from './placement/colocation.ts';
-import { emptyRevision, type ProposedRevision, proposeRollback, withFindings } from './proposed-revision.ts';
+import { emptyRevision, type ProposedRevision, requestedRevision, withFindings } from './proposed-revision.ts';
+import { proposeRollback } from './rollback/propose-rollback.ts';
 import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
 import { repeatedNotes } from './submission/findings.ts';
@@ -43,20 +44,8 @@ export function planDeployment(
   inputs: PlanInputs,
   steps: readonly PlanStep[] = PLAN_STEPS,
 ): DeploymentPlan {
-  const { now, random, timeoutMs, caller } = inputs;
   const proposed = withFindings(propose(view, request, inputs, steps), inputs.findings ?? []);
-  const { submission, findings } = decideSubmission(proposed, {
-    now,
-    random,
-    timeoutMs,
-    user: caller.user,
-    running: inputs.running,
-    acceptedStatus: inputs.acceptedStatus,
-    forgetsVolumes: request.kind === 'removal' && request.forgetsVolumes,
-    removesVolumes: request.kind === 'removal' && request.removesVolumes,
-    volumeSteps: inputs.volumeSteps,
-    authorize: (fallback) => caller.authorizeRevision(proposed, fallback),
-  });
+  const { submission, findings } = decideSubmission(proposed, request, inputs);
   const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), findings);
   return {
     view,
@@ -87,8 +76,7 @@ function runSteps(
   steps: readonly PlanStep[],
 ): ProposedRevision {
   const { stack, services } = request.accepted;
-  const empty = emptyRevision(view, stack, 'deploy');
-  let proposed: ProposedRevision = { ...empty, content: { ...empty.content, Services: services } };
+  let proposed = requestedRevision(view, stack, services);
   for (const step of steps) proposed = step.run(proposed, request, inputs);
   return proposed;
 }

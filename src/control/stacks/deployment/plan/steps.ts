@@ -9,7 +9,8 @@ import { withIpv6Choice } from './effects/ipv6-clients.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
 import { withConnectionWarnings } from './placement/connections.ts';
-import { type ProposedRevision, proposeRequest, withFindings } from './proposed-revision.ts';
+import { type ProposedRevision, withFindings } from './proposed-revision.ts';
+import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
 import { withDefaultOverlap, withWrittenOrders } from './specs/update-order.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
@@ -25,8 +26,8 @@ export interface PlanStep {
 }
 
 /**
- * The steps that turn a request into a revision, in order. The first one gets the services as they were requested. To add a rule
- * to `ruche deploy`, add a step.
+ * The steps that turn a request into a revision, in order. The first one gets the services as they were requested. The request
+ * never changes, so later steps read the specs from the revision. To add a rule to `ruche deploy`, add a step.
  *
  * The order matters. Anonymous volumes must have names before anything looks for their data. The records of existing volumes
  * must be there before services are colocated, because a group goes to the node that has its data. Standbys cover the groups
@@ -39,7 +40,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
     name: 'apply-protection',
     run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted),
   },
-  { name: 'resolve-names', run: resolveNames },
+  { name: 'resolve-names', run: resolveObjects },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
   {
     name: 'check-hidden-files',
@@ -67,8 +68,8 @@ export const PLAN_STEPS: readonly PlanStep[] = [
 function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRequest, { volumes }: PlanInputs) {
   if (volumes === undefined) return proposed;
   const { view, content } = proposed;
-  const { request, findings } = nameImplicitVolumes(view, { ...accepted, services: content.Services }, volumes.images);
-  return withFindings({ ...proposed, content: { ...content, Services: request.services } }, findings);
+  const { services, findings } = nameImplicitVolumes(view, accepted, volumes.images);
+  return withFindings({ ...proposed, content: { ...content, Services: services } }, findings);
 }
 
 function findDatabases(proposed: ProposedRevision, _request: DeployRequest, { volumes }: PlanInputs) {
@@ -81,12 +82,9 @@ function colocateServices(proposed: ProposedRevision, { sent }: DeployRequest, {
 }
 
 /** Replaces the names of networks, secrets and configs with IDs, and prepares the creation of the missing ones. */
-function resolveNames(proposed: ProposedRevision, { accepted }: DeployRequest, { now, random, caller }: PlanInputs) {
+function resolveObjects(proposed: ProposedRevision, { accepted }: DeployRequest, { now, random, caller }: PlanInputs) {
   caller.authorizeNetworks(accepted.networks);
-  const request = { ...accepted, services: proposed.content.Services };
-  const { permissions, visible } = caller;
-  const resolved = proposeRequest(proposed.view, request, { now, random, permissions, visible });
-  return { ...resolved, findings: [...proposed.findings, ...resolved.findings] };
+  return resolveNames(proposed, accepted, { now, random, permissions: caller.permissions, visible: caller.visible });
 }
 
 /**

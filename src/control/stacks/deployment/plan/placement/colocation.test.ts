@@ -13,7 +13,8 @@ import { requireAttachable } from '../../../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../../../runtime/steps.ts';
 import { compareStack } from '../../revisions/compare.ts';
 import { taskEffects } from '../effects/change-effects.ts';
-import { proposeRequest } from '../proposed-revision.ts';
+import { requestedRevision } from '../proposed-revision.ts';
+import { resolveNames } from '../request/resolve-names.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
 import { checksBeforeColocation, withColocation } from './colocation.ts';
 import { planRegrouping } from './regrouping.ts';
@@ -41,7 +42,7 @@ function requestOf(services: object) {
 
 function plan(services: object, hosts?: ReadonlyMap<NodeId, HostState>) {
   const request = runToCompletion(acceptStackRequest('shop', requestOf(services)));
-  const proposed = proposeRequest(world.view, request, {
+  const proposed = resolveNames(requestedRevision(world.view, request.stack, request.services), request, {
     ...world.context,
     permissions: undefined,
     visible: (view) => view,

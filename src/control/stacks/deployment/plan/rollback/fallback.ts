@@ -16,7 +16,8 @@ import { keepImplicitVolumes } from '../../../../volumes/records/index.ts';
 import { compareStack, matches, matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
 import { contentOf, latestRecord, servicesOfStack } from '../../revisions/lookup.ts';
 import { assessService } from '../../revisions/readiness.ts';
-import { liveContent, type ProposedRevision } from '../proposed-revision.ts';
+import { liveContent } from '../../revisions/live-content.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 
 /** What a failed deployment is rolled back to. It has no number if the live services match no stored revision. */
 export interface Fallback {

@@ -1,27 +1,10 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
-import {
-  type Deployment,
-  equalCanonical,
-  type ReleaseBaseline,
-  type RevisionContent,
-  type StoredStack,
-  stackId,
-  stackRevisionId,
-  type VolumeStep,
-} from '../../../../../model/index.ts';
+import { type Deployment, equalCanonical, type ReleaseBaseline, type RevisionContent, type StoredStack, stackId, stackRevisionId, type VolumeStep } from '../../../../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { checkAuthServices } from '../../../../network/ingress/index.ts';
-import {
-  type Finding,
-  findingsAbout,
-  initialMeta,
-  type WriteContext,
-  warningsAbout,
-  withNamedSubject,
-} from '../../../../runtime/write-context.ts';
+import { type Finding, findingsAbout, initialMeta, warningsAbout, withNamedSubject } from '../../../../runtime/write-context.ts';
 import { unchanged } from '../../../../runtime/writes.ts';
-import type { Examinations } from '../../comparison/examine.ts';
 import { compareStack, type ServiceChange } from '../../revisions/compare.ts';
 import { withLatestRecord } from '../../revisions/lookup.ts';
 import { servicesWithUntrackedData } from '../../revisions/untracked-data.ts';
@@ -34,16 +17,10 @@ import { checkDistinctRoutes } from '../../rollout/route-order.ts';
 import { describePlannedData } from '../effects/change-effects.ts';
 import { dryRunWrites } from '../effects/dry-run.ts';
 import { outageWarnings } from '../effects/outage-warnings.ts';
+import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
-import {
-  chooseFallback,
-  findLeftovers,
-  hasFailed,
-  isStackReady,
-  touchedData,
-  withAdoptedData,
-} from '../rollback/fallback.ts';
+import { chooseFallback, findLeftovers, hasFailed, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
@@ -53,28 +30,6 @@ import { previewFields } from './previews.ts';
 import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
-
-export interface SubmitOptions extends WriteContext {
-  readonly user: string | undefined;
-  /** How long the deployment may make no progress, in milliseconds. */
-  readonly timeoutMs?: number | undefined;
-  /** How the running versions of the changed services behave. */
-  readonly running?: Examinations | undefined;
-  /** An HTTP status that does not fail the release. */
-  readonly acceptedStatus?: number | undefined;
-  /** Whether a removal also deletes the records of the stack's volumes. */
-  readonly forgetsVolumes?: boolean | undefined;
-  /** Whether a removal moves the volumes to the trash, and then deletes their records. */
-  readonly removesVolumes?: boolean | undefined;
-  /** The moves or restores that come first. */
-  readonly volumeSteps?: readonly VolumeStep[] | undefined;
-  /**
-   * Throws unless the user may cause everything that the deployment can do, because the loop has no caller to ask.
-   *
-   * @param fallback The revision that an automatic rollback would restore.
-   */
-  readonly authorize: (fallback: RevisionContent | undefined) => void;
-}
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
@@ -103,25 +58,22 @@ export interface Submission {
 /**
  * Decides the start of a deployment. A dry run is the same decision without the commit.
  *
- * @throws {RucheError} `stack-busy` during another deployment, the error of `authorize`, `stack-conflict` for the
+ * @throws {RucheError} `stack-busy` during another deployment, the error of the authorization, `stack-conflict` for the
  *   refusals, or the error of a service whose write would fail.
  */
 export function decideSubmission(
   proposed: ProposedRevision,
-  options: SubmitOptions,
+  request: PlanRequest,
+  inputs: PlanInputs,
 ): { readonly submission: Submission; readonly findings: readonly Finding[] } {
   const { view, stack: name, content, origin } = proposed;
-  const { now, volumeSteps = [] } = options;
+  const { now, caller, volumeSteps = [] } = inputs;
   const previews = previewFields(proposed, now);
-  const { stored, ...earlier } = endEarlierDeployment(proposed, now, options.user);
-  checkNoRestore(
-    view,
-    name,
-    origin !== 'removal' || options.forgetsVolumes === true || options.removesVolumes === true,
-  );
+  const { stored, ...earlier } = endEarlierDeployment(proposed, now, caller.user);
+  checkNoRestore(view, name, request.kind !== 'removal' || request.forgetsVolumes === true || request.removesVolumes === true);
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
-  options.authorize(fallback?.content);
+  caller.authorizeRevision(proposed, fallback?.content);
 
   const lock = lockAgainstOperations(view, name, now);
   if (origin === 'removal') checkNoRuns(view, name);
@@ -146,10 +98,10 @@ export function decideSubmission(
     };
 
   checkRevision(proposed, changes, volumeSteps);
-  const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, options);
+  const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, inputs);
   // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
   const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
-  const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, options);
+  const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, inputs);
   const findings: Finding[] = [
     ...common,
     ...gaps,
@@ -165,7 +117,7 @@ export function decideSubmission(
   findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
   findings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
-  const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, options);
+  const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, { now, user: caller.user });
   const records = [...earlier.history, ...added.map(({ record }) => record)];
   // A removal has no fallback, but it moves the running revision to the trash.
   const dropped = expiredRecords(records, origin === 'removal' ? stored?.Current : runningRevision);
@@ -189,12 +141,12 @@ export function decideSubmission(
         ...touchedData(stored, fallback, change),
         ...baselineField(baselines.get(change.name)),
       })),
-      TimeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+      TimeoutMs: inputs.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
       Notes: noteDigests(findings),
       ...data.deployment,
       ...(Leftovers.length > 0 && { Leftovers }),
-      ...volumeFields(options),
+      ...volumeFields(request, volumeSteps),
     },
     ...(TracksDataSince !== undefined && { TracksDataSince }),
     ...keptJobResults(view, stored, changes),
@@ -227,7 +179,8 @@ function startsWithData({ restores, dataMoves = [] }: ProposedRevision, steps: r
   return restores !== undefined || dataMoves.length > 0 || steps.length > 0;
 }
 
-function volumeFields({ volumeSteps = [], removesVolumes, forgetsVolumes }: SubmitOptions): Partial<Deployment> {
+function volumeFields(request: PlanRequest, volumeSteps: readonly VolumeStep[]): Partial<Deployment> {
+  const { removesVolumes, forgetsVolumes } = request.kind === 'removal' ? request : {};
   return {
     ...(volumeSteps.length > 0 && { VolumeSteps: { Remaining: volumeSteps, Started: [] } }),
     ...(removesVolumes && { VolumeRemoval: { State: 'requested' } }),

@@ -15,7 +15,7 @@ function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths
   const accepted = runToCompletion(acceptStackRequest('shop', { Services }));
   const images = new Map(image === 'unreadable' ? [] : Services.map(({ Spec }) => [Spec?.Name ?? '', image]));
   const result = nameImplicitVolumes(world.view, accepted, images);
-  const specs = result.request.services.map(({ Spec }) => Spec);
+  const specs = result.services.map(({ Spec }) => Spec);
   const names = specs.flatMap(implicitMounts).map(({ Source }) => Source);
   const messages = (wanted: string) =>
     result.findings
@@ -39,7 +39,7 @@ function deployed(): StackWorld {
 
 test('does not take a service that a partial deployment leaves out for a renamed one', () => {
   const request = runToCompletion(acceptStackRequest('shop', { Services: [service('other', 'db:1')], Partial: true }));
-  const { services } = nameImplicitVolumes(deployed().view, request, new Map([['shop_other', declared]])).request;
+  const { services } = nameImplicitVolumes(deployed().view, request, new Map([['shop_other', declared]]));
   expect(services.flatMap(({ Spec }) => implicitMounts(Spec))).toMatchObject([{ Source: 'shop_other.var-lib-db' }]);
 });
 

@@ -63,7 +63,7 @@ export interface AnonymousData {
 }
 
 export interface ImplicitVolumes {
-  readonly request: AcceptedRequest;
+  readonly services: AcceptedRequest['services'];
   readonly anonymous: readonly AnonymousData[];
   readonly findings: readonly Finding[];
 }
@@ -83,7 +83,7 @@ export function nameImplicitVolumes(
   const services = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
   for (const { Spec } of services) about(`service ${Spec.Name}`, () => checkDataLabels(Spec));
   const { anonymous, findings } = namer;
-  return { request: { ...request, services }, anonymous, findings };
+  return { services, anonymous, findings };
 }
 
 interface KnownVolume extends VolumeOrigin {

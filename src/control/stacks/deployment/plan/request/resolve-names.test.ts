@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
+import { StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
 
 test('keeps a service whose profile is not enabled, and still removes one that has left the project', () => {
   const world = new StackWorld();
