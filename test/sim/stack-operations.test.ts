@@ -6,7 +6,7 @@ import { stackPlan } from './plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from './plan/plan.ts';
 import type { ServiceParams, StackMember } from './plan/request.ts';
 import { runScenario } from './run.ts';
-import { deploymentWith } from './workload/data.ts';
+import { LEDGER } from './workload/data.ts';
 
 /** No service is restarted by its policy, so only the operation can bring one back. */
 const params: ServiceParams = {
@@ -25,22 +25,31 @@ const onWorker = (member: StackMember) => ({ ...member, isOnWorkers: true });
 const shop: ScenarioEvent[] = [
   { atMs: 500, stack: { kind: 'deploy', stack: 'shop', services: services.map(onWorker) } },
 ];
+const withVolume = (key: string, number: number): StackMember =>
+  onWorker({ key, params: { ...params, volume: 'require' }, volume: `${LEDGER}${number}` });
 const bank: ScenarioEvent[] = [
-  { atMs: 500, stack: deploymentWith({ hasSnapshots: true, isOnWorkers: true }) },
+  { atMs: 500, stack: { kind: 'deploy', stack: 'bank', services: [{ ...withVolume('db', 1), hasSnapshots: true }] } },
   { atMs: 30_000, data: { kind: 'snapshot', host: '', slot: 1 } },
 ];
+/** The scheduler puts the second service on the idle worker. */
+const splitBank: ScenarioEvent[] = [
+  { atMs: 500, stack: { kind: 'deploy', stack: 'bank', services: [withVolume('db', 1)] } },
+  { atMs: 20_000, stack: { kind: 'deploy', stack: 'bank', services: [withVolume('db', 1), withVolume('files', 2)] } },
+];
+const running = (counts: ReadonlyMap<string, number>) =>
+  [...counts.keys()].flatMap((key) => /^running (.*)/.exec(key)?.[1] ?? []).sort();
 
 /** Runs a command again and again, and the leader dies one step later each time. Returns the counts of each run. */
-async function sweep(setUp: readonly ScenarioEvent[], command: string, atMs = 45_000) {
+async function sweep(setUp: readonly ScenarioEvent[], command: string, { atMs = 45_000, workers = 1 } = {}) {
   const runs: Array<ReadonlyMap<string, number>> = [];
   for (let step = 1; runs.at(-1)?.has('branch leader died at a step') !== false; step++) {
     const plan: Plan = {
       ...withoutMixes(stackPlan),
-      cluster: { ...stackPlan.cluster, managers: 3, workers: 1 },
-      faultPhaseMs: atMs + 10_000,
+      cluster: { ...stackPlan.cluster, managers: 3, workers },
+      faultPhaseMs: atMs + 91_000,
       workload: { everyMs: 1_000_000, services: 0 },
       faults: [],
-      events: [...setUp, { atMs, command: `${command} --leader-dies-at ${step}` }],
+      events: [...setUp, { atMs, command: `${command} --leader-dies-at ${step}` }, { atMs: atMs + 90_000, command: 'ps' }],
     };
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
     expect(failure, `step ${step}`).toBeUndefined();
@@ -50,25 +59,37 @@ async function sweep(setUp: readonly ScenarioEvent[], command: string, atMs = 45
   return runs;
 }
 
+const servers = ['shop_db', 'shop_web'];
+
 test.each([
-  ['restart shop_web shop_seed shop_db', shop, 'branch restart succeeded'],
-  ['secret rotate shop_key new', shop, 'branch rotation succeeded'],
-  ['secret rotate shop_key wrong', shop, 'branch rotation rolled-back'],
-  ['restore bank', bank, 'branch restore succeeded'],
-  ['stack rm bank --volumes', bank, 'branch stack forgotten'],
+  ['restart shop_web shop_seed shop_db', shop, 'branch restart succeeded', servers],
+  ['secret rotate shop_key new', shop, 'branch rotation succeeded', servers],
+  ['secret rotate shop_key wrong', shop, 'branch rotation rolled-back', servers],
+  ['restore bank', bank, 'branch restore succeeded', ['bank_db']],
+  ['stack rm bank --volumes', bank, 'branch stack forgotten', []],
 ])(
   '"ruche %s" ends the same way at whichever step the leader dies',
   { timeout: 600_000 },
-  async (command, setUp, branch) => {
+  async (command, setUp, branch, names) => {
     const runs = await sweep(setUp, command);
     expect(runs.map((counts) => counts.get(branch))).toEqual(runs.map(() => 1));
+    expect(runs.map(running)).toEqual(runs.map(() => names));
   },
 );
 
 test('a removed stack returns at whichever step the leader dies', { timeout: 600_000 }, async () => {
   const setUp = [...bank, { atMs: 35_000, command: 'stack rm bank --volumes' }];
   // The first step only puts the history back. Until the second, which is the submission, the user has to try again.
-  const [_unsubmitted, ...runs] = await sweep(setUp, 'restore bank --from-trash', 50_000);
+  const [_unsubmitted, ...runs] = await sweep(setUp, 'restore bank --from-trash', { atMs: 50_000 });
   // The first deployment, the removal that returns with the history, and the rollback have succeeded.
   expect(runs.map((counts) => counts.get('branch deployment succeeded'))).toEqual(runs.map(() => 3));
+  expect(runs.map(running)).toEqual(runs.map(() => ['bank_db']));
+});
+
+test('a release moves its data to one node first, at whichever step the leader dies', { timeout: 600_000 }, async () => {
+  for (const counts of await sweep(splitBank, 'deploy bank', { workers: 2 })) {
+    const keys = ['move before a release', 'branch deployment succeeded', 'node with running tasks'];
+    expect(keys.map((key) => counts.get(key))).toEqual([1, 3, 1]);
+    expect(running(counts)).toEqual(['bank_db', 'bank_files']);
+  }
 });

@@ -13,7 +13,7 @@ import {
   isLeftBehind,
   trashedStacks,
 } from '../../../src/control/index.ts';
-import { stackId } from '../../../src/model/index.ts';
+import { clockOffsetMs, stackId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { applyFault } from '../faults/apply.ts';
 import { ms, pick, randomStream } from '../virtual/index.ts';
@@ -22,6 +22,7 @@ import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
 import { DATA_STACK, findDataHost } from './data.ts';
 import { ROTATED } from './secrets.ts';
+import { requestOf } from './stacks.ts';
 
 /** A user stops waiting for a deployment or a restore after this long. */
 const TIMEOUT_MS = 40_000;
@@ -61,6 +62,8 @@ const commands: Readonly<Record<string, (session: Session, args: Arguments) => P
   'stack rm': removeStackWithVolumes,
   restore: (session, args) => (args.values['from-trash'] ? restoreFromTrash(session) : restoreInSteps(session)),
   restart,
+  deploy: deployProtected,
+  ps: countRunningTasks,
   'secret rotate': rotateSecret,
   status: followAdvice,
 };
@@ -114,15 +117,32 @@ async function restart({ api }: Session, { positionals: Services }: Arguments): 
   await api.handlers['POST /operations/restart'](api.request(), { Services, Repeats: true, TimeoutSeconds: 40 });
 }
 
+/** Deploys the last services of the data stack again, with `x-ruche`. That first moves their data to one node. */
+async function deployProtected({ world, api }: Session): Promise<void> {
+  const deployments = world.scenario.events.flatMap(({ stack }) => (stack?.kind === 'deploy' ? stack : []));
+  const { services = [] } = deployments.findLast(({ stack }) => stack === DATA_STACK) ?? {};
+  const body = { ...requestOf(DATA_STACK, services), Protection: { Snapshots: '1h' } };
+  const { DataMoves = [] } = (await api.handlers['POST /stacks/{name}/deploy'](api.request(DATA_STACK), body)).body;
+  for (const _move of DataMoves) world.count('move before a release');
+}
+
+/** Counts the running tasks of each service, and the nodes that have them. */
+async function countRunningTasks({ world, server }: Session): Promise<void> {
+  const view = server.manager.view();
+  const running = [...view.list('task')].filter(({ Status }) => Status.State === 'running');
+  for (const { ServiceID } of running) world.count(`running ${view.get('service', ServiceID)?.Spec.Name}`);
+  for (const _node of new Set(running.map(({ NodeID }) => NodeID))) world.count('node with running tasks');
+}
+
 async function rotateSecret({ api }: Session, { positionals: [name, content = ''] }: Arguments): Promise<void> {
   await api.handlers['POST /secrets/{id}/rotate'](api.request(name), { Data: btoa(`${ROTATED}${content}`) });
 }
 
-/** Restores the newest snapshot of each volume of the data stack, each in a step of its own. */
-async function restoreInSteps({ api }: Session): Promise<void> {
-  const { Snapshots } = (await api.handlers['GET /local-snapshots'](api.request())).body;
-  const own = Snapshots.filter(({ Stack, Local }) => Stack === DATA_STACK && Local?.TrashedAt === undefined);
-  const Steps = Array.from(new Map(own.map(({ Volume, ID }) => [Volume, [ID]])).values());
+/** Restores the data stack to the present time, as the manager chooses it. Each volume gets a step of its own. */
+async function restoreInSteps({ api, server }: Session): Promise<void> {
+  const at = new Date(server.manager.storeNow() + clockOffsetMs(server.manager.view())).toISOString();
+  const choice = await api.handlers['GET /snapshot-choice'](api.request('', `stack=${DATA_STACK}&at=${at}`));
+  const Steps = choice.body.Steps.flat().map(({ ID }) => [ID]);
   await api.handlers['POST /operations/restore'](api.request(), { Steps, Confirmed: true });
 }
 

@@ -203,7 +203,7 @@ function planRequestOf(action: Extract<StackAction, { kind: 'deploy' | 'rollback
 }
 
 /** The stack has one secret. Its file name changes with its content, which lets `secrets-where-needed` check the version. */
-function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
+export function requestOf(stack: string, members: readonly StackMember[]): StackRequest {
   const Labels = { [STACK_LABEL]: stack };
   const SecretName = `${stack}_key`;
   const Services = members.map((member) => {

@@ -29,7 +29,9 @@ const handlersOf = (ports: ApiPorts) => ({
 
 type Handlers = ReturnType<typeof handlersOf>;
 type Exchange = Parameters<Handlers['POST /volume-operations/{id}/cancel']>[0] &
-  Parameters<Handlers['DELETE /stacks/{name}']>[0];
+  Parameters<Handlers['DELETE /stacks/{name}']>[0] &
+  Parameters<Handlers['POST /stacks/{name}/deploy']>[0] &
+  Parameters<Handlers['GET /snapshot-choice']>[0];
 
 export interface VolumeApi {
   readonly handlers: Handlers;
@@ -51,7 +53,8 @@ export function openVolumeApi(world: World, { manager, process }: Server, random
   const volumes = simulatedVolumesPort(world, clock, random);
   const examiner = { examineNode: async (_nodeId: NodeId, query: NodeQuery) => simulatedExamination(query) };
   // These handlers use no other ports, and no other fields of a request.
-  const ports = { clock, random, volumes, examiner, swarm: { manager: () => managerPort } } as unknown as ApiPorts;
+  const swarm = { manager: () => managerPort, membership: () => ({ kind: 'active' }) };
+  const ports = { clock, random, volumes, examiner, swarm } as unknown as ApiPorts;
   const request = (parameter = '', query = '') => {
     const fields = { signal: new AbortController().signal, queryParams: new URLSearchParams(query) };
     return { ...fields, caller: { kind: 'socket' }, param: () => parameter } as unknown as Exchange;
