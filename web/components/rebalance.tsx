@@ -57,13 +57,14 @@ function PlanForm() {
 
 /** A service that refuses its moves does not keep the others from starting. It throws only if all of them refuse. */
 async function startMoves(services: RebalancePlan['Services']): Promise<{ Warnings: string[] }> {
-  const Warnings: string[] = [];
-  for (const { ID, Name, Moves } of services) {
+  const start = ({ ID, Name, Moves }: RebalancePlan['Services'][number]) => {
     const body = { Moves: Moves.map(({ Task, To }) => ({ Task, To })) };
-    await send(v1('POST /services/{id}/rebalance', { id: ID, body })).catch((error: Error) =>
-      Warnings.push(`the tasks of ${Name} do not move: ${error.message}`),
+    return send(v1('POST /services/{id}/rebalance', { id: ID, body })).then(
+      () => [],
+      (error: Error) => [`the tasks of ${Name} do not move: ${error.message}`],
     );
-  }
+  };
+  const Warnings = (await Promise.all(services.map(start))).flat();
   if (Warnings.length === services.length) throw new Error(Warnings.join('; '));
   return { Warnings };
 }

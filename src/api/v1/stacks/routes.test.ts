@@ -368,7 +368,7 @@ test("a stack's list of operations keeps the last one after it has ended", async
 
 test("only an administrator's deployment enables the ingress, and a dry run does not", async () => {
   const path = `${SHOP}/deploy?enable-ingress=true`;
-  expect((await api.call(operator, 'POST', path, web())).status).toBe(403);
+  expect((await api.send(operator, 'POST', path, web())).status).toBe(403);
   await api.root('POST', `${path}&dry-run=true`, web());
   expect((await api.root('GET', '/ruche/v1/ingress')).Enabled).toBe(false);
   await api.root('POST', path, web());
