@@ -13,7 +13,12 @@ export type StackChange = Change<'deploy'> | Change<'rollback'>;
 export type PlanQuery = QueryOf<'POST /stacks/{name}/rollback'>;
 
 /** Returns the request that plans or applies a change. */
-export function stackChangeRequest({ name, action, body }: StackChange, query: QueryOf<'POST /stacks/{name}/deploy'>): V1Request<Plan> {
-  if (action === 'deploy') return v1('POST /stacks/{name}/deploy', { name, query, body });
+export function stackChangeRequest(
+  { name, action, body }: StackChange,
+  query: PlanQuery,
+  enablesIngress?: boolean,
+): V1Request<Plan> {
+  if (action === 'deploy')
+    return v1('POST /stacks/{name}/deploy', { name, query: { ...query, 'enable-ingress': enablesIngress }, body });
   return v1('POST /stacks/{name}/rollback', { name, query, body });
 }

@@ -18,7 +18,8 @@ export { catalogImages, describeUpload, visibleUses } from './images.ts';
 export {
   certificateContext,
   type IngressEnvironment,
-  ingressNetworkStatus, ingressStatus,
+  ingressNetworkStatus,
+  ingressStatus,
   routeNeedsTasks,
   routeStatuses,
   singleServerWarnings,

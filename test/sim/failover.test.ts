@@ -245,7 +245,8 @@ test('a stack whose volumes were removed while a node was down comes back from t
   ];
   const { failure, counts } = await runScenario({ scenario: generateScenario(afterSetUp(events), 1) });
   expect(failure).toBeUndefined();
-  expect(counts.has('branch ruche stack rm succeeded')).toBe(false);
+  // A node with only a standby's copy does not hold up the removal.
+  expect(counts.get('branch ruche stack rm succeeded')).toBe(1);
   expect(counts.get('branch volume of a removed stack restored')).toBe(1);
   expect(counts.get('branch ruche restore succeeded')).toBe(1);
 });

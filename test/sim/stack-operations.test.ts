@@ -49,7 +49,11 @@ async function sweep(setUp: readonly ScenarioEvent[], command: string, { atMs = 
       faultPhaseMs: atMs + 91_000,
       workload: { everyMs: 1_000_000, services: 0 },
       faults: [],
-      events: [...setUp, { atMs, command: `${command} --leader-dies-at ${step}` }, { atMs: atMs + 90_000, command: 'ps' }],
+      events: [
+        ...setUp,
+        { atMs, command: `${command} --leader-dies-at ${step}` },
+        { atMs: atMs + 90_000, command: 'ps' },
+      ],
     };
     const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
     expect(failure, `step ${step}`).toBeUndefined();
@@ -86,7 +90,9 @@ test('a removed stack returns at whichever step the leader dies', { timeout: 600
   expect(runs.map(running)).toEqual(runs.map(() => ['bank_db']));
 });
 
-test('a release moves its data to one node first, at whichever step the leader dies', { timeout: 600_000 }, async () => {
+test('a release moves its data to one node first, at whichever step the leader dies', {
+  timeout: 600_000,
+}, async () => {
   for (const counts of await sweep(splitBank, 'deploy bank', { workers: 2 })) {
     const keys = ['move before a release', 'branch deployment succeeded', 'node with running tasks'];
     expect(keys.map((key) => counts.get(key))).toEqual([1, 3, 1]);

@@ -101,7 +101,7 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   'POST /stacks/{name}/deploy': (body, exchange) => ({
     ...stack(body, exchange),
     trusted: body.TrustedUsers?.join(','),
-    enablesIngress: exchange.queryParams.get('enable-ingress') ?? undefined,
+    ...parameters('enable-ingress')(body, exchange),
   }),
   'POST /stacks/{name}/previews': ({ Enabled, Limit, TTLSeconds, Allow, Domain, MaxReplicas, ...budget }) => ({
     previews: Enabled,

@@ -3,7 +3,7 @@ import { messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
 import {
   type Plan,
-  type QueryOf,
+  type PlanQuery,
   planObstacle,
   planRisks,
   type StackChange,
@@ -170,7 +170,7 @@ async function apply(daemon: DaemonAddress, request: Request, plan: Plan): Promi
   const advice = `The deployment may have started. To find out, run "ruche stack history ${name}".`;
   const stopListening = detachOnInterrupt(() => advice);
   try {
-    await send(daemon, request, { plan: plan.Fingerprint, ...(enablesIngress(plan) && { 'enable-ingress': true }) });
+    await send(daemon, request, { plan: plan.Fingerprint }, enablesIngress(plan) || undefined);
   } catch (cause) {
     const isUnanswered = cause instanceof RucheError && cause.code === 'daemon-unreachable';
     throw isUnanswered ? cliError('stack-submission-unknown', { name, cause: cause.cause }) : cause;
@@ -179,7 +179,12 @@ async function apply(daemon: DaemonAddress, request: Request, plan: Plan): Promi
   }
 }
 
-async function send(daemon: DaemonAddress, change: StackChange, query: QueryOf<'POST /stacks/{name}/deploy'>): Promise<Plan> {
+async function send(
+  daemon: DaemonAddress,
+  change: StackChange,
+  query: PlanQuery,
+  withIngress?: boolean,
+): Promise<Plan> {
   const isDeploy = change.action === 'deploy';
   const waiting = isDeploy
     ? 'Waiting for the manager, which is checking the images and the nodes.'
@@ -188,7 +193,7 @@ async function send(daemon: DaemonAddress, change: StackChange, query: QueryOf<'
   const isRepeatable = query['dry-run'] === true;
   const options = { isRepeatable, timeoutMs: REQUEST_TIMEOUT_MS };
   try {
-    return await fetchApi(daemon, stackChangeRequest(change, query), options);
+    return await fetchApi(daemon, stackChangeRequest(change, query, withIngress), options);
   } finally {
     clearTimeout(notice);
   }

@@ -68,13 +68,19 @@ export async function restore(name: string | undefined, flags: RestoreFlags, sta
 }
 
 export function restoreVolumes(daemon: DaemonAddress, snapshots: readonly BackupSnapshot[], flags: RestoreFlags) {
-  return restoreState(daemon, { Steps: [[...snapshots]], Warnings: [], IsStack: false }, flags);
+  return restoreState(daemon, { Steps: [snapshots], Warnings: [], IsStack: false }, flags);
+}
+
+interface Choice {
+  readonly Steps: readonly (readonly BackupSnapshot[])[];
+  readonly Warnings: readonly string[];
+  readonly IsStack: boolean;
 }
 
 /** Shows the plans of all steps, asks once, and then follows them. */
 async function restoreState(
   daemon: DaemonAddress,
-  { Steps: steps, Warnings: warnings, IsStack: isWholeStack }: Omit<ResponseOf<'GET /snapshot-choice'>, 'Notes'>,
+  { Steps: steps, Warnings: warnings, IsStack: isWholeStack }: Choice,
   flags: RestoreFlags,
 ): Promise<void> {
   const submit = (options: SubmitOptions) =>
@@ -110,7 +116,7 @@ type Submitted = Promise<ResponseOf<'POST /operations/restore'>>;
 
 function submitSteps(
   daemon: DaemonAddress,
-  steps: readonly (readonly BackupSnapshot[])[],
+  steps: Choice['Steps'],
   flags: RestoreFlags,
   options: SubmitOptions,
 ): Submitted {

@@ -132,7 +132,8 @@ function findEarlyWrite(view: View, before: Service | undefined, service: Servic
   if (stack === undefined || record === undefined || before?.Version.Index === Version.Index) return undefined;
   if (UpdateStatus?.State === 'rollback_started' || isChangedByOperation(view, stack)) return undefined;
   const isRollback = record.State === 'rolling-back' || record.Origin === 'rollback';
-  if (isRollback) return JobStatus === undefined || service.Internal.SkippedRun ? undefined : `a rollback runs ${Spec.Name}`;
+  if (isRollback)
+    return JobStatus === undefined || service.Internal.SkippedRun ? undefined : `a rollback runs ${Spec.Name}`;
   const desired = contentOf(view, stack, record.Number)?.Services.find((each) => each.Spec.Name === Spec.Name);
   const unmet = desired?.DependsOn.find(({ Service, Condition }) => {
     const [job] = view.byName('service', Service);

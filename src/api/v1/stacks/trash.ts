@@ -90,7 +90,7 @@ export async function restoreStack(
     return current === undefined || current.Problem !== undefined;
   };
   const { Snapshots, Unverified, Missing } = await listLocalSnapshots(ports, exchange);
-  // `ruche stack rm --volumes` keeps the records if any node is down, but it has emptied the other nodes by then.
+  // `ruche stack rm --volumes` keeps the records if a node with data is down, but it has emptied the other nodes by then.
   const isEmptied = (record: VolumeRecord) => {
     const copy = chooseCopy(record, Snapshots);
     return copy !== undefined && isRemovedVolume(record, copy) && !isLeftBehind(record);

@@ -1,5 +1,14 @@
 /** Decides which services share their backups. See "Backups" in docs/design/snapshots.md. */
-import { archivedMounts, hasBackupSchedule, isHostPath, isJob, type Service, STACK_LABEL, stackId, type VolumeRecord } from '../../../model/index.ts';
+import {
+  archivedMounts,
+  hasBackupSchedule,
+  isHostPath,
+  isJob,
+  type Service,
+  STACK_LABEL,
+  stackId,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findGroup } from '../../placement/groups/index.ts';
 import { canSnapshot } from '../../volumes/records/index.ts';

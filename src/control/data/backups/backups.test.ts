@@ -665,6 +665,6 @@ test('a backup of everything saves one writer of each volume, and the cluster st
   apply(backupRequest(world.view, writer, { ID: 'all', CopiesFiles: false }, now()));
   apply(stateBackupRequest(world.view, 'all', now()));
   expect(backups.input(world.view, CLUSTER_BACKUP)).toBeUndefined();
-  record(backups, writer.ID, { kind: 'failed', error: new Error('full') });
+  record(backups, writer.ID, { kind: 'failed', error: new Error('full'), failures: 1 });
   expect(backups.input(world.view, CLUSTER_BACKUP)).toMatchObject({ requestId: 'all' });
 });

@@ -262,6 +262,12 @@ test('the restore of one member names the data that the others keep', () => {
   expect([warningsOf('db', 'app'), warningsOf('other')]).toEqual([[], []]);
 });
 
+/** A restore may leave damaged data behind, because the group then has to be restored piece by piece. */
+function damage(world: GroupWorld, ...volumes: readonly string[]): void {
+  const records = [...world.view.list('volumeRecord')].filter(({ Name }) => volumes.includes(Name));
+  world.apply(records.map((record) => putIfUnchanged('volumeRecord', { ...record, Problem: 'missing' })));
+}
+
 describe('a restore on another node', () => {
   const planElsewhere = (world: GroupWorld) => {
     const snapshots = [{ ...world.snapshot('db', 'files'), Volume: 'shop_db' }];
@@ -272,11 +278,12 @@ describe('a restore on another node', () => {
   test.each([
     ['that follows by its rule', {}],
     [
-      'whose group stays behind',
+      'whose damaged group stays behind',
       { app: stateful('app', { [WITH]: 'db,reader' }), proxy: stateful('other', {}, SOCKET) },
     ],
   ])('takes along a reader %s', (_case, others) => {
     const world = new GroupWorld({ db: stateful('db'), reader, ...others });
+    damage(world, 'shop_app', 'shop_other');
     const plan = planElsewhere(world);
     expect(plan.moved).toEqual(['shop_db.1', 'shop_reader.1']);
     world.commit(operationCreation(world.view, 'op', plan, world.now));
@@ -285,13 +292,19 @@ describe('a restore on another node', () => {
     expect(world.running(world.named('reader').ID)).toMatchObject([{ NodeID: plan.node.ID }]);
   });
 
-  test('says how to reunite a group that it has split, which cannot fail over until then', () => {
+  test('splits a group only if the rest is damaged, and then says how to reunite it', () => {
     const leased = { 'ruche.unreachable.action': 'stop' };
     const world = new GroupWorld({
       db: stateful('db', { ...STANDBY, ...leased }),
       app: stateful('app', { ...leased, [WITH]: 'db' }),
     });
-    world.commit(operationCreation(world.view, 'op', planElsewhere(world), world.now));
+    expect(() => planElsewhere(world)).toThrow('would leave volume shop_app of its group');
+    damage(world, 'shop_app');
+    const plan = planElsewhere(world);
+    // The data returns, as when its disk is mounted again.
+    const records = [...world.view.find('volumeRecord', 'volume', 'shop_app')];
+    world.apply(records.map(({ Problem: _problem, ...record }) => putIfUnchanged('volumeRecord', record)));
+    world.commit(operationCreation(world.view, 'op', plan, world.now));
     world.work(90);
     expect(findFailoverObstacle(world.view, world.standbyGroup('app'))?.reason).toMatch(
       /ruche volume move shop_db \w+$/,
@@ -300,6 +313,7 @@ describe('a restore on another node', () => {
 
   test('names a reader that stays with its own data', () => {
     const world = new GroupWorld({ db: stateful('db'), app: stateful('app', {}, 'db:/db:ro') });
+    damage(world, 'shop_app');
     const { moved, warnings } = planElsewhere(world);
     expect(moved).toEqual(['shop_db.1']);
     expect(warnings).toContainEqual(
@@ -468,8 +482,9 @@ describe('the exceptions', () => {
     expect([keysOf(plan.services), plan.rejection, plan.warnings]).toEqual([['app'], undefined, []]);
   });
 
-  test('a restore on another node names the members that stay with their own data', () => {
+  test('a restore on another node names the members that stay with their damaged data', () => {
     const world = new GroupWorld(tied);
+    damage(world, 'shop_app');
     const snapshots = [{ ...world.snapshot('db', 'files'), Volume: 'shop_db' }];
     const { warnings } = planRestore(world.view, { snapshots, node: world.addNode(), name: undefined });
     expect(warnings).toMatchObject([

@@ -95,7 +95,8 @@ export function finalTask(view: View, service: Service, tasks: readonly Task[]):
   const last = lastTask(view, service, tasks);
   if (last === undefined) return undefined;
   const isOutdated = last.Internal.SpecVersion !== service.Internal.SpecVersion;
-  const isRefilled = service.UpdateStatus?.State === 'rollback_started' && service.Internal.SkippedRun !== 'keeps-tasks';
+  const isRefilled =
+    service.UpdateStatus?.State === 'rollback_started' && service.Internal.SkippedRun !== 'keeps-tasks';
   if (isRefilled && isOutdated) return undefined;
   if (isFinalTask(view, service, last)) return last;
   // A completion that a rollback has kept occupies its slot until the next update replaces it. A free slot would lose its history.

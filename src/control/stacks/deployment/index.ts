@@ -37,7 +37,6 @@ export {
 } from './plan/placement/start-requirements.ts';
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
 export type { InheritedInput, ProposedRevision } from './plan/proposed-revision.ts';
-export { reusableCredentials } from './revisions/live-content.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
 export { defaultRollbackTarget } from './plan/rollback/rollback-target.ts';
 export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';
@@ -59,6 +58,7 @@ export { seededMounts } from './plan/volumes/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
+export { reusableCredentials } from './revisions/live-content.ts';
 export {
   baseRevision,
   contentOf,

@@ -2,9 +2,9 @@
 import { ingressNetwork, networkCreation, unusedNetworkRemoval } from '../../../../control/index.ts';
 import { proxySettings, ROUTED_INGRESS_ADDRESSES } from '../../../../model/index.ts';
 import { ingressNetworkStatus } from '../../../../status/index.ts';
-import { commit, consistentView, requireCluster } from '../../../manager/manager-access.ts';
+import { commit, consistentView } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
-import { applySwarmUpdate } from './update.ts';
+import { applySwarmUpdate, requireCluster } from './update.ts';
 
 const INGRESS_NETWORK = { Name: 'ingress', Driver: 'overlay', Ingress: true };
 const NO_CHANGE = { preconditions: [], changes: [] };
@@ -14,7 +14,7 @@ export async function enableIngress(ports: ApiPorts, signal: AbortSignal): Promi
   const before = requireCluster(await consistentView(ports.swarm, signal));
   const wasEnabled = proxySettings(before.Spec) !== undefined;
   const Spec = { ...before.Spec, Labels: { ...before.Spec.Labels, 'ruche.ingress.enabled': 'true' } };
-  if (!wasEnabled) await applySwarmUpdate(ports.swarm, { before, Spec }, signal);
+  if (!wasEnabled) await applySwarmUpdate(ports.swarm, { before, Spec, caConfig: undefined }, signal);
   await prepareIngressNetwork(ports, wasEnabled, signal);
 }
 

@@ -3,9 +3,9 @@ import {
   backupRequestSchema,
   isClusterEncrypted,
   presentSwarm,
+  proxySettings,
   type SwarmSpec,
   type SwarmUnlockRequest,
-  proxySettings,
   swarmSpecSchema,
   swarmUnlockRequestSchema,
 } from '../../../../model/index.ts';
@@ -19,8 +19,8 @@ import { type Route, route, unboundedRoute } from '../../../http/route.ts';
 import { consistentView, requireManager } from '../../../manager/manager-access.ts';
 import type { ApiPorts } from '../../../ports.ts';
 import { keepingEncryption, verifyEncryption, waitForOverlays } from './encryption.ts';
-import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 import { prepareIngressNetwork } from './ingress.ts';
+import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 import { applySwarmUpdate, requireCluster } from './update.ts';
 
 /** The wait for the nodes ends before the request's deadline, so that the response can name them. */

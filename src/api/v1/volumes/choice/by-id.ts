@@ -26,8 +26,7 @@ export async function chooseById(
   const former = ofFormerVolumes(catalog, name, chosen);
   // A dump also fits a new volume, as after an upgrade of the database.
   const isService = chosen.every(({ Volume }) => Volume !== name);
-  const prefersDump =
-    use === 'load' || (isService && use === 'export') || former.backups.length === chosen.length;
+  const prefersDump = use === 'load' || (isService && use === 'export') || former.backups.length === chosen.length;
   const dump = prefersDump && ids.length === 1 ? findDumpBeside(chosen, saved) : undefined;
   if (dump !== undefined) return [dump];
   rejectFormerVolumes(name, former);

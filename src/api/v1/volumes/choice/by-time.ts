@@ -1,6 +1,12 @@
 /** Finds the snapshots that show a volume or a service at a time. */
 import { formatMs, formatShellArgument, formatTimestamp } from '../../../../base/index.ts';
-import { backupsOf, describeSnapshot, localSnapshotsOf, recordsOf, type VolumeRecordInfo } from '../../../../contract/index.ts';
+import {
+  backupsOf,
+  describeSnapshot,
+  localSnapshotsOf,
+  recordsOf,
+  type VolumeRecordInfo,
+} from '../../../../contract/index.ts';
 import { type BackupSnapshot, isInHistory } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import { selectSnapshots } from './by-id.ts';

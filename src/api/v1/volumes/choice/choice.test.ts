@@ -4,7 +4,12 @@ import type { BackupSnapshot } from '../../../../model/index.ts';
 import { selectSnapshots as select } from './by-id.ts';
 import { selectLocalAt } from './by-time.ts';
 
-function selectSnapshots(snapshots: readonly BackupSnapshot[], id: string, name: string | undefined, IsReplicated = false) {
+function selectSnapshots(
+  snapshots: readonly BackupSnapshot[],
+  id: string,
+  name: string | undefined,
+  IsReplicated = false,
+) {
   const records = [{ Name: 'data', Replicas: ['db.1'], IsReplicated } as VolumeRecordInfo];
   return select(snapshots, id, name, { records, nowMs: Date.UTC(2030, 0) });
 }

@@ -25,7 +25,11 @@ function local(volume: string, clock: string, unchangedUntil = clock): BackupSna
 
 const idsOf = (snapshots: readonly BackupSnapshot[] = []) => snapshots.map(({ ID }) => ID);
 
-const catalogOf = (records: VolumeRecordInfo[], backups: BackupSnapshot[], services: object[] = []): SnapshotCatalog => ({
+const catalogOf = (
+  records: VolumeRecordInfo[],
+  backups: BackupSnapshot[],
+  services: object[] = [],
+): SnapshotCatalog => ({
   ...{ nowMs: Date.UTC(2030, 0), records, services: services as Service[], notes: new Set() },
   local: async () => ({ Snapshots: [], Unverified: [], Missing: [] }),
   backups: async () => backups,
@@ -107,7 +111,7 @@ test("a stack's data includes its external volumes, and not those of other stack
   const services = [serviceOf('app', 'shop'), serviceOf('db', 'shop'), serviceOf('redis', 'blog')];
   const { Stack: _stack, ...external } = rows;
   const shared = { ...files, Replicas: ['app.1', 'redis.1'] };
-  const find = (stack: string) => findStackData(stack, services as Service[], [shared, external, cache]);
+  const find = (stack: string) => findStackData(stack, catalogOf([], [], services).services, [shared, external, cache]);
   expect(find('shop')).toEqual({ stack: 'shop', records: [shared, external], shared: [shared] });
   expect(find('db')).toBeUndefined();
 });

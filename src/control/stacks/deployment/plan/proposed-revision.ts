@@ -2,10 +2,18 @@
  * What every step of a plan reads and returns. A revision is one complete version of a stack: the specs of its services,
  * and the networks, secrets and configs that they use.
  */
-import { type Author, type Permissions, type RevisionContent, type RevisionOrigin, type RevisionService, type RevisionSource, type Service, type ServiceSpec, type TakenSnapshot } from '../../../../model/index.ts';
+import type {
+  Author,
+  Permissions,
+  RevisionContent,
+  RevisionOrigin,
+  RevisionService,
+  RevisionSource,
+  ServiceSpec,
+  TakenSnapshot,
+} from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
-import type { WriteContext } from '../../../runtime/write-context.ts';
-import { type Finding } from '../../../runtime/write-context.ts';
+import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
 export interface ProposedRevision {

@@ -1,5 +1,16 @@
 /** Reads what a new revision takes from the live objects of its stack. */
-import { type Network, pinOf, type RevisionContent, type RevisionNetwork, type RevisionPayload, type RevisionService, registryOf, type Service, type ServiceSpec, taskNetworks } from '../../../../model/index.ts';
+import {
+  type Network,
+  pinOf,
+  type RevisionContent,
+  type RevisionNetwork,
+  type RevisionPayload,
+  type RevisionService,
+  registryOf,
+  type Service,
+  type ServiceSpec,
+  taskNetworks,
+} from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { payloadsOf } from '../../../services/rotated/index.ts';
 import { nameOfSpec, servicesOfStack, stackOfSpec } from './lookup.ts';

@@ -115,5 +115,8 @@ function withoutRun(service: Service, before: Service | undefined): Service {
   if (service.JobStatus === undefined) return service;
   const { JobIteration } = service.JobStatus;
   const LastExecution = before?.JobStatus?.LastExecution;
-  return withSkippedRun({ ...service, JobStatus: { JobIteration, ...(LastExecution && { LastExecution }) } }, 'iteration');
+  return withSkippedRun(
+    { ...service, JobStatus: { JobIteration, ...(LastExecution && { LastExecution }) } },
+    'iteration',
+  );
 }

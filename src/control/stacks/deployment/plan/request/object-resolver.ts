@@ -1,4 +1,17 @@
-import { type CheckoutRecord, equalCanonical, isPredefinedNetwork, type NetworkSpec, type PayloadKind, type RevisionInputs, type RevisionNetwork, type RevisionPayload, type RevisionService, routeSecretNames, type ServiceSpec, taskNetworks } from '../../../../../model/index.ts';
+import {
+  type CheckoutRecord,
+  equalCanonical,
+  isPredefinedNetwork,
+  type NetworkSpec,
+  type PayloadKind,
+  type RevisionInputs,
+  type RevisionNetwork,
+  type RevisionPayload,
+  type RevisionService,
+  routeSecretNames,
+  type ServiceSpec,
+  taskNetworks,
+} from '../../../../../model/index.ts';
 import type { Transaction, View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { StagedView } from '../../../../runtime/staged-view.ts';
@@ -6,11 +19,11 @@ import { warningsAbout } from '../../../../runtime/write-context.ts';
 import { isReplaced, type Payload, payloadsOf, successorOf } from '../../../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation } from '../../../../services/writes/index.ts';
 import { about, invalidStack } from '../../revisions/errors.ts';
+import { describeNetwork } from '../../revisions/live-content.ts';
 import { servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../../revisions/payload-versions.ts';
-import { type AcceptedRequest } from '../request/accept-request.ts';
 import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
-import { describeNetwork } from '../../revisions/live-content.ts';
+import type { AcceptedRequest } from '../request/accept-request.ts';
 
 /** Collects the networks, secrets and configs of a proposed revision, and the writes that they need. */
 export class Resolver {

@@ -1,15 +1,26 @@
-import { acceptContainerLabels, haveSameContainers, type ImagePin, imageReferenceOf, isMutableReference, pinDigest, pinOf, type RevisionService, type Service, type ServiceSpec } from '../../../../../model/index.ts';
+import {
+  acceptContainerLabels,
+  haveSameContainers,
+  type ImagePin,
+  imageReferenceOf,
+  isMutableReference,
+  pinDigest,
+  pinOf,
+  type RevisionService,
+  type Service,
+  type ServiceSpec,
+} from '../../../../../model/index.ts';
 import { findingsAbout } from '../../../../runtime/write-context.ts';
 import { markClaims, withUserNamespace } from '../../../../services/writes/index.ts';
 import { keepDeclaredLocations } from '../../../../volumes/records/index.ts';
 import { hasPin, specFor } from '../../revisions/compare.ts';
 import { about } from '../../revisions/errors.ts';
+import { liveContent, reusableCredentials } from '../../revisions/live-content.ts';
 import { baseRevision, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { describePartialHandover } from '../../revisions/volume-handover.ts';
+import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
 import { type AcceptedRequest, keepsService } from './accept-request.ts';
 import { addsSocketUser, withLiveDerivedLabels } from './derived-labels.ts';
-import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
-import { liveContent, reusableCredentials } from '../../revisions/live-content.ts';
 import { Resolver } from './object-resolver.ts';
 
 /**
@@ -17,7 +28,11 @@ import { Resolver } from './object-resolver.ts';
  *
  * @throws {RucheError} If an external object is missing, or if an object cannot be created.
  */
-export function resolveNames(requested: ProposedRevision, request: AcceptedRequest, context: RevisionContext): ProposedRevision {
+export function resolveNames(
+  requested: ProposedRevision,
+  request: AcceptedRequest,
+  context: RevisionContext,
+): ProposedRevision {
   const { view, stack, content } = requested;
   const resolver = new Resolver(view, stack, context);
   for (const spec of request.networks) resolver.addNetwork(spec);

@@ -14,9 +14,9 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { keepImplicitVolumes } from '../../../../volumes/records/index.ts';
 import { compareStack, matches, matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
+import { liveContent } from '../../revisions/live-content.ts';
 import { contentOf, latestRecord, servicesOfStack } from '../../revisions/lookup.ts';
 import { assessService } from '../../revisions/readiness.ts';
-import { liveContent } from '../../revisions/live-content.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 
 /** What a failed deployment is rolled back to. It has no number if the live services match no stored revision. */

@@ -1,11 +1,16 @@
-import { desiredReplicas, type RevisionService, type ServiceSpec, type StoredStack } from '../../../../../model/index.ts';
+import {
+  desiredReplicas,
+  type RevisionService,
+  type ServiceSpec,
+  type StoredStack,
+} from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { markClaims } from '../../../../services/writes/index.ts';
 import { keepImplicitVolumes } from '../../../../volumes/records/index.ts';
 import { about } from '../../revisions/errors.ts';
+import { reusableCredentials } from '../../revisions/live-content.ts';
 import { contentOf, deployedReplicas, nameOfSpec, servicesOfStack, sourceOf } from '../../revisions/lookup.ts';
 import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
-import { reusableCredentials } from '../../revisions/live-content.ts';
 import { mapNetworks, Resolver } from '../request/object-resolver.ts';
 
 /**

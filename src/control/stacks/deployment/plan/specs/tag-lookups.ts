@@ -9,8 +9,8 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import type { ImageQuery } from '../../../../services/images/index.ts';
 import { lastPinOfTag } from '../../../../services/writes/index.ts';
-import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { reusableCredentials } from '../../revisions/live-content.ts';
+import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import type { AcceptedRequest } from '../request/accept-request.ts';
 
 /** The image tag of one service of a request. */

@@ -14,8 +14,8 @@ import {
 import { hasLease } from '../../../../replicas/tasks/index.ts';
 import { runToCompletion } from '../../../../runtime/steps.ts';
 import { requestedRevision } from '../proposed-revision.ts';
-import { resolveNames } from '../request/resolve-names.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
+import { resolveNames } from '../request/resolve-names.ts';
 import type { ImagePaths } from '../volumes/implicit-volumes.ts';
 import { withWrittenOrders } from './update-order.ts';
 
@@ -116,7 +116,11 @@ describe('start-first with data', () => {
     const context = { now: world.clock.now(), random: world.random, permissions: undefined, visible: () => world.view };
     const images = new Map(image && [['shop_app', image]]);
     const request = { kind: 'deploy', sent, accepted } as const;
-    const { findings } = withWrittenOrders(resolveNames(requestedRevision(world.view, accepted.stack, accepted.services), accepted, context), request, images);
+    const { findings } = withWrittenOrders(
+      resolveNames(requestedRevision(world.view, accepted.stack, accepted.services), accepted, context),
+      request,
+      images,
+    );
     return findings.map(({ severity, message }) => `${severity}: ${message}`);
   }
 

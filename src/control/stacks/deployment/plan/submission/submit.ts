@@ -1,9 +1,24 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
-import { type Deployment, equalCanonical, type ReleaseBaseline, type RevisionContent, type StoredStack, stackId, stackRevisionId, type VolumeStep } from '../../../../../model/index.ts';
+import {
+  type Deployment,
+  equalCanonical,
+  type ReleaseBaseline,
+  type RevisionContent,
+  type StoredStack,
+  stackId,
+  stackRevisionId,
+  type VolumeStep,
+} from '../../../../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { checkAuthServices } from '../../../../network/ingress/index.ts';
-import { type Finding, findingsAbout, initialMeta, warningsAbout, withNamedSubject } from '../../../../runtime/write-context.ts';
+import {
+  type Finding,
+  findingsAbout,
+  initialMeta,
+  warningsAbout,
+  withNamedSubject,
+} from '../../../../runtime/write-context.ts';
 import { unchanged } from '../../../../runtime/writes.ts';
 import { compareStack, type ServiceChange } from '../../revisions/compare.ts';
 import { withLatestRecord } from '../../revisions/lookup.ts';
@@ -20,7 +35,14 @@ import { outageWarnings } from '../effects/outage-warnings.ts';
 import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
-import { chooseFallback, findLeftovers, hasFailed, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
+import {
+  chooseFallback,
+  findLeftovers,
+  hasFailed,
+  isStackReady,
+  touchedData,
+  withAdoptedData,
+} from '../rollback/fallback.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
@@ -70,7 +92,11 @@ export function decideSubmission(
   const { now, caller, volumeSteps = [] } = inputs;
   const previews = previewFields(proposed, now);
   const { stored, ...earlier } = endEarlierDeployment(proposed, now, caller.user);
-  checkNoRestore(view, name, request.kind !== 'removal' || request.forgetsVolumes === true || request.removesVolumes === true);
+  checkNoRestore(
+    view,
+    name,
+    request.kind !== 'removal' || request.forgetsVolumes === true || request.removesVolumes === true,
+  );
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
   caller.authorizeRevision(proposed, fallback?.content);
@@ -117,7 +143,10 @@ export function decideSubmission(
   findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
   findings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
 
-  const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, { now, user: caller.user });
+  const { added, revision, adopted, runningRevision } = newRevisions(proposed, stored, fallback, changes, {
+    now,
+    user: caller.user,
+  });
   const records = [...earlier.history, ...added.map(({ record }) => record)];
   // A removal has no fallback, but it moves the running revision to the trash.
   const dropped = expiredRecords(records, origin === 'removal' ? stored?.Current : runningRevision);

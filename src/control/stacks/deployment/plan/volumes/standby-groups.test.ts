@@ -5,8 +5,8 @@ import { stackRequestOf } from '../../../../../compose/index.ts';
 import { dataMounts, isExclusive } from '../../../../../model/index.ts';
 import { runToCompletion } from '../../../../runtime/steps.ts';
 import { requestedRevision } from '../proposed-revision.ts';
-import { resolveNames } from '../request/resolve-names.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
+import { resolveNames } from '../request/resolve-names.ts';
 import { withStandbyAdvice, withStandbyGroups } from './standby-groups.ts';
 
 const LABEL = 'ruche.volume.standby';
@@ -24,7 +24,9 @@ function plan(services: object, managers = 0) {
   const request = stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
   const context = { ...world.context, permissions: undefined, visible: () => world.view };
   const accepted = runToCompletion(acceptStackRequest('shop', request));
-  const proposed = withStandbyGroups(resolveNames(requestedRevision(world.view, accepted.stack, accepted.services), accepted, context));
+  const proposed = withStandbyGroups(
+    resolveNames(requestedRevision(world.view, accepted.stack, accepted.services), accepted, context),
+  );
   const { content, findings } = proposed;
   const advice = withStandbyAdvice(proposed)
     .findings.slice(findings.length)
