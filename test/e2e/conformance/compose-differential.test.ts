@@ -58,10 +58,10 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
       succeed('docker', `compose -f ${theirs}/compose.yaml ${line}`.split(' '), {
         env: { ...reference.env, PWD: theirs },
       });
-    const deploy = () =>
+    const deploy = (options: readonly string[]) =>
       succeed(
         process.execPath,
-        `dist/ruche.mjs deploy -H unix://${socket()} --pull never -f ${ours}/compose.yaml`.split(' '),
+        [...`dist/ruche.mjs deploy -H unix://${socket()} --pull never -f ${ours}/compose.yaml`.split(' '), ...options],
         { env: { PWD: ours } },
       );
     const observed = project.servers;
@@ -72,9 +72,9 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
       ]);
     onTestFinished(async () => void (await Promise.all([compose('down'), ruche(`stack rm ${name} --yes`)])));
 
-    async function deployAndCompare(step: string): Promise<void> {
+    async function deployAndCompare(step: string, ...options: string[]): Promise<void> {
       await trackFiles(ours);
-      await Promise.all([compose('up --detach'), deploy()]);
+      await Promise.all([compose('up --detach'), deploy(options)]);
       for (const server of observed) await inBoth(server, 'until test -e /tmp/ready; do sleep 0.2; done');
       for (const server of observed) {
         const [actual, expected] = await inBoth(server, project.observer);
@@ -86,7 +86,8 @@ describe('next to Docker Compose', hasMicromamba ? requiresReferenceDocker : req
     }
 
     await project.create();
-    await deployAndCompare('the first deployment');
+    // The nodes of a lab see the project's own directory, so the plan needs confirmation that it does not use those files.
+    await deployAndCompare('the first deployment', '--yes');
     await deployAndCompare('no change');
     project.changeOneServer();
     await deployAndCompare('a change of one service');

@@ -47,7 +47,7 @@ describe('stacks on one cluster', requiresDockerd, () => {
       (label) => `-l ruche.http.${label}`,
     );
     await Promise.all([
-      start('bank', '-p 18080:80', ...labels),
+      start('bank', '-p 18080:80 -l ruche.ports.unguarded=80', ...labels),
       start('job', '-p mode=host,published=18081,target=80'),
       start('plain'),
       start('attached', '--network own'),
