@@ -1,10 +1,10 @@
 // Implements `npm run build`. With `--if-changed`, which `npm start` uses, it skips the build if the sources are
 // unchanged.
-import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ARCHIVE_NAME } from './embedded-files.ts';
+import { sourceFingerprint } from './source-fingerprint.ts';
 
 const outfile = 'dist/ruche.mjs';
 /** Records the fingerprint of the sources that the bundle was built from. */
@@ -23,22 +23,3 @@ if (!(values['if-changed'] && isCurrent)) {
   writeFileSync(stampFile, stamp);
 }
 process.stdout.write(`${outfile}\n`);
-
-/**
- * Returns a hash that changes whenever a source file is written, added or removed, or the dependencies are reinstalled.
- */
-function sourceFingerprint(): string {
-  const listFiles = (folder: string) =>
-    readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name));
-  const files = [
-    'package.json',
-    'tsconfig.json',
-    'node_modules/.package-lock.json',
-    ...listFiles('recipes'),
-    ...listFiles('src'),
-    ...listFiles('tools'),
-    ...listFiles('web'),
-  ];
-  const lines = files.sort().map((file) => `${file} ${statSync(file, { throwIfNoEntry: false })?.ctimeMs}`);
-  return createHash('sha256').update(lines.join('\n')).digest('hex');
-}

@@ -59,6 +59,7 @@ export const OPTIONAL_LIBRARIES = [
   'openid-client',
   're2js',
   'reflect-metadata',
+  'temporal-polyfill',
   'undici',
   'ws',
   'yaml',

@@ -6,19 +6,18 @@ import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import type { Plugin } from 'esbuild';
 import { version as sourceVersion } from '../src/cli/version.ts';
-import { bundle } from './bundle.ts';
-import { buildDeb, buildTarball } from './package/archives.ts';
+import { buildDeb, buildTarball, componentsOf } from './package/archives.ts';
 import { buildClientArchive, buildNpmClient, bundleClient } from './package/client.ts';
 import {
   type Architecture,
   CLIENT_ARCHITECTURES,
   fetchRuntime,
-  formatLicenses,
   formatSbom,
-  recordLibraries,
+  pinnedRuntime,
   type System,
 } from './package/components.ts';
-import { fetchRunc, type PackagedRunc, whyRuncIsUnavailable } from './package/runc.ts';
+import { fetchRuncIfAvailable, warnOfMissingRunc } from './package/runc.ts';
+import { bundleServerProgram } from './package/server-program.ts';
 
 const builders = { deb: buildDeb, tar: buildTarball };
 /** The archives of the client include Node.js. Its npm package is the same for all platforms. */
@@ -52,28 +51,15 @@ const setVersion: Plugin = {
 const artifacts = () =>
   readdirSync(output).filter((name) => /^ruche(_.+\.(deb|tar\.gz|cdx\.json)|-client[-_].+\.(tgz|tar\.gz))$/.test(name));
 
-async function runcFor(architecture: Architecture): Promise<PackagedRunc | undefined> {
-  const reason = withoutRunc ? '--without-runc is set' : whyRuncIsUnavailable(architecture);
-  if (reason === undefined) return await fetchRunc(architecture);
-  process.stderr.write(
-    `Warning: the ${architecture} packages include no runc, because ${reason}. Nodes will use their distribution's, which may have known escapes.\n`,
-  );
-  return undefined;
-}
-
 async function buildServerPackages(names: ReadonlyArray<keyof typeof builders>, work: string): Promise<void> {
-  const program = join(work, 'ruche.mjs');
-  const libraries = new Set<string>();
-  await bundle(program, [setVersion, recordLibraries(libraries)]);
+  const program = await bundleServerProgram(version, [setVersion], join(work, 'ruche.mjs'));
   for (const architecture of arch) {
-    const runtime = await fetchRuntime('linux', architecture, work);
-    const components = [runtime, ...[...libraries].sort()];
-    const runc = await runcFor(architecture);
-    const sbom = formatSbom(version, components, runc?.components);
-    const licenses = formatLicenses(components, runc?.components);
-    const contents = { version, architecture, program, runtime, runc, sbom, licenses };
+    const runtime = await fetchRuntime(program.runtimes[architecture], work);
+    if (withoutRunc) warnOfMissingRunc(architecture, '--without-runc is set');
+    const runc = withoutRunc ? undefined : await fetchRuncIfAvailable(architecture);
+    const contents = { ...program, architecture, runtime, runc };
     const stem = resolve(output, `ruche_${version}_${architecture}`);
-    writeFileSync(`${stem}.cdx.json`, sbom);
+    writeFileSync(`${stem}.cdx.json`, formatSbom(version, componentsOf(contents)));
     for (const name of names) {
       process.stderr.write(`Building the ${name} package for ${architecture}\n`);
       await builders[name](contents, { directory: join(work, `${name}-${architecture}`), stem, fast });
@@ -91,7 +77,7 @@ async function buildClients(work: string): Promise<void> {
       }
       process.stderr.write(`Building the client for ${system} on ${architecture}\n`);
       const name = `ruche-client_${version}_${system}_${architecture}`;
-      const runtime = await fetchRuntime(system, architecture, work);
+      const runtime = await fetchRuntime(pinnedRuntime(system, architecture), work);
       await buildClientArchive(client, runtime, { directory: join(work, name), stem: resolve(output, name), fast });
     }
   }

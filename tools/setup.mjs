@@ -125,9 +125,6 @@ const services = {
   'openssh-server': 'ssh',
 };
 
-/** The npm packages that are allowed to run install scripts. */
-const installScriptAllowlist = [];
-
 /** The purposes that do not require Linux. */
 const portablePurposes = ['build', 'client', 'docs', 'test'];
 
@@ -167,7 +164,6 @@ function installNpmPackages() {
   run('npm', ['ci', selection, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
   // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
   if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', '--ignore-scripts', '--loglevel=error']);
-  if (installScriptAllowlist.length > 0) run('npm', ['rebuild', '--ignore-scripts=false', ...installScriptAllowlist]);
   if (!existsSync('node_modules/.bin/node')) linkRunningNode();
 }
 

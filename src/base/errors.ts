@@ -154,6 +154,11 @@ export const baseError = defineErrors({
     message: ({ what, limit }: { what: string; limit: number }) =>
       `${what}: ${limit} requests are already waiting, try again later`,
   },
+  'not-text': {
+    kind: 'invalid',
+    message: ({ name, line }: { name: string; line: number }) =>
+      `line ${line} of ${name} is not UTF-8 text; save it as UTF-8, and not as UTF-16 or in a Windows code page`,
+  },
   'not-implemented': {
     kind: 'notImplemented',
     message: ({ what }: { what: string }) => `${what} is not implemented yet`,

@@ -10,9 +10,9 @@ async function* streamOf(chunks: Iterable<Uint8Array | string>): AsyncGenerator<
   for (const part of chunks) yield Buffer.from(part as string);
 }
 
-async function createBackup(): Promise<Buffer> {
+async function createBackup(passphrase = 'secret'): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
-  for await (const part of encryptBackup(metadata, 'secret', streamOf(state), new SeededRandom(1))) chunks.push(part);
+  for await (const part of encryptBackup(metadata, passphrase, streamOf(state), new SeededRandom(1))) chunks.push(part);
   return Buffer.concat(chunks);
 }
 
@@ -33,6 +33,10 @@ test('round-trips the contents and exposes the cluster ID and creation time', as
   expect(await read(backup)).toBe('one,two,three');
   expect(await openBackup(streamOf([backup]), 'secret')).toMatchObject(metadata);
   expect(backup.includes('two')).toBe(false);
+});
+
+test('opens a backup whose passphrase was read with a byte order mark, as 0.6 did', async () => {
+  expect(await read(await createBackup('\ufeffsecret'), 'secret')).toBe('one,two,three');
 });
 
 test('rejects a wrong passphrase', async () => {

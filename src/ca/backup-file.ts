@@ -78,11 +78,17 @@ export async function openBackup(
   if (version !== VERSION) throw caError('backup-version', { version, supported: VERSION });
   if (typeof clusterId !== 'string' || typeof createdAt !== 'string' || typeof salt !== 'string')
     throw caError('backup-unreadable');
-  const key = await deriveKey(passphrase, Buffer.from(salt, 'base64'));
-  return { clusterId, createdAt, chunks: decryptFrames(source, key, header) };
+  const keyFor = (prefix: string) => deriveKey(prefix + passphrase, Buffer.from(salt, 'base64'));
+  return { clusterId, createdAt, chunks: decryptFrames(source, keyFor, header) };
 }
 
-async function* decryptFrames(source: ByteSource, key: Buffer, header: Uint8Array): AsyncGenerator<Uint8Array> {
+/** @param keyFor Returns the key for the passphrase with a prefix. */
+async function* decryptFrames(
+  source: ByteSource,
+  keyFor: (prefix: string) => Promise<Buffer>,
+  header: Uint8Array,
+): AsyncGenerator<Uint8Array> {
+  let key = await keyFor('');
   let associatedData = header;
   for (let frameNumber = 0; ; frameNumber++) {
     const length = (await source.read(LENGTH_BYTES))?.readUInt32BE(0);
@@ -91,24 +97,35 @@ async function* decryptFrames(source: ByteSource, key: Buffer, header: Uint8Arra
       throw damagedError(`frame ${frameNumber} has an invalid length`);
     const ciphertext = await source.read(length);
     if (ciphertext === undefined) throw damagedError('the file is truncated');
-    const decipher = createDecipheriv('aes-256-gcm', key, frameNonce(frameNumber));
-    decipher.setAAD(associatedData);
-    associatedData = ciphertext.subarray(-TAG_BYTES);
-    decipher.setAuthTag(associatedData);
-    const plaintext = decipher.update(ciphertext.subarray(0, -TAG_BYTES));
-    try {
-      decipher.final();
-    } catch {
-      // GCM cannot distinguish a wrong key from modified data, but once the first frame is authenticated the key must
-      // be correct.
-      throw frameNumber === 0
-        ? caError('backup-key-wrong')
-        : damagedError(`frame ${frameNumber} failed authentication`);
+    let plaintext = decryptFrame(key, frameNumber, ciphertext, associatedData);
+    if (plaintext === undefined && frameNumber === 0) {
+      // In a file of version 0.6 or older, the passphrase includes the byte order mark of the file that it was read from.
+      key = await keyFor('\ufeff');
+      plaintext = decryptFrame(key, frameNumber, ciphertext, associatedData);
     }
+    // GCM cannot distinguish a wrong key from modified data, but once the first frame is authenticated the key must
+    // be correct.
+    if (plaintext === undefined && frameNumber === 0) throw caError('backup-key-wrong');
+    if (plaintext === undefined) throw damagedError(`frame ${frameNumber} failed authentication`);
+    associatedData = ciphertext.subarray(-TAG_BYTES);
     if (plaintext.length === 0) break;
     yield plaintext;
   }
   if ((await source.read(1)) !== undefined) throw damagedError('there is unexpected data after the last frame');
+}
+
+/** Returns `undefined` if the frame fails authentication. */
+function decryptFrame(key: Buffer, number: number, ciphertext: Buffer, associatedData: Uint8Array): Buffer | undefined {
+  const decipher = createDecipheriv('aes-256-gcm', key, frameNonce(number));
+  decipher.setAAD(associatedData);
+  decipher.setAuthTag(ciphertext.subarray(-TAG_BYTES));
+  const plaintext = decipher.update(ciphertext.subarray(0, -TAG_BYTES));
+  try {
+    decipher.final();
+    return plaintext;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Reads exact byte counts from a stream of arbitrarily sized chunks. */

@@ -1,6 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { posix } from 'node:path';
-import { buffer } from 'node:stream/consumers';
 import { formatBytes, formatList, plural } from '../base/index.ts';
 import {
   asPreview,
@@ -31,6 +30,7 @@ import {
 } from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
+import { MAX_TEXT_BYTES, readFileOrStdin } from './input-files.ts';
 import { alignColumns, paint, printable, printableJson, printNote, writeOutput } from './output.ts';
 import { checkCacheDestinations, findOutsideFiles, type OutsideFile } from './outside-files.ts';
 import { PreviewSandbox } from './preview-sandbox.ts';
@@ -46,10 +46,12 @@ export interface ProjectFlags extends CheckoutFlags {
   readonly preview?: string;
   readonly passEnv?: readonly string[];
   readonly envFile?: readonly string[] | undefined;
-  readonly profile?: readonly string[];
+  readonly profile?: readonly string[] | undefined;
   readonly build?: boolean;
   readonly withRegistryAuth?: true;
   readonly json?: true;
+  /** Changes the translated stack before its services are selected. */
+  readonly adapt?: (stack: Stack) => Stack;
 }
 
 /** What the translation of a project needs to know about the cluster. */
@@ -106,7 +108,7 @@ export async function readStack(
   const known = stack.services.map(({ key }) => key);
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
-  const selected = keys.length === 0 ? stack : selectServices(stack, keys);
+  const selected = keys.length === 0 ? stack : selectServices(flags.adapt?.(stack) ?? stack, keys);
   sandbox?.checkStack(selected, { isBuilt: flags.build !== false });
   checkInheritedDirectories(checkout, selected, fresh);
   checkCacheDestinations(selected, project.directory);
@@ -125,7 +127,7 @@ export async function readStack(
 export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterReader['readDeployed']) {
   const workingDirectory = projectPath(process.cwd());
   const source = flags.file?.includes('-')
-    ? withFile(localFiles, posix.join(workingDirectory, '-'), await buffer(process.stdin))
+    ? withFile(localFiles, posix.join(workingDirectory, '-'), await readFileOrStdin('-', MAX_TEXT_BYTES))
     : localFiles;
   const filesRead = new Set<string>();
   const { sandbox, variables } = callerInputs(flags, workingDirectory);

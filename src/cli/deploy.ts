@@ -22,8 +22,9 @@ import { describeNamesake } from './stack/name-hint.ts';
 import { printExpiry } from './stack/previews.ts';
 import { withRegistryAuth } from './stack/registry-auth.ts';
 import { failureFields, isVerbose, planAndApply, type SubmitFlags, withSubmitOptions } from './stack/submit.ts';
+import type { OutputFlags } from './stack/wait.ts';
 
-interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
+interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags, OutputFlags {
   readonly allowEmptyVolumes?: true;
   readonly fileConflicts?: ConflictResolution;
   readonly offline?: true;
@@ -31,6 +32,9 @@ interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags {
   readonly builder?: string;
   readonly ingress: boolean;
   readonly withData?: true;
+  readonly cache?: boolean;
+  /** See `planAndApply`. */
+  readonly isAgreed?: boolean;
 }
 
 export function registerDeploy(program: Command): void {
@@ -65,6 +69,7 @@ export function registerDeploy(program: Command): void {
     )
     .option('--builder <context>', 'Docker context that builds the images, or "cluster" (default: your own Docker)')
     .option('--build', 'Build the images even if their inputs are unchanged')
+    .option('--no-cache', 'Build the images, and run every step again')
     .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
     .option('--no-ingress', "Do not enable the ingress for the cluster's first route")
     .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
@@ -94,13 +99,12 @@ export function registerDeploy(program: Command): void {
   withConnection(withSubmitOptions(command)).action(deploy);
 }
 
-async function deploy(services: readonly string[], flags: DeployFlags): Promise<void> {
+export async function deploy(services: readonly string[], flags: DeployFlags): Promise<void> {
   // The YAML library and the Compose schema would slow down the start of every other command.
   const { printTranslation, readStack } = await import('./deploy-project.ts');
   const { stackRequestOf } = await import('../compose/index.ts');
   const failureRules = failureFields(flags);
-  if (flags.withData && (flags.preview === undefined || services.length > 0))
-    throw cliError('preview-data-unavailable', { reason: 'it needs --preview, and it deploys all services' });
+  checkFlags(services, flags);
   if (flags.offline) {
     const { stack, outsideFiles } = await readStack(flags, services);
     for (const { message } of outsideFiles) printNote(message);
@@ -125,7 +129,7 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
     stack,
     questions,
     notes: imageNotes,
-  } = flags.build === undefined
+  } = flags.build === undefined && flags.cache !== false
     ? choosePullOrBuild(project.stack, checkout.deployed, flags.pull)
     : { stack: project.stack, questions: [], notes: [] };
   await checkout.readSource();
@@ -192,11 +196,22 @@ async function deploy(services: readonly string[], flags: DeployFlags): Promise<
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
   const specs = stack.services.map(({ spec }) => spec);
   const amend = async (plan: Plan) => (flags.ingress ? await offerIngress(daemon, plan, specs) : plan);
-  await planAndApply(daemon, { name: stack.name, action: 'deploy', body, notesFor, amend, beforeApply }, flags);
+  const agreement = flags.isAgreed && ({ isAgreed: true } as const);
+  await planAndApply(
+    daemon,
+    { name: stack.name, action: 'deploy', body, notesFor, amend, beforeApply, ...agreement },
+    flags,
+  );
   if (flags.dryRun || process.exitCode) return;
   // The names of the images on the user's Docker stand for the stack itself.
   if (preview === undefined) await built.nameImages?.();
   else await printExpiry(daemon, stack.name, flags);
+}
+
+function checkFlags(services: readonly string[], flags: DeployFlags): void {
+  if (flags.withData && (flags.preview === undefined || services.length > 0))
+    throw cliError('preview-data-unavailable', { reason: 'it needs --preview, and it deploys all services' });
+  if (flags.cache === false && flags.build === false) throw cliError('deploy-cache-without-build');
 }
 
 /** Reports whether a path is a file, or a directory that is not empty. */

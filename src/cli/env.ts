@@ -1,13 +1,13 @@
-import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
 import { describeVariableUpdate, GENERATED_PASSWORD_BYTES, type RequestOf, v1 } from '../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { copyOfVariables } from './env-copy.ts';
 import type { ListVariablesFlags } from './env-list.ts';
 import { cliError } from './errors.ts';
-import { readFileOrStdin } from './input-files.ts';
+import { MAX_TEXT_BYTES, readFileOrStdin, readTextOrStdin } from './input-files.ts';
 import { collect, quietOption } from './options.ts';
 import { printNote, printPlain } from './output.ts';
 import { requireStack, type StackFlag } from './project.ts';
@@ -64,6 +64,19 @@ export function registerEnv(program: Command): void {
     .description('Set all variables of a file, and keep the others')
     .argument('<file>', 'File in the format of .env, or - for standard input')
     .action(importFile);
+
+  subcommand('copy')
+    .description('Copy the stored variables of another stack')
+    .argument('<source>', 'Name of the other stack')
+    .argument('[name...]', 'Variables to copy and to replace (default: all that this stack does not have)')
+    .option('--trust <user>', 'Also copy the values that this user has set (repeatable)', collect)
+    .action(async (source: string, names: readonly string[], flags: EnvFlags & { readonly trust?: string[] }) => {
+      const stack = await stackOf(flags);
+      if (stack === source)
+        throw cliError('env-copy-refused', { source, reason: 'it is this stack; name another with --stack' });
+      const deployed = await fetchApi(await resolveDaemon(flags), v1('GET /stacks/{name}/checkout', { name: source }));
+      await update(stack, copyOfVariables(source, deployed, names, flags.trust ?? []), flags);
+    });
 }
 
 const stackOf = ({ stack }: EnvFlags) => requireStack(stack, 'a stack with --stack');
@@ -95,18 +108,15 @@ function requireText(name: string, argument: string): string {
 async function readValue(name: string): Promise<string> {
   const value = await (process.stdin.isTTY
     ? prompt(`Value of ${name}: `, 'NAME=VALUE', { isHidden: true })
-    : readPipedValue(name));
+    : readPipedValue());
   // A password manager that fails prints nothing into the pipe.
   if (value === '') throw cliError('env-value-empty', { name });
   return value;
 }
 
 /** The line break after a single line comes from `echo` or the like. A text of several lines, such as an SSH key, needs its last one. */
-async function readPipedValue(name: string): Promise<string> {
-  const content = await readFileOrStdin('-');
-  if (!isUtf8(content)) throw cliError('env-value-not-text', { name });
-  // The decoder drops the byte order mark that PowerShell can add to a pipe.
-  const text = new TextDecoder().decode(content);
+async function readPipedValue(): Promise<string> {
+  const text = await readTextOrStdin('-');
   const withoutLineBreak = text.replace(/\r?\n$/, '');
   return withoutLineBreak.includes('\n') ? text : withoutLineBreak;
 }
@@ -116,7 +126,7 @@ async function importFile(file: string, flags: EnvFlags): Promise<void> {
   // The Compose loader would slow down the start of every other command.
   const { formatDiagnostic, loadVariableFile, memoryFiles } = await import('../compose/index.ts');
   // The file may be a pipe, which the loader does not read.
-  const content = await readFileOrStdin(file);
+  const content = await readFileOrStdin(file, MAX_TEXT_BYTES);
   const path = `/${posix.basename(file)}`;
   const variables = new Map(Object.entries(process.env).map(([name, value = '']) => [name, value]));
   const deployed = await fetchApi(await resolveDaemon(flags), v1('GET /stacks/{name}/checkout', { name: stack }));

@@ -151,6 +151,26 @@ export const cliError = defineErrors({
     kind: 'notFound',
     message: () => 'the cluster has no internal CA yet; it is created by: ruche ingress enable',
   },
+  'package-assembly-failed': {
+    kind: 'invalid',
+    message: ({ platform, reason }: { platform: string; reason: string }) =>
+      `the ${platform} package for the servers could not be assembled (${reason}); fix that, or name other packages with --packages`,
+  },
+  'copy-refused': { kind: 'invalid', message: ({ reason }: { reason: string }) => `cannot copy: ${reason}` },
+  'deploy-cache-without-build': {
+    kind: 'invalid',
+    message: () => '--no-cache builds the images, so it cannot be combined with --no-build',
+  },
+  'env-copy-refused': {
+    kind: 'invalid',
+    message: ({ source, reason }: { source: string; reason: string }) =>
+      `nothing was copied from ${source}, because ${reason}`,
+  },
+  'input-too-large': {
+    kind: 'invalid',
+    message: ({ name, maxBytes }: { name: string; maxBytes: number }) =>
+      `${name} is too large; the limit is ${maxBytes} bytes`,
+  },
   'input-file-missing': {
     kind: 'notFound',
     message: ({ what, file }: { what: string; file: string }) => `the ${what} ${file} does not exist; check the path`,

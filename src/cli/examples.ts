@@ -75,6 +75,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche recipe add': ['ruche recipe add postgres', 'ruche recipe add postgres --directory deploy/db'],
   'ruche config rotate': ['ruche config rotate site nginx.conf'],
   'ruche run': ['ruche run shop_web sh', 'ruche run shop_migrate', 'ruche run shop_web npm run import < products.csv'],
+  'ruche cp': ['ruche cp shop_web:/data/settings.yaml .', 'ruche cp settings.yaml shop_web:/data/'],
+  'ruche env copy': ['ruche env copy shop --stack shop-staging'],
   'ruche ingress enable': [
     'ruche ingress enable',
     'ruche ingress enable --node-label ingress=true',

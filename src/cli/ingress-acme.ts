@@ -4,7 +4,7 @@ import { parseEnv } from 'node:util';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import { cliError } from './errors.ts';
-import { readTextFile } from './input-files.ts';
+import { readTextOrStdin } from './input-files.ts';
 
 export interface AcmeFlags {
   readonly dnsProvider?: string | false;
@@ -28,7 +28,7 @@ async function readDnsProvider({ dnsProvider, dnsCredentials, dnsResolvers }: Ac
     if (dnsResolvers !== undefined) throw incomplete('--dns-resolvers', '--dns-provider');
     return dnsProvider === false ? { DNSProvider: null } : {};
   }
-  const variables = dnsCredentials === undefined ? {} : parseEnv(await readTextFile(dnsCredentials));
+  const variables = dnsCredentials === undefined ? {} : parseEnv(await readTextOrStdin(dnsCredentials));
   const Credentials = Object.fromEntries(Object.entries(variables).map(([name, value = '']) => [name, value]));
   return { DNSProvider: { Name: dnsProvider, Credentials, Resolvers: dnsResolvers?.split(',') ?? [] } };
 }
@@ -39,5 +39,5 @@ async function readExternalAccount({ acmeEabId, acmeEabKeyFile }: AcmeFlags) {
     return acmeEabId === false ? { ExternalAccount: null } : {};
   }
   if (acmeEabKeyFile === undefined) throw incomplete('--acme-eab-id', '--acme-eab-key-file');
-  return { ExternalAccount: { KeyID: acmeEabId, HMACKey: (await readTextFile(acmeEabKeyFile)).trim() } };
+  return { ExternalAccount: { KeyID: acmeEabId, HMACKey: (await readTextOrStdin(acmeEabKeyFile)).trim() } };
 }

@@ -17,7 +17,7 @@ import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { type AcmeFlags, updateAcmeAccount } from './ingress-acme.ts';
 import { describeZone, nameServerIds, STALE_DELEGATION_ADVICE, waitForNameServers } from './ingress-zone.ts';
-import { readTextFile } from './input-files.ts';
+import { readTextOrStdin } from './input-files.ts';
 import { alignColumns, formatUtcTime, paint, printable, printResult, writeError, writeOutput } from './output.ts';
 
 const START_TIMEOUT_MS = 30_000;
@@ -158,7 +158,7 @@ async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Pro
     'default-tls': flags.defaultTls,
     'acme-directory': flags.acmeDirectory,
     'acme-email': flags.acmeEmail,
-    'acme-ca': typeof flags.acmeCa === 'string' ? await readTextFile(flags.acmeCa) : flags.acmeCa,
+    'acme-ca': typeof flags.acmeCa === 'string' ? await readTextOrStdin(flags.acmeCa) : flags.acmeCa,
     'access-log': flags.accessLog === false ? 'off' : flags.accessLog,
     'default-certificate': flags.defaultCertificate,
     'error-page': typeof flags.errorPage === 'string' ? await readErrorPage(flags.errorPage) : flags.errorPage,
@@ -190,7 +190,7 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
 }
 
 async function readErrorPage(file: string): Promise<string> {
-  const page = errorPageType.parse(await readTextFile(file));
+  const page = errorPageType.parse(await readTextOrStdin(file));
   if (page === undefined) throw cliError('error-page-invalid', { file, expected: errorPageType.expected });
   return page;
 }

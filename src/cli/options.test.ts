@@ -38,6 +38,6 @@ test.each(['200', '40', '404,403'])('rejects the accepted status %j', (acceptSta
   expect(() => failureFields({ acceptStatus })).toThrow('invalid --accept-status');
 });
 
-test.each(['', 'd', '1.5d', '7'])('rejects the duration %j', (text) => {
+test.each(['', 'd', '1y', '7'])('rejects the duration %j', (text) => {
   expect(() => parseSeconds('--ttl', text)).toThrow('invalid --ttl');
 });

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { nanosToMs, parseDurationWithDays } from '../model/index.ts';
+import { parseDuration, parseWrittenTime } from '../model/index.ts';
 import { cliError } from './errors.ts';
 
 export interface ListFlags {
@@ -26,19 +26,16 @@ export function collectLabel(text: string, previous: Readonly<Record<string, str
 
 /** Converts the duration in an option to whole seconds. */
 export function parseSeconds(option: string, value: string): number {
-  const nanoseconds = parseDurationWithDays(value);
+  const nanoseconds = parseDuration(value);
   if (nanoseconds === undefined) throw cliError('duration-flag-invalid', { option, value });
   return Math.ceil(nanoseconds / 1e9);
 }
 
 /** Converts a date, or a duration before now, to RFC 3339. */
 export function parseTime(text: string): string {
-  const age = parseDurationWithDays(text);
-  const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  const instant = age === undefined ? date : Date.now() - nanosToMs(age);
-  if (Number.isNaN(instant))
-    throw new InvalidArgumentError('Use a duration such as 2h, or a time such as 2030-01-31T08:00Z.');
-  return new Date(instant).toISOString();
+  const parsed = parseWrittenTime(text, Date.now());
+  if (parsed.kind === 'valid') return new Date(parsed.instant).toISOString();
+  throw new InvalidArgumentError(`${parsed.reason.replace(/^./, (letter) => letter.toUpperCase())}.`);
 }
 
 export function parseWholeNumber(text: string): number {

@@ -4,11 +4,15 @@ import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { isOlderVersion } from '../base/index.ts';
 import type { DaemonAddress } from '../client/index.ts';
+import { describeExit, streamProgram } from '../os/index.ts';
 import { latestVersion, Packages, runningVersion } from '../provision/index.ts';
 import { cliError } from './errors.ts';
 import { requireReadable } from './input-files.ts';
 import { printNote } from './output.ts';
 import { version as clientVersion } from './version.ts';
+
+/** The assembly may download Node.js and runc. */
+const ASSEMBLY_TIMEOUT_MS = 30 * 60_000;
 
 export interface PackageFlags {
   readonly packages?: string;
@@ -20,22 +24,45 @@ function releaseSite({ packages }: PackageFlags): string | undefined {
   return packages === undefined ? process.env.RUCHE_RELEASE_URL?.replace(/\/$/, '') || undefined : undefined;
 }
 
-/** Returns the packages that were built with this program, so that it works from any directory, or else those in the working directory. */
-function localPackages(): string {
-  const besideProgram = join(dirname(realpathSync(process.argv[1] ?? '.')), 'packages');
-  return resolve([besideProgram, 'dist/packages'].find((directory) => existsSync(directory)) ?? '.');
+const besideProgram = (name: string): string => join(dirname(realpathSync(process.argv[1] ?? '.')), name);
+
+/**
+ * Opens the packages that come with this program. An installation from npm assembles them when they are needed, and a checkout has
+ * built them. The last resort is the working directory.
+ */
+async function openOwnPackages(keyFile: string | undefined): Promise<Packages> {
+  const assembler = besideProgram('assemble.mjs');
+  if (existsSync(assembler) && keyFile === undefined)
+    return new Packages(clientVersion, (platform) => assemble(assembler, platform));
+  const directory = [besideProgram('packages'), 'dist/packages'].find((path) => existsSync(path));
+  return await Packages.open(resolve(directory ?? '.'), keyFile);
+}
+
+/** Runs the bundle of tools/package/assemble.ts. */
+async function assemble(assembler: string, platform: string): Promise<Buffer> {
+  const output = streamProgram([process.execPath, [assembler, platform]], {
+    signal: AbortSignal.timeout(ASSEMBLY_TIMEOUT_MS),
+  });
+  const chunks: Buffer[] = [];
+  let next = await output.next();
+  for (; !next.done; next = await output.next()) chunks.push(next.value);
+  if (next.value.code !== 0) throw cliError('package-assembly-failed', { platform, reason: describeExit(next.value) });
+  const warnings = next.value.stderr.trim();
+  if (warnings !== '') printNote(warnings);
+  return Buffer.concat(chunks);
 }
 
 /**
- * Opens the packages that `--packages` names, or else a signed release on the download site, or else those of a checkout.
+ * Opens the packages that `--packages` names, or else a signed release on the download site, or else this program's own.
  *
  * @param cluster The cluster that the machines will join. The release then has its version instead of this client's.
  * @throws {RucheError} `release-key-missing`, `packages-unusable` or `signature-unverified`.
  */
 export async function openPackages(flags: PackageFlags, cluster?: DaemonAddress): Promise<Packages> {
   if (flags.packagesKey) await requireReadable('file', flags.packagesKey);
+  if (flags.packages !== undefined) return await Packages.open(flags.packages, flags.packagesKey);
   const site = releaseSite(flags);
-  if (site === undefined) return await Packages.open(flags.packages ?? localPackages(), flags.packagesKey);
+  if (site === undefined) return await openOwnPackages(flags.packagesKey);
   const keyFile = flags.packagesKey ?? process.env.RUCHE_RELEASE_KEY;
   if (!keyFile) throw cliError('release-key-missing');
   const version = (cluster && (await runningVersion(cluster))) ?? clientVersion;

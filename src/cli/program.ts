@@ -7,6 +7,7 @@ import { registerAudit } from './audit.ts';
 import { registerBackup } from './backup.ts';
 import { registerCluster } from './cluster.ts';
 import { registerCompletion } from './completion.ts';
+import { registerCopy } from './copy/command.ts';
 import { registerCron } from './cron.ts';
 import { registerDeploy } from './deploy.ts';
 import { registerEnv } from './env.ts';
@@ -63,6 +64,7 @@ function buildProgram(node: NodeCommands): Command {
   registerLogs(program);
   registerExec(program);
   registerRun(program);
+  registerCopy(program);
   registerRestart(program);
   registerScale(program);
   registerStack(program);

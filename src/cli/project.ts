@@ -96,6 +96,12 @@ export function acceptShortNames(program: Command): void {
   });
 }
 
+/** Returns the full name of a service that is only a part of an argument, which `acceptShortNames` cannot replace. */
+export async function fullServiceName(command: Command, name: string): Promise<string> {
+  const qualifier = await qualifierFor(command, command.parent?.opts().projectName);
+  return qualifier(name, 'service');
+}
+
 /** Returns a full name. The placeholder in the command's usage, such as `volume-or-service`, says what it can name. */
 type Qualifier = (name: string, placeholder: string) => string;
 

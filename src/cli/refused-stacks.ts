@@ -14,6 +14,7 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   sharedWritableMount,
+  unclearTimeZone,
 } from '../model/index.ts';
 import { printable, writeOutput } from './output.ts';
 
@@ -25,7 +26,8 @@ interface Refusal {
 
 /** Returns the refusals that the file of a running service will get. */
 function refusalsOf(spec: ServiceSpec): Refusal[] {
-  return [...portRefusals(spec), ...orderRefusals(spec)];
+  const timeZone = unclearTimeZone(spec);
+  return [...portRefusals(spec), ...orderRefusals(spec), ...(timeZone === undefined ? [] : [timeZone])];
 }
 
 function portRefusals(spec: ServiceSpec): Refusal[] {

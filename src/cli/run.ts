@@ -14,7 +14,7 @@ import {
 import { type RunRequestBody, type RunStatus, v1 } from '../contract/index.ts';
 import { RUN_LEASE_MS } from '../model/index.ts';
 import { connectStandardStreams, printFailureHint, resizeTerminal } from './attach.ts';
-import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
 import { parseWholeNumber } from './options.ts';
@@ -22,6 +22,7 @@ import { printable, writeError } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { exitWithError } from './root.ts';
+import { type SetupFlags, setUpService } from './run-setup.ts';
 import { composeOption } from './spellings.ts';
 
 /** As with `docker run`, this status means that the command has no result. */
@@ -35,7 +36,7 @@ const MAX_PENDING_MS = 10_000;
 const QUIET_MS = 2_000;
 const REMOVAL_TIMEOUT_MS = 5_000;
 
-interface RunFlags extends ConnectionOptions, ProcessFlags {
+interface RunFlags extends SetupFlags, ProcessFlags {
   readonly entrypoint?: string;
   readonly node?: string;
   readonly slot?: number;
@@ -50,7 +51,8 @@ export function registerRun(program: Command): void {
     .option('--node <node>', 'Node to run on (default: the one with the volumes, or else any)')
     .option('--slot <number>', 'Replica whose volumes to use (default: the first)', parseWholeNumber)
     .addOption(composeOption('--rm'))
-    .addOption(composeOption('--no-deps'))
+    .option('--no-deps', 'If the service is not deployed yet, do not start its dependencies')
+    .option('-y, --yes', 'If the service is not deployed yet, set it up without a prompt')
     .action((name: string, words: readonly string[], flags: RunFlags, command: Command) =>
       runOnce(name, words, flags).catch((error: unknown) => exitWithError(error, command, NO_RESULT_STATUS)),
     );
@@ -59,13 +61,36 @@ export function registerRun(program: Command): void {
 async function runOnce(name: string, words: readonly string[], flags: RunFlags): Promise<void> {
   const body = requestOf(words, flags);
   const daemon = await resolveDaemon(flags);
+  await setUpService(daemon, name, flags);
+  process.exitCode = await withRun(daemon, name, body, (run) =>
+    run.execute(body.Tty === true, body.OpenStdin === true),
+  );
+}
+
+/** Lets `use` reach the files of a service through a container that never starts. */
+export function withUnstartedTask(
+  daemon: DaemonAddress,
+  name: string,
+  slot: number | undefined,
+  use: (manager: DaemonAddress, container: string) => Promise<void>,
+): Promise<void> {
+  const body = { Command: ['true'], ...(slot !== undefined && { Slot: slot }) };
+  return withRun(daemon, name, body, (run) => run.inspect(use));
+}
+
+async function withRun<T>(
+  daemon: DaemonAddress,
+  name: string,
+  body: RunRequestBody,
+  use: (run: Run) => Promise<T>,
+): Promise<T> {
   const manager = await singleManager(daemon);
   const created = await fetchApi(manager, v1('POST /services/{id}/run', { id: name, body }));
   const run = new Run(daemon, manager, created);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => run.abandon(128 + constants.signals[signal]));
   try {
-    process.exitCode = await run.execute(body.Tty === true, body.OpenStdin === true);
+    return await use(run);
   } finally {
     await run.remove();
   }
@@ -120,6 +145,12 @@ class Run {
   /** Runs the command with the standard streams, and returns its exit status. Rejects if it has none, or if output was lost. */
   execute(hasTerminal: boolean, hasInput: boolean): Promise<number> {
     return Promise.race([this.#execute(hasTerminal, hasInput), this.#lost.promise]);
+  }
+
+  /** Passes the container to `use` instead of starting it. */
+  async inspect(use: (manager: DaemonAddress, container: string) => Promise<void>): Promise<void> {
+    const work = this.#waitUntilReady().then(({ Container = '' }) => use(this.#daemon, Container));
+    await Promise.race([work, this.#lost.promise]);
   }
 
   /** Stops the command, and ends this process with a status. */

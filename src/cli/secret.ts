@@ -34,7 +34,7 @@ export function registerSecretsAndConfigs(program: Command): void {
 
 async function rotate(kind: PayloadKind, name: string, file: string, flags: RotateFlags): Promise<void> {
   const daemon = await resolveDaemon(flags);
-  const content = await readPayload(file);
+  const content = await readPayload(kind, file);
   const body = { Data: content.toString('base64'), SkipsRollback: !flags.rollback };
   const result = await fetchApi(daemon, v1(`POST /${kind}s/{id}/rotate`, { id: name, body })).catch(
     (cause: unknown) => {

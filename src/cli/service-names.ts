@@ -57,15 +57,12 @@ export async function messageWithSuggestion(
   return `${message}\nThe name of a service includes its stack. Did you mean ${formatList(matches)}?`;
 }
 
-/** Compose runs a command in a service whose profile is not enabled, but a cluster knows only the deployed services. */
+/** A cluster knows only the deployed services, and not those whose profile was never enabled. */
 function describeProfile(project: LocalProject, missing: readonly RequestedService[]): string | undefined {
   for (const [key, name] of project.services) {
     const profile = missing.some(({ resolved }) => resolved === name) ? project.profileOf(key) : undefined;
     if (profile === undefined) continue;
-    return [
-      `The service ${key} has a profile. Deploy it first: ruche deploy --profile ${profile} ${key}`,
-      'If it is only meant for "ruche run", give it "scale: 0", so that the deployment does not start its command.',
-    ].join('\n');
+    return `The service ${key} has a profile. Deploy it first: ruche deploy --profile ${profile} ${key}`;
   }
   return undefined;
 }

@@ -1,7 +1,7 @@
 /** Creates, lists and removes the secrets, configs and networks that a Compose file marks as external. */
 import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
-import { type PayloadKind, STACK_LABEL } from '../model/index.ts';
+import { maxPayloadBytes, type PayloadKind, STACK_LABEL } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { readFileOrStdin } from './input-files.ts';
@@ -39,7 +39,7 @@ export function registerPayloadCommands(parent: Command, kind: PayloadKind): voi
     .option('--stack <name>', `Stack that owns the ${kind}. Removing the stack also removes it`)
     .action(async (Name: string, file: string, flags: CreateFlags) => {
       const daemon = await resolveDaemon(flags);
-      const Data = (await readPayload(file)).toString('base64');
+      const Data = (await readPayload(kind, file)).toString('base64');
       const Labels = flags.stack === undefined ? {} : { [STACK_LABEL]: flags.stack };
       await fetchApi(daemon, `/${kind}s/create`, { body: { Name, Labels, Data } });
       printPlain(`Created the ${kind} ${Name}.`);
@@ -48,9 +48,9 @@ export function registerPayloadCommands(parent: Command, kind: PayloadKind): voi
 }
 
 /** Reads the content of a secret or a config from a file, or from the standard input for `-`. */
-export function readPayload(file: string): Promise<Buffer> {
+export function readPayload(kind: PayloadKind, file: string): Promise<Buffer> {
   if (file === '-' && process.stdin.isTTY) writeError('Enter the content, and end it with Ctrl-D.\n');
-  return readFileOrStdin(file);
+  return readFileOrStdin(file, maxPayloadBytes[kind]);
 }
 
 /** Registers `ruche network`, and returns it. */

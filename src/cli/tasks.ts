@@ -27,19 +27,32 @@ export async function pickContainer(daemon: DaemonAddress, name: string): Promis
     }
     throw cliError('target-unknown', { name });
   }
-  const { ID, Spec } = response.body as Service; // The cast follows the Engine API format.
+  const service = response.body as Service; // The cast follows the Engine API format.
+  const [container] = await runningContainers(daemon, service);
+  if (container === undefined) throw cliError('target-has-no-task', { name: service.Spec.Name ?? name });
+  return container.name;
+}
+
+export interface RunningContainer {
+  readonly name: string;
+  readonly slot: number | undefined;
+}
+
+/** Lists the containers of a service's started tasks: first its primary, then those that are ready, each by their slots. */
+export async function runningContainers(daemon: DaemonAddress, { ID, Spec }: Service): Promise<RunningContainer[]> {
   const filters = new URLSearchParams({ filters: JSON.stringify({ service: [ID] }) });
-  const candidates = (await fetchApi<Array<Omit<Task, 'Slot'> & { Slot?: number }>>(daemon, `/tasks?${filters}`))
-    .filter(({ Status, DesiredState }) => startedContainerOf(Status) && ['running', 'complete'].includes(DesiredState))
-    .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0) || a.ID.localeCompare(b.ID));
+  const tasks = await fetchApi<Array<Omit<Task, 'Slot'> & { Slot?: number }>>(daemon, `/tasks?${filters}`);
+  const started = tasks.filter(
+    ({ Status, DesiredState }) => startedContainerOf(Status) && ['running', 'complete'].includes(DesiredState),
+  );
   const hasPrimary = Spec.TaskTemplate?.ContainerSpec?.Labels?.['ruche.probe.primary'] !== undefined;
   const primaryId = hasPrimary ? await findPrimaryId(daemon, ID) : undefined;
-  const task =
-    candidates.find((candidate) => candidate.ID === primaryId) ??
-    candidates.find(({ Status }) => Status.State === 'running') ??
-    candidates[0];
-  if (task === undefined) throw cliError('target-has-no-task', { name: Spec.Name ?? name });
-  return `${Spec.Name}.${task.Slot || task.NodeID}.${task.ID}`;
+  const rank = (task: Pick<Task, 'ID' | 'Status'>) => {
+    if (task.ID === primaryId) return 0;
+    return task.Status.State === 'running' ? 1 : 2;
+  };
+  started.sort((a, b) => rank(a) - rank(b) || (a.Slot ?? 0) - (b.Slot ?? 0) || a.ID.localeCompare(b.ID));
+  return started.map((task) => ({ name: `${Spec.Name}.${task.Slot || task.NodeID}.${task.ID}`, slot: task.Slot }));
 }
 
 /** Docker's API does not have the roles of tasks. */

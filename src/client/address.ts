@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
+import { decodeText } from '../base/index.ts';
 import { ifExists } from '../os/index.ts';
 import { type ContextMetadata, LoginContext, rememberedHosts } from './context.ts';
 import { clientError } from './errors.ts';
@@ -153,7 +154,7 @@ function configDirectory(env: Environment): string {
 
 function readJson<T>(file: string): T | undefined {
   try {
-    const text = ifExists(() => readFileSync(file, 'utf8'))?.trim();
+    const text = ifExists(() => decodeText(readFileSync(file), 'the file'))?.trim();
     return text ? JSON.parse(text) : undefined;
   } catch (cause) {
     throw clientError('docker-config-unreadable', { file, cause });

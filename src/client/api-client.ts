@@ -392,7 +392,7 @@ function watchManager(failover: Failover, manager: DaemonAddress, outer: AbortSi
   return { signal, stop: () => clearInterval(timer) };
 }
 
-const sendWrite: typeof send = (daemon, options, writeBody) =>
+export const sendWrite: typeof send = (daemon, options, writeBody) =>
   write(daemon, (manager, guard) =>
     send(manager, options, (req) => {
       guard?.(req);
@@ -437,7 +437,7 @@ function withRucheAdvice(message: string): string {
     .replace('Use "docker swarm leave" to leave this swarm', 'Use "ruche leave" to leave this swarm');
 }
 
-function rejectionOf({ statusCode = 0 }: IncomingMessage, body: string): RucheError {
+export function rejectionOf({ statusCode = 0 }: IncomingMessage, body: string): RucheError {
   return responseError({ status: statusCode, message: errorMessage(body) });
 }
 

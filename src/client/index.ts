@@ -23,6 +23,7 @@ export {
   upgradeApi,
   uploadTo,
 } from './api-client.ts';
+export { readContainerPath, statContainerPath, writeContainerPath } from './container-files.ts';
 export { LoginContext } from './context.ts';
 export { demultiplex } from './demultiplex.ts';
 export { downloadEndpointCa, fingerprintOf } from './endpoint-ca.ts';

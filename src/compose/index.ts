@@ -27,7 +27,6 @@ export {
 } from './load/project.ts';
 export type { ClusterValue, KeptVariableFiles, VariableSource, VariableUsage } from './load/variables.ts';
 export { serviceNameOf } from './translate/names.ts';
-export { maxPayloadBytes } from './translate/payloads.ts';
 export { asPreview } from './translate/preview.ts';
 export { directoryVolumeName, mountedFileName } from './translate/relative-mounts.ts';
 export { stackRequestOf } from './translate/request.ts';

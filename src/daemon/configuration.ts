@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { secureListener } from '../api/index.ts';
-import { messageOf, RucheError } from '../base/index.ts';
+import { decodeText, messageOf, RucheError } from '../base/index.ts';
 import {
   LOG_DRIVERS,
   logOptionsProblem,
@@ -237,7 +237,7 @@ export async function readSettings(file: string): Promise<Partial<Configuration>
 
 async function readText(file: string | undefined): Promise<string> {
   try {
-    return await readFile(file ?? DEFAULT_FILE, 'utf8');
+    return decodeText(await readFile(file ?? DEFAULT_FILE), 'the file');
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
     if (isMissing && file === undefined) return '{}';

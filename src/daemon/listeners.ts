@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve as resolvePath } from 'node:path';
 import { type ApiListener, secureListener } from '../api/index.ts';
-import { messageOf } from '../base/index.ts';
+import { decodeText, messageOf } from '../base/index.ts';
 import { splitAddress } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
 import { daemonError } from './errors.ts';
@@ -29,7 +29,7 @@ async function tcpListeners(configuration: Configuration): Promise<ApiListener[]
 async function readTls({ tlsCa, tlsCert, tlsKey }: Configuration): Promise<{ ca: string; cert: string; key: string }> {
   const read = async (key: string, file: string): Promise<string> => {
     try {
-      return await readFile(file, 'utf8');
+      return decodeText(await readFile(file), `the file ${file}`);
     } catch (cause) {
       throw daemonError('tls-file-unreadable', { key, reason: messageOf(cause), cause });
     }

@@ -22,6 +22,7 @@ export {
   MAX_CHUNK_BYTES,
 } from './dockerfile/context-chunks.ts';
 export { contextSources } from './dockerfile/context-sources.ts';
+export { emptyArguments } from './dockerfile/empty-arguments.ts';
 export { buildError, explainFailure } from './dockerfile/errors.ts';
 export { contentOf, type Ownership, parseBoolean, parseMount, type StepMount } from './dockerfile/mounts.ts';
 export {

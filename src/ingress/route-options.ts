@@ -28,6 +28,7 @@ export function routeOptionLines(backend: Backend, { settings, users }: Routing)
     ...forwardAuthLines(backend),
     ...maxBodyLines(route),
     ...stripPrefixLines(route),
+    ...taskPortLines(),
     ...headerLines(route),
   ];
 }
@@ -65,6 +66,22 @@ function maxBodyLines({ MaxBodyBytes }: HttpRoute): readonly string[] {
     `${respondWithPage('too-large')} if { req.body_size gt ${MaxBodyBytes} }`,
     // No stable sample tells whether the body is complete. A version without this one rejects the route, which the status shows.
     `${respondWithPage('length-required')} if ${hasNoLength} !{ internal.htx.has_eom -m bool }`,
+  ];
+}
+
+/**
+ * Corrects a redirect to the route's own host that has the task's port, at which no visitor can reach it. nginx sends one when it adds
+ * the slash to the name of a directory. The port comes from the connection, so that a change of it needs no reload.
+ */
+function taskPortLines(): readonly string[] {
+  const location = 'res.fhdr(location)';
+  const hasPort = `{ ${location} -i -m reg '^https?://[^/:@]+:[0-9]+([/?#]|$)' }`;
+  const hasTaskPort = `{ var(res.task_port) -m found } { ${location},field(3,:),sub(res.task_port) eq 0 }`;
+  const hasOwnHost = `{ ${location},field(3,/),field(1,:),lower,strcmp(txn.host) eq 0 }`;
+  const origin = '%[var(txn.scheme)]://%[var(txn.host)]%[var(txn.port),regsub(^,:)]';
+  return [
+    `http-response set-var(res.task_port) bc_dst_port if ${hasPort}`,
+    `http-response replace-header Location '^[^/]+//[^:]+:[0-9]+(.*)' '${origin}\\1' if ${hasTaskPort} ${hasOwnHost}`,
   ];
 }
 

@@ -29,14 +29,14 @@ export class Attachments {
   }
 
   /** Looks up a network by ID, name or unique ID prefix. Returns zero or one results. Throws if it is not attachable. */
-  async find(name: string): Promise<readonly AttachableNetwork[]> {
+  async find(name: string, buildOf?: string): Promise<readonly AttachableNetwork[]> {
     const { manager } = this.#options;
     await manager.readBarrier();
     const view = manager.view();
     const exact = view.get('network', name) ?? view.byName('network', name).find(({ Spec }) => Spec.Name === name);
     const [network, ...others] = exact === undefined ? view.byIdPrefix('network', name) : [exact];
     if (network === undefined || others.length > 0) return [];
-    requireAttachable(view, network);
+    requireAttachable(view, network, undefined, buildOf);
     return [toAttachableNetwork(network)];
   }
 

@@ -28,17 +28,28 @@ const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   s: 1e9,
   m: 60e9,
   h: 3600e9,
+  d: 24 * 3600e9,
+  w: 7 * 24 * 3600e9,
 };
+/** An amount and its unit. */
+const TERM = /(\d+(?:\.\d*)?|\.\d+)(ns|us|\u00b5s|ms|s|m|h|d|w)/gy;
+/** The limit of Go, which is about 292 years. Above 104 days, a number is no longer exact to the nanosecond. */
+const MAX_NANOSECONDS = 2 ** 63;
 
-/** Parses a Go duration such as `1m30s` or `1.5h` into nanoseconds. Returns `undefined` if it is invalid. */
+/**
+ * Parses a duration such as `1m30s`, `1.5h` or `7d` into nanoseconds. The syntax is that of Compose, which adds days and weeks
+ * to Go's. Returns `undefined` if it is invalid.
+ */
 export function parseDuration(text: string): number | undefined {
   if (text === '0') return 0;
-  if (!/^(?:\d+(?:\.\d*)?(?:ns|us|\u00b5s|ms|s|m|h))+$/.test(text)) return undefined;
   let nanoseconds = 0;
-  for (const [, amount, unit = ''] of text.matchAll(/(\d+(?:\.\d*)?)(ns|us|\u00b5s|ms|s|m|h)/g)) {
-    nanoseconds += Number(amount) * (UNIT_NANOSECONDS[unit] ?? 0);
+  let length = 0;
+  for (const [term, amount, unit = ''] of text.matchAll(TERM)) {
+    nanoseconds += Number(amount) * (UNIT_NANOSECONDS[unit] ?? Number.NaN);
+    length += term.length;
   }
-  return Number.isSafeInteger(Math.round(nanoseconds)) ? Math.round(nanoseconds) : undefined;
+  const isValid = length > 0 && length === text.length && nanoseconds < MAX_NANOSECONDS;
+  return isValid ? Math.round(nanoseconds) : undefined;
 }
 
 /** Formats nanoseconds as Go does: `1h0m0s`, `1.5s`, `2ms`, `0s`. */
@@ -67,9 +78,4 @@ function decimal(value: bigint, unit: bigint): string {
     .padStart(unit.toString().length - 1, '0')
     .replace(/0+$/, '');
   return fraction === '' ? `${value / unit}` : `${value / unit}.${fraction}`;
-}
-
-/** Parses a duration into nanoseconds. Unlike Go, it also accepts a leading number of days, as in `7d` or `1d12h`. */
-export function parseDurationWithDays(text: string): number | undefined {
-  return parseDuration(text.replace(/^(\d+)d/, (_match, days) => `${days * 24}h`));
 }

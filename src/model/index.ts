@@ -145,7 +145,7 @@ export {
   configSpecSchema,
 } from './config/config.ts';
 export { containerCreateSchema, execCreateSchema, hostConfigSchema, networkConnectSchema } from './container/create.ts';
-export { formatDuration, msToNanos, nanosToMs, parseDuration, parseDurationWithDays } from './duration.ts';
+export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
 export { expandFields, expandTemplate, type TemplateContext } from './go-template/expand.ts';
@@ -218,6 +218,7 @@ export {
   MAX_ROUTE_HOSTS,
   MAX_ROUTE_TIMEOUT_MS,
   PAGE_PLACEHOLDER,
+  parseRouteHost,
   publicAddressesType,
   secretNameOf,
 } from './ingress/label-types.ts';
@@ -576,9 +577,11 @@ export {
   runStates,
   scheduleOf,
 } from './schedule/scheduled-job.ts';
+export { unclearTimeZone } from './schedule/zone-choice.ts';
 export {
   checkOnlyLabels,
   grantableNames,
+  maxPayloadBytes,
   type Payload,
   type PayloadKind,
   payloadOf,
@@ -734,6 +737,7 @@ export {
 } from './service/network-limits.ts';
 export { mayHaveOverriddenOrder, ROLLOUT_BLOCKS, type RolloutBlock, sharedWritableMount } from './service/overlap.ts';
 export { cleanPath, type PayloadFile, payloadFiles, payloadPath } from './service/payload-files.ts';
+export { isPlaceholder, placeholderOf } from './service/placeholder.ts';
 export {
   balancingAlgorithmOf,
   configuredDeadlineMs,
@@ -1042,7 +1046,6 @@ export {
   parseInstant,
   parseTimestamp,
   parseUnixNanos,
-  parseUntilFilter,
   timestamp,
   timestampFromNanos,
   zeroTimestamp,
@@ -1163,3 +1166,4 @@ export {
 } from './volume/volume-record.ts';
 export { VOLUME_NAME, type VolumeReference } from './volume/volume-reference.ts';
 export { describeCopyOrigin, describeVolumes, isHostPath, isSetAside, OPERATION_NOUNS } from './wording/index.ts';
+export { parseUntilFilter, parseWrittenTime } from './written-time.ts';

@@ -1,5 +1,4 @@
 import type { Instant } from '../base/index.ts';
-import { parseDuration } from './duration.ts';
 import type { Timestamp } from './meta.ts';
 
 /** Go's zero time, which clients interpret as "never". */
@@ -85,12 +84,4 @@ export function parseUnixNanos(text: string): bigint | undefined {
   const match = /^(-?\d+)(?:\.(\d{1,9}))?$/.exec(text);
   if (match === null) return undefined;
   return BigInt(match[1] ?? '0') * 1_000_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
-}
-
-/** Parses an `until` filter: a duration before `now`, Unix seconds or a date. Returns `undefined` if invalid. */
-export function parseUntilFilter(text: string, now: Instant): Instant | undefined {
-  const duration = parseDuration(text);
-  if (duration !== undefined) return now - duration / 1e6;
-  const instant = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
-  return Number.isNaN(instant) ? undefined : instant;
 }

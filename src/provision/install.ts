@@ -64,7 +64,7 @@ export async function checkMachine(machine: Machine, packages: Packages): Promis
   if (problem !== undefined) throw machine.error(problem);
   const { installed = '', format = '', arch = '' } = info;
   const platform = `${ARCHITECTURES[arch]}.${format}`;
-  machine.report(`fetching ruche_${packages.version}_${platform}`);
+  machine.report(`preparing ruche_${packages.version}_${platform}`);
   const archive = await packages.load(platform);
   return { machine, installed, format, archive, isInSwarm: isInSwarm(info) };
 }

@@ -9,22 +9,23 @@ const DOWNLOAD_TIMEOUT_MS = 30 * 60_000;
 const INDEX_TIMEOUT_MS = 10_000;
 const VERSION = /^\d+\.\d+\.\d+(-[a-z\d.]+)?$/;
 
-/** The packages of one version, as `npm run package` writes them. */
+/** Returns the package for a platform such as `amd64.deb`. */
+type PackageReader = (platform: string) => Promise<Buffer>;
+
+/** The packages of one version. */
 export class Packages {
   readonly version: string;
-  readonly #source: string;
-  readonly #checksums: string;
+  readonly #read: PackageReader;
   readonly #files = new Map<string, Promise<Buffer>>();
 
-  private constructor(source: string, checksums: string) {
-    const [version, ...others] = new Set(checksums.match(/(?<= ruche_)\d[a-z\d.-]*(?=_)/g));
-    if (version === undefined || others.length > 0) throw unusable(source, 'SHA256SUMS must list exactly one version');
+  constructor(version: string, read: PackageReader) {
     this.version = version;
-    this.#source = source;
-    this.#checksums = checksums;
+    this.#read = read;
   }
 
   /**
+   * Opens packages as `npm run package` writes them.
+   *
    * @param source A directory or a URL that contains SHA256SUMS.
    * @param keyFile The SSH or OpenPGP key that must have signed that file. Without it, the source is trusted.
    * @throws {RucheError} `packages-unusable` or `signature-unverified`.
@@ -36,7 +37,10 @@ export class Packages {
         throw new Error(`they are not signed, or SHA256SUMS.${extension} is unreadable`, { cause });
       });
     if (keyFile !== undefined) await verifySignature(checksums, readSignature, keyFile);
-    return new Packages(source, String(checksums));
+    const listing = String(checksums);
+    const [version, ...others] = new Set(listing.match(/(?<= ruche_)\d[a-z\d.-]*(?=_)/g));
+    if (version === undefined || others.length > 0) throw unusable(source, 'SHA256SUMS must list exactly one version');
+    return new Packages(version, (platform) => readVerified(source, `ruche_${version}_${platform}`, listing));
   }
 
   /**
@@ -55,17 +59,17 @@ export class Packages {
 
   /** Returns the verified package for a platform such as `amd64.deb`. It is read only once. */
   load(platform: string): Promise<Buffer> {
-    const file = this.#files.get(platform) ?? this.#read(`ruche_${this.version}_${platform}`);
+    const file = this.#files.get(platform) ?? this.#read(platform);
     this.#files.set(platform, file);
     return file;
   }
+}
 
-  async #read(name: string): Promise<Buffer> {
-    if (!this.#checksums.includes(name)) throw unusable(this.#source, `${name} is missing`);
-    const data = await read(this.#source, name);
-    if (this.#checksums.includes(`${hash('sha256', data)}  ${name}`)) return data;
-    throw unusable(this.#source, `${name} does not match its checksum`);
-  }
+async function readVerified(source: string, name: string, checksums: string): Promise<Buffer> {
+  if (!checksums.includes(name)) throw unusable(source, `${name} is missing`);
+  const data = await read(source, name);
+  if (checksums.includes(`${hash('sha256', data)}  ${name}`)) return data;
+  throw unusable(source, `${name} does not match its checksum`);
 }
 
 /**

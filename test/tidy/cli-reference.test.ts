@@ -19,8 +19,9 @@ const CONVENTIONS = `## Conventions
 - \`--dry-run\` prints the plan of a change, and changes nothing.
 - \`--yes\` skips a prompt. \`--force\` overrides a safety check.
 - \`--detach\` returns as soon as the cluster has started an operation.
-- Durations use Go's syntax, such as \`30s\` or \`1h30m\`, and can start with days, such as \`7d\`. \`--since\` and \`--until\` take a
-  duration before now, or a time such as \`2030-01-31T08:00Z\`.
+- A duration is written like \`30s\`, \`1h30m\`, \`7d\` or \`2w\`. \`--since\` and \`--until\` take a duration before now, or a time such as \`2030-01-31T08:00Z\`.
+  A time without \`Z\` or an offset is in your local time zone, and a date without a time is midnight in UTC.
+- A text file must be UTF-8, with or without a byte order mark.
 - Times are printed in the format of RFC 3339, such as \`2030-01-31T08:00:00Z\`. They are in UTC, except that \`ruche cron ls\` uses the job's time zone.
 - If a reader such as \`head\` closes the output, a command still finishes its work. A command that streams logs or data ends.
 - \`list\` and \`remove\` work wherever \`ls\` and \`rm\` do.

@@ -95,7 +95,7 @@ test('a client on amd64 installs the arm64 package and creates a cluster', async
     if (status === 0) break;
     expect(attempt, stderr).toBeLessThan(MAX_ATTEMPTS);
   }
-  expect(progress).toContain(`fetching ruche_${version}_arm64.deb`);
+  expect(progress).toContain(`preparing ruche_${version}_arm64.deb`);
   await succeed('ssh', ['-L', `${socket}:/run/ruche/ruche.sock`, address(GUEST), 'true'], options);
   expect(await docker('info --format', '{{.Architecture}} {{.RuncCommit.ID}}')).toBe('aarch64 1.3.6+ds1');
 });

@@ -1,26 +1,37 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { completionScripts } from '../../src/cli/completion.ts';
 import { execOutput } from '../../src/os/index.ts';
 import { ARCHIVE_NAME } from '../embedded-files.ts';
-import type { Architecture } from './components.ts';
-import { formatManPage } from './man-page.ts';
+import {
+  type Architecture,
+  type Component,
+  formatLicenses,
+  formatSbom,
+  type RuntimePin,
+  readComponent,
+} from './components.ts';
 import { type PackagedRunc, writeRunc } from './runc.ts';
 
 /** Debian requires an address. The project has none, so whoever publishes packages sets the usual variables. */
 const MAINTAINER = `${process.env.DEBFULLNAME ?? 'The Ruche authors'} <${process.env.DEBEMAIL ?? 'ruche@example.org'}>`;
 
-interface Contents {
+/** The parts of the packages for servers that are the same for all platforms. It is plain JSON. */
+export interface ServerProgram {
   readonly version: string;
-  readonly architecture: Architecture;
   /** The path of the bundle. */
   readonly program: string;
+  readonly libraries: readonly Component[];
+  readonly manPage: string;
+  readonly completionScripts: Readonly<Record<'bash' | 'fish' | 'zsh', string>>;
+  readonly runtimes: Readonly<Record<Architecture, RuntimePin>>;
+}
+
+export interface Contents extends ServerProgram {
+  readonly architecture: Architecture;
   /** The directory of the Node.js runtime. */
   readonly runtime: string;
   readonly runc: PackagedRunc | undefined;
-  readonly sbom: string;
-  readonly licenses: string;
 }
 
 export interface Target {
@@ -89,7 +100,13 @@ export async function packTarball({ directory, stem, fast }: Target, names: read
   await execOutput('tar', [...options, '-cf', `${stem}.tar.gz`, '-C', directory, ...names]);
 }
 
+export function componentsOf({ runtime, libraries, runc }: Contents): Component[] {
+  return [readComponent(runtime), ...libraries, ...(runc?.components ?? [])];
+}
+
 function writeCommonFiles(prefix: string, contents: Contents, zshFolder: string): void {
+  const { completionScripts } = contents;
+  const components = componentsOf(contents);
   writeFiles(prefix, 0o755, {
     'bin/ruche': template('ruche'),
     'lib/ruche/docker': template('docker'),
@@ -100,13 +117,13 @@ function writeCommonFiles(prefix: string, contents: Contents, zshFolder: string)
     // The interpreter line names the system's Node.js, which the package does not use.
     'lib/ruche/ruche.mjs': readFileSync(contents.program, 'utf8').replace(/^#!.*/, ''),
     [`lib/ruche/${ARCHIVE_NAME}`]: readFileSync(join(dirname(contents.program), ARCHIVE_NAME)),
-    'share/man/man1/ruche.1.gz': gzip(formatManPage(contents.version)),
+    'share/man/man1/ruche.1.gz': gzip(contents.manPage),
     'share/bash-completion/completions/ruche': `${completionScripts.bash}\n`,
     'share/fish/vendor_completions.d/ruche.fish': `${completionScripts.fish}\n`,
     [`share/zsh/${zshFolder}/_ruche`]: `#compdef ruche\n${completionScripts.zsh}\n_ruche "$@"\n`,
     'share/doc/ruche/NEWS.gz': gzip(readFileSync('CHANGELOG.md', 'utf8')),
-    'share/doc/ruche/third-party-licenses.txt': contents.licenses,
-    'share/doc/ruche/sbom.cdx.json': contents.sbom,
+    'share/doc/ruche/third-party-licenses.txt': formatLicenses(components),
+    'share/doc/ruche/sbom.cdx.json': formatSbom(contents.version, components),
   });
 }
 

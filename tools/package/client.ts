@@ -5,7 +5,7 @@ import type { Plugin } from 'esbuild';
 import { execOutput } from '../../src/os/index.ts';
 import { bundleClientPackage, CLIENT_NODE_MAJOR } from '../bundle.ts';
 import { packTarball, type Target } from './archives.ts';
-import { formatLicenses, formatSbom, recordLibraries } from './components.ts';
+import { formatLicenses, formatSbom, readComponent, recordLibraries } from './components.ts';
 
 const README = `# ruche-client
 
@@ -35,7 +35,8 @@ export async function bundleClient(version: string, plugins: readonly Plugin[], 
   return { version, program, libraries: [...found].sort() };
 }
 
-function writeCommonFiles({ version, program }: Client, components: readonly string[], directory: string): void {
+function writeCommonFiles({ version, program }: Client, packages: readonly string[], directory: string): void {
+  const components = packages.map(readComponent);
   mkdirSync(directory);
   copyFileSync(program, join(directory, 'ruche.mjs'));
   copyFileSync('LICENSE', join(directory, 'LICENSE'));

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execOutput } from '../../src/os/index.ts';
-import type { NativeComponent } from './components.ts';
+import type { Component } from './components.ts';
 
 const DOWNLOAD_TIMEOUT_MS = 600_000;
 
@@ -23,7 +23,7 @@ const VERSION_HASHES = { 'GLIBC_2.38': '\xb8\x91\x96\x06', 'GLIBC_2.17': '\x97\x
  *
  * @throws {Error} If the download fails or does not match its checksum.
  */
-export async function fetchDebianRunc(cache: string): Promise<{ program: Buffer; component: NativeComponent }> {
+export async function fetchDebianRunc(cache: string): Promise<{ program: Buffer; component: Component }> {
   const { suite, version, packageVersion } = pin;
   const root = join(cache, `debian-${packageVersion}`);
   const script = '[ -e "$0/complete" ] || { rm -rf --one-file-system "$0" && mmdebstrap "$@" && touch "$0/complete"; }';
@@ -41,7 +41,8 @@ export async function fetchDebianRunc(cache: string): Promise<{ program: Buffer;
   if (hash('sha256', program) !== pin.sha256)
     throw new Error(`the download of runc does not match its pinned checksum; delete ${root} and try again`);
   const notices = ['copyright', 'NOTICE'].map((name) => readFileSync(join(root, 'usr/share/doc/runc', name), 'utf8'));
-  const component = {
+  const component: Component = {
+    type: 'library',
     name: 'runc',
     version,
     license: 'Apache-2.0',

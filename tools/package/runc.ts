@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, delimiter, join, resolve } from 'node:path';
 import { execOutput } from '../../src/os/index.ts';
-import type { Architecture, NativeComponent } from './components.ts';
+import type { Architecture, Component } from './components.ts';
 import { fetchDebianRunc } from './debian-runc.ts';
 
 const CACHE_DIRECTORY = resolve('node_modules/.cache/ruche-runc');
@@ -35,7 +35,7 @@ export interface PackagedRunc {
   readonly program: Buffer;
   /** Absent if the program uses the host's library. */
   readonly libseccomp?: Buffer;
-  readonly components: readonly NativeComponent[];
+  readonly components: readonly Component[];
 }
 
 /** Returns why this machine cannot get the pinned runc, or `undefined` if it can. */
@@ -45,25 +45,42 @@ export function whyRuncIsUnavailable(architecture: Architecture): string | undef
   return directories.some((path) => existsSync(join(path, tool))) ? undefined : `${tool} is not installed`;
 }
 
+/** Like `fetchRunc`, but prints a warning and returns `undefined` if this machine cannot get the pinned runc. */
+export async function fetchRuncIfAvailable(
+  architecture: Architecture,
+  cache?: string,
+): Promise<PackagedRunc | undefined> {
+  const reason = whyRuncIsUnavailable(architecture);
+  if (reason === undefined) return await fetchRunc(architecture, cache);
+  warnOfMissingRunc(architecture, reason);
+  return undefined;
+}
+
+export function warnOfMissingRunc(architecture: Architecture, reason: string): void {
+  process.stderr.write(
+    `Warning: the ${architecture} packages include no runc, because ${reason}. Nodes will use their distribution's, which may have known escapes.\n`,
+  );
+}
+
 /**
  * Downloads the pinned runc, unless it is cached.
  *
  * @throws {Error} If the download fails or does not match its checksum.
  */
-export async function fetchRunc(architecture: Architecture): Promise<PackagedRunc> {
-  if (architecture === 'amd64') return fetchCondaRunc();
-  const { program, component } = await fetchDebianRunc(CACHE_DIRECTORY);
+export async function fetchRunc(architecture: Architecture, cache = CACHE_DIRECTORY): Promise<PackagedRunc> {
+  if (architecture === 'amd64') return fetchCondaRunc(cache);
+  const { program, component } = await fetchDebianRunc(cache);
   return { program, components: [component] };
 }
 
-async function fetchCondaRunc(): Promise<PackagedRunc> {
+async function fetchCondaRunc(cache: string): Promise<PackagedRunc> {
   const specs = Object.entries(pins).map(([name, { version, build }]) => `${name}=${version}=${build}`);
-  const root = join(CACHE_DIRECTORY, sha256(CACHE_DIRECTORY + specs.join()).slice(0, 16));
+  const root = join(cache, sha256(cache + specs.join()).slice(0, 16));
   // Several builds may run at once, so a lock guards the download. The marker file shows that it is complete.
   const script = `[ -e "$0/complete" ] || {
     rm -rf "$0" && CONDA_PKGS_DIRS="$0/pkgs" micromamba create "$@" && touch "$0/complete"; }`;
   const options = ['-qy', '--no-deps', '--platform', 'linux-64', '-c', 'conda-forge', '-p', join(root, 'env')];
-  mkdirSync(CACHE_DIRECTORY, { recursive: true });
+  mkdirSync(cache, { recursive: true });
   await execOutput('flock', [`${root}.lock`, 'sh', '-c', script, root, ...options, ...specs], {
     timeoutMs: DOWNLOAD_TIMEOUT_MS,
   });
@@ -73,7 +90,7 @@ async function fetchCondaRunc(): Promise<PackagedRunc> {
 }
 
 /** Reads the extracted package, because micromamba has written its own paths into the installed copy. */
-function readDownload(root: string, name: keyof typeof pins): { data: Buffer; component: NativeComponent } {
+function readDownload(root: string, name: keyof typeof pins): { data: Buffer; component: Component } {
   const { version, build, file, license, vendor, repository } = pins[name];
   const record = JSON.parse(readFileSync(join(root, 'env/conda-meta', `${name}-${version}-${build}.json`), 'utf8'));
   const data = readFileSync(join(record.extracted_package_dir, file));
@@ -84,7 +101,8 @@ function readDownload(root: string, name: keyof typeof pins): { data: Buffer; co
     .filter((path) => /^(LICENSE|NOTICE|COPYING)/.test(basename(path)))
     .sort()
     .map((path) => `--- ${path} ---\n\n${readFileSync(join(licenses, path), 'utf8')}`);
-  const component = {
+  const component: Component = {
+    type: 'library',
     name,
     version,
     license,

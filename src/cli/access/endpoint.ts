@@ -4,7 +4,7 @@ import { type EndpointInfo, type EndpointUpdate, v1 } from '../../contract/index
 import { DEFAULT_HTTPS_PORT, formatGrants } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { readTextFile } from '../input-files.ts';
+import { readTextOrStdin } from '../input-files.ts';
 import { collect, parseSeconds } from '../options.ts';
 import { alignColumns, formatUtcTime, printResult, writeError } from '../output.ts';
 import { readSecret } from '../prompt.ts';
@@ -54,7 +54,7 @@ export function registerEndpoint(program: Command): void {
         Enabled: true,
         ...(port !== undefined && { Port: Number(port) }),
         ...(name && { Names: name }),
-        ...(cert && key && { Tls: { Certificate: await readTextFile(cert), Key: await readTextFile(key) } }),
+        ...(cert && key && { Tls: { Certificate: await readTextOrStdin(cert), Key: await readTextOrStdin(key) } }),
         ...(clusterCert && { Tls: null }),
       };
       await update(flags, () => settings);

@@ -16,7 +16,7 @@ import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts
 import { formatGrants } from '../../model/index.ts';
 import { DEFAULT_CONTEXT, isLoginSelected, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
-import { readTextFile } from '../input-files.ts';
+import { readTextOrStdin } from '../input-files.ts';
 import { formatUtcTime, printable, printResult, writeError, writeOutput } from '../output.ts';
 import { prompt, readSecret } from '../prompt.ts';
 import { apiCommand, type CommonFlags } from './flags.ts';
@@ -113,7 +113,7 @@ async function chooseCa(
 
 /** After a rotation, the old CA still verifies the endpoint for a while. A new login must not go on trusting it. */
 async function readCaFile(file: string, currentCa: string | undefined): Promise<string> {
-  const content = await readTextFile(file);
+  const content = await readTextOrStdin(file);
   if (currentCa === undefined) return content;
   const encoded = new X509Certificate(currentCa).raw.toString('base64');
   if (content.replace(/\s/g, '').includes(encoded)) return content;

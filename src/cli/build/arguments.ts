@@ -45,6 +45,7 @@ const rules: Rules = {
   // The context is the last argument. The caller builds each platform, and applies the tags.
   context: {},
   location: {},
+  isInStackNetwork: {},
   platforms: {},
   tags: {},
   dockerfile: { options: (file, { context }) => [`--file=${isRemote(context) ? file : resolve(context, file)}`] },

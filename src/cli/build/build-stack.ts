@@ -26,6 +26,7 @@ import { buildImage, tagImage, withExportedImages } from './docker.ts';
 import { deployBuildError } from './errors.ts';
 import { BuildPlanner, type Decision, type InputFlags, type Inputs, ignoredFilesRecord, recordOf } from './inputs.ts';
 import { BuildLog } from './log.ts';
+import { checkStackNetworks, requiredBuilder } from './stack-network.ts';
 import { readFilter, summarizeContext } from './summary.ts';
 import { replaceTag, taggedImageOf, tagOf, withTag } from './tags.ts';
 import { architectureOf, type ListedNode, type Target, targetsOf } from './targets.ts';
@@ -85,7 +86,11 @@ export async function buildStack(
   await checkDeployable(cluster, stack);
   const nodes = await fetchApi<ListedNode[]>(cluster, '/nodes');
   const targets = await inBuildOrder(targetsOf(stack, nodes));
-  const builder = await chooseBuilder(cluster, flags, process.env);
+  const builder = await chooseBuilder(
+    cluster,
+    { ...flags, builder: flags.builder ?? requiredBuilder(targets) },
+    process.env,
+  );
   const reader = new ContextReader();
   const planner = new BuildPlanner(builder, checkout, reader, await fetchApi(cluster, v1('GET /images')), flags);
   const decisions = await Array.fromAsync(targets, (target) => planner.decide(target));
@@ -93,8 +98,13 @@ export async function buildStack(
   const missingFromBases = await findMissingFromBases(needed);
   for (const decision of decisions) explain(checkout, decision);
   if (needed.length > 0) await checkBuilds(cluster, builder, needed);
-  const isPreview = checkout.stack !== checkout.deployedStack;
-  if (needed.length > 0 && isPreview && builder.kind !== 'embedded') report(SHARED_CACHE_WARNING);
+  await checkStackNetworks(
+    cluster,
+    stack,
+    builder,
+    needed.map(({ target }) => target),
+  );
+  if (needed.length > 0) warnOfSharedCache(checkout, builder);
   for (const decision of needed) await checkSubmodules(checkout, decision);
 
   // An interrupt must not leave an exported image behind.
@@ -137,6 +147,11 @@ export async function buildStack(
   return { stack: { ...stack, services } };
 }
 
+function warnOfSharedCache({ stack, deployedStack }: Checkout, builder: Builder): void {
+  const isPreview = stack !== deployedStack;
+  if (isPreview && builder.kind !== 'embedded') report(SHARED_CACHE_WARNING);
+}
+
 /** A kept image is built too if another build starts from it, because this builder may not have it. Its services do not change. */
 async function neededBuilds(decisions: readonly Decision[]): Promise<Decision[]> {
   const needed: Decision[] = [];
@@ -173,6 +188,10 @@ function explain(checkout: Checkout, decision: Decision): void {
       checkout.notes.add(`The image of ${keys} keeps ${formatList(missing)}, which this checkout does not have.`);
     return;
   }
+  for (const name of decision.inputs?.emptyArguments.filter((each) => checkout.definedVariables.has(each)) ?? [])
+    checkout.notes.add(
+      `The argument ${name} of ${keys} is empty, because a build does not get the stack's variables. To pass it, add this under build.args: ${name}: \${${name}}`,
+    );
   if (context?.untracked.length)
     checkout.notes.add(
       `The build of ${keys} can read files that Git does not track: ${formatList(context.untracked)}. Other checkouts build without them, so add those that it does not need to .dockerignore.`,
@@ -350,7 +369,8 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
 
 /** Builds and publishes a target, and returns its tag. It prints only one line if the services already have the result. */
 async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, flags: BuildFlags): Promise<string> {
-  const target = await withCurrentBases(decision);
+  const current = await withCurrentBases(decision);
+  const target = flags.cache === false ? { ...current, build: { ...current.build, no_cache: true } } : current;
   const log = new BuildLog(process.stderr);
   if (flags.verbose) log.flush();
   try {

@@ -11,7 +11,7 @@ const PROBE_TIMEOUT_MS = 20_000;
 const CLI_TIMEOUT_MS = 30_000;
 
 /** The value of `--builder` that selects the cluster. */
-const CLUSTER = 'cluster';
+export const CLUSTER = 'cluster';
 
 /**
  * Buildx runs Git in a context to label the image, so a `.git` directory there could name a program. The docker CLI clones a context
@@ -51,7 +51,7 @@ export interface Builder extends Endpoint {
 
 export interface BuilderFlags extends ConnectionOptions {
   /** The name of a docker context, or `cluster`. */
-  readonly builder?: string;
+  readonly builder?: string | undefined;
 }
 
 /** The parts of the response to `GET /version` that describe a builder. */

@@ -3,9 +3,10 @@ import { createHash, randomUUID } from 'node:crypto';
 import { constants, lstatSync, readdirSync } from 'node:fs';
 import { chmod, copyFile, mkdir, readFile, readlink, realpath, symlink, utimes, writeFile } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
+import { decodeText } from '../../base/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, PathPatterns, padding } from '../../images/tar/index.ts';
-import { readIfExists } from '../../os/index.ts';
+import { undefinedIfNotFound } from '../../os/index.ts';
 import type { Repository } from '../checkout/repository.ts';
 import { type Chunk, type ContextReader, type Entry, versionOf } from './context-reader.ts';
 import { deployBuildError } from './errors.ts';
@@ -54,7 +55,7 @@ export async function packContext(
 
 export async function readDockerfile(build: ContextKeys): Promise<string> {
   const { root, dockerfile, added } = await selectFiles(build);
-  return added[dockerfile] ?? (await readFile(join(root, dockerfile), 'utf8'));
+  return added[dockerfile] ?? (await readText(join(root, dockerfile)));
 }
 
 /**
@@ -130,23 +131,30 @@ async function copyEntry({ path, stats, mode }: Entry, target: Buffer): Promise<
 /** As in BuildKit, `<Dockerfile>.dockerignore` takes the place of `.dockerignore`. */
 export async function selectFiles(build: ContextKeys): Promise<Selection> {
   const root = await realpath(build.context);
-  const commonRules = (await readIfExists(join(root, IGNORE_FILE))) ?? '';
+  const commonRules = (await readTextIfExists(join(root, IGNORE_FILE))) ?? '';
   if (build.dockerfile_inline !== undefined) return withDockerfile(root, commonRules, build.dockerfile_inline);
   const path = await findDockerfile(resolve(build.context, build.dockerfile ?? 'Dockerfile'));
-  const ownRules = await readIfExists(`${path}${IGNORE_FILE}`);
+  const ownRules = await readTextIfExists(`${path}${IGNORE_FILE}`);
   const dockerfile = relative(root, await realpath(path));
-  if (ownRules !== undefined)
-    return { ...withDockerfile(root, ownRules, await readFile(path, 'utf8')), hasOwnRules: true };
-  if (dockerfile.startsWith('../')) return withDockerfile(root, commonRules, await readFile(path, 'utf8'));
+  if (ownRules !== undefined) return { ...withDockerfile(root, ownRules, await readText(path)), hasOwnRules: true };
+  if (dockerfile.startsWith('../')) return withDockerfile(root, commonRules, await readText(path));
   // The daemon needs these two files. It removes them from the context if they are ignored.
   const rules = `${commonRules}\n!${IGNORE_FILE}\n!${dockerfile.replaceAll(/[*?[\\]/g, '\\$&')}`;
   return { root, rules, dockerfile, added: {} };
 }
 
+async function readText(path: string): Promise<string> {
+  return decodeText(await readFile(path), `the file ${path}`);
+}
+
+function readTextIfExists(path: string): Promise<string | undefined> {
+  return readText(path).catch(undefinedIfNotFound);
+}
+
 /** Docker also accepts the default name in lowercase. */
 async function findDockerfile(path: string): Promise<string> {
   for (const candidate of [path, path.replace(/\/Dockerfile$/, '/dockerfile')])
-    if ((await readIfExists(candidate)) !== undefined) return candidate;
+    if ((await readTextIfExists(candidate)) !== undefined) return candidate;
   throw deployBuildError('deploy-build-stopped', { reason: `the Dockerfile ${path} does not exist` });
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { compareText, formatList, messageOf } from '../../base/index.ts';
 import type { StackBuild } from '../../compose/index.ts';
 import type { CatalogImage } from '../../contract/index.ts';
-import { contextSources, sourceImages } from '../../images/index.ts';
+import { contextSources, emptyArguments, sourceImages } from '../../images/index.ts';
 import { type BuildRecord, normalImageTag, type PullPolicy } from '../../model/index.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { isRemote } from './arguments.ts';
@@ -19,6 +19,8 @@ import type { Target } from './targets.ts';
 
 export interface InputFlags {
   readonly build?: boolean;
+  /** False with `--no-cache`. */
+  readonly cache?: boolean;
   readonly pull?: PullPolicy;
 }
 
@@ -39,6 +41,8 @@ export interface Inputs extends ExternalInputs {
   /** The paths that the build reads from its context, or `undefined` if it may read any. */
   readonly sources: readonly string[] | undefined;
   readonly context: ContextSummary;
+  /** The arguments that the Dockerfile declares, and that get no value. */
+  readonly emptyArguments: readonly string[];
   /** The ignored paths that the deployed build has read, and that this one would read if the checkout had them. */
   readonly missing: readonly string[];
 }
@@ -94,6 +98,7 @@ export class BuildPlanner {
     }
     const build = (cause: string): Decision => ({ action: 'build', target, inputs, cause });
     if (inputs.rebuildCause !== undefined) return build(inputs.rebuildCause);
+    if (this.#flags.cache === false) return build('of --no-cache');
     if (this.#flags.build) return build('of --build');
 
     const records = this.#recordsOf(target);
@@ -124,7 +129,15 @@ export class BuildPlanner {
     const sources = mayReadAnything ? undefined : contextSources(dockerfileText);
     const context = await summarizeContext(target.build, this.#reader, this.#checkout.repository, sources);
     const missing = await this.#findMissing(target, sources);
-    return { ...external, dockerfileText, sources, context, missing };
+    const given = Object.keys(target.build.args ?? {});
+    return {
+      ...external,
+      dockerfileText,
+      sources,
+      context,
+      missing,
+      emptyArguments: emptyArguments(dockerfileText, given),
+    };
   }
 
   async #readExternalInputs(target: Target, dockerfileText: string): Promise<ExternalInputs> {
@@ -234,7 +247,7 @@ function keyThatAlwaysBuilds({ build, services }: Target): string | undefined {
 /** Every key counts unless it is named here. As in BuildKit's cache, the values of secrets do not. */
 function hashOptions(build: StackBuild): string {
   const { context, dockerfile, dockerfile_inline, platforms, ...others } = build;
-  const { image, tags, location, cache_from, cache_to, ssh, secrets, ...options } = others;
+  const { image, tags, location, cache_from, cache_to, ssh, secrets, isInStackNetwork, ...options } = others;
   return hash('sha256', JSON.stringify({ ...options, secrets: secrets.map(({ id }) => id) }, withSortedKeys));
 }
 

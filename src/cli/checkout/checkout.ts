@@ -51,6 +51,8 @@ export class Checkout {
   readonly usedVariables = new Set<string>();
   /** The names of the variables for which the project gets a value from any source. */
   readonly variablesWithValues = new Set<string>();
+  /** The names of the variables that are stored for the stack or in one of its files, whether or not the project uses them. */
+  readonly definedVariables = new Set<string>();
   readonly notes = new Set<string>();
   /** The changes that need confirmation. */
   readonly risks = new Set<string>();

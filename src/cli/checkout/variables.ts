@@ -93,6 +93,12 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
       `The references in deployed and imported files do not see your value of ${formatList(usage.unseen)}. To change it for them too, use "ruche env set".`,
     );
   for (const name of usage.withValues) checkout.variablesWithValues.add(name);
+  recordDefinedVariables(checkout, usage);
+}
+
+function recordDefinedVariables({ deployed, definedVariables }: Checkout, usage: VariableUsage): void {
+  const inFiles = [...usage.files.values()].flatMap(({ variables }) => [...variables.keys()]);
+  for (const name of [...Object.keys(deployed.Variables.Values), ...inFiles]) definedVariables.add(name);
 }
 
 /**

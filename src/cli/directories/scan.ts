@@ -13,12 +13,13 @@ import {
 } from 'node:fs';
 import { basename, join, posix } from 'node:path';
 import { compareText, formatBytes, messageOf, RucheError } from '../../base/index.ts';
-import { maxPayloadBytes, type StackDirectory } from '../../compose/index.ts';
+import type { StackDirectory } from '../../compose/index.ts';
 import {
   type FileOwner,
   isWithinPath,
   MAX_PROJECT_BYTES,
   MAX_PROJECT_ENTRIES,
+  maxPayloadBytes,
   type ProjectEntry,
 } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';

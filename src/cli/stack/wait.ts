@@ -32,10 +32,13 @@ interface Position {
 
 export interface OutputFlags {
   readonly json?: true;
+  /** The standard output belongs to another command. */
+  readonly usesStderr?: true;
 }
 
 /** Returns where the text for people goes. With `--json`, the standard output has only the document. */
-export const screenOf = ({ json }: OutputFlags): Screen => (json ? process.stderr : process.stdout);
+export const screenOf = ({ json, usesStderr }: OutputFlags): Screen =>
+  json || usesStderr ? process.stderr : process.stdout;
 
 /** Like `followDeployment`, but the deployment must exist. */
 export async function watchDeployment(...args: Parameters<typeof followDeployment>): Promise<DeploymentStatus> {

@@ -1,3 +1,4 @@
+import { decodeText, messageOf } from '../../base/index.ts';
 import { TEMPLATE_TEXT } from '../../model/index.ts';
 import { Budget, MAX_TEXT_FILE_BYTES } from '../budget.ts';
 import { fail, type Location, located, type Note, type UntrustedValue } from '../diagnostics.ts';
@@ -200,9 +201,9 @@ export class Reader {
     this.budget.spend('bytes', info.sizeBytes, at);
     const bytes = this.files.read(path);
     try {
-      return { name, path, text: new TextDecoder('utf-8', { fatal: true }).decode(bytes) };
-    } catch {
-      return fail(at, `the file ${path} is not UTF-8 text`);
+      return { name, path, text: decodeText(bytes, `the file ${path}`) };
+    } catch (error) {
+      return fail(at, messageOf(error));
     }
   }
 

@@ -110,10 +110,7 @@ export const size = quantity('a size such as 512m or 2g', (text) => parseSize(te
 export const duration = quantity(
   'a duration such as 30s or 1m30s',
   (text) => {
-    const inHours = text
-      .replace(/(?<!\d)\./g, '0.')
-      .replace(/([\d.]+)([dw])/g, (_match, amount, unit) => `${Number(amount) * (unit === 'd' ? 24 : 168)}h`);
-    const nanoseconds = parseDuration(inHours);
+    const nanoseconds = parseDuration(text);
     return nanoseconds === undefined ? undefined : formatDuration(nanoseconds);
   },
   '0s',

@@ -7,11 +7,12 @@ import {
   type TaskSpec,
 } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
-import type { ComposeNetwork, ComposeService } from '../load/schema.ts';
+import type { ComposeBuild, ComposeNetwork, ComposeService } from '../load/schema.ts';
 import { compact, cut, own, unlessEmpty } from '../records.ts';
+import { withoutBridgeOptions } from './bridge-options.ts';
 import type { Place, Translation } from './context.ts';
 import { dnsName } from './names.ts';
-import type { StackNetwork } from './stack.ts';
+import type { StackBuild, StackNetwork } from './stack.ts';
 
 type Attachment = NonNullable<TaskSpec['Networks']>[number];
 type Ipam = NonNullable<NetworkSpec['IPAM']>;
@@ -19,7 +20,6 @@ type Ipam = NonNullable<NetworkSpec['IPAM']>;
 /** The aliases that `links` give to a service, by the key of that service and then by the key of a network. */
 export type LinkAliases = ReadonlyMap<string, ReadonlyMap<string, readonly string[]>>;
 
-const BRIDGE_NAME_OPTION = 'com.docker.network.bridge.name';
 const fixedAddress = 'the cluster assigns the addresses of tasks; remove the key, and connect to the service by name';
 const unsupportedAttachmentKeys = {
   ipv4_address: fixedAddress,
@@ -57,9 +57,9 @@ function translateNetwork(network: ComposeNetwork, place: Place): StackNetwork {
     const advice = 'create it with "docker network create --scope swarm --config-from", and mark it as external';
     place.key('driver').reject('unsupported', `this network needs its own addresses on each node; ${advice}`);
   }
-  const { [BRIDGE_NAME_OPTION]: bridgeName, ...options } = network.driver_opts ?? {};
-  if (bridgeName !== undefined)
-    place.key('driver_opts', BRIDGE_NAME_OPTION).warn('This option has no effect on an overlay network.');
+  const { driver_opts = {} } = network;
+  const isOverlay = driver === 'bridge' || driver === 'overlay';
+  const options = isOverlay ? withoutBridgeOptions(driver_opts, place.key('driver_opts')) : driver_opts;
   const pools = ipam?.config?.map((pool) =>
     compact<NonNullable<Ipam['Config']>[number]>({
       Subnet: pool.subnet,
@@ -84,6 +84,18 @@ function translateNetwork(network: ComposeNetwork, place: Place): StackNetwork {
   // Only the cluster knows which driver plugins its nodes have.
   place.check(() => checkEffective(acceptNetworkSpec(spec, undefined, () => true)));
   return { kind: 'managed', name, spec };
+}
+
+/** Finds the network of the stack that a build names by its key or by its full name. `default` is Docker's bridge, as under Compose. */
+export function stackNetworkOf(
+  { network: written }: ComposeBuild,
+  place: Place,
+): Pick<StackBuild, 'network' | 'isInStackNetwork'> {
+  if (written === undefined || written === 'default' || isPredefinedNetwork(written)) return {};
+  const { networks = {} } = place.translation.model;
+  const network = Object.values(networks).find(({ name }) => name === written) ?? own(networks, written);
+  if (network === undefined || network.external) return {};
+  return { network: dnsName(network.name), isInStackNetwork: true };
 }
 
 /** A link's alias becomes an alias of the linked service, on the networks that the two services share. */

@@ -3,6 +3,7 @@ import {
   acceptConfigSpec,
   acceptSecretSpec,
   type ContainerSpec,
+  maxPayloadBytes,
   type PayloadKind,
   routeSecretNames,
 } from '../../model/index.ts';
@@ -14,11 +15,6 @@ import type { Place, Translation } from './context.ts';
 import { secretName } from './names.ts';
 import type { StackPayload } from './stack.ts';
 
-/** The content must be smaller than Swarm's limits. */
-export const maxPayloadBytes: Readonly<Record<PayloadKind, number>> = {
-  secret: 500 * 1024 - 1,
-  config: 1000 * 1024 - 1,
-};
 const DEFAULT_MODE = '0444';
 
 /** A secret or config as a file in a container. */

@@ -15,6 +15,7 @@ import {
   nameInPreview,
   type PreviewName,
   parseDuration,
+  parseRouteHost,
   previewStackName,
 } from '../../model/index.ts';
 import { located, type Note } from '../diagnostics.ts';
@@ -131,7 +132,10 @@ class PreviewConverter {
 
   #labelValue(label: string, value: string): string {
     const entries = splitList(value);
-    if (HOST_LABEL.test(label) || REDIRECT_LABEL.test(label)) return entries.map((host) => this.#host(host)).join(',');
+    if (HOST_LABEL.test(label) || REDIRECT_LABEL.test(label))
+      return splitHosts(value)
+        .map((host) => this.#host(host))
+        .join(',');
     if (SERVICE_LABEL.test(label)) return entries.map((entry) => this.#serviceReference(entry)).join(',');
     if (!label.startsWith('ruche.http.')) return value;
     const secret = Object.values(this.#project.model.secrets ?? {}).find((each) => value === `secret:${each.name}`);
@@ -183,11 +187,13 @@ class PreviewConverter {
 }
 
 const splitList = (value: string) => value.split(',').map((entry) => entry.trim());
+/** An invalid name stays as it is, so that the validation reports it. */
+const splitHosts = (value: string) => splitList(value).map((host) => parseRouteHost(host) ?? host);
 
 /** Returns the host names of a project's routes. Those that only redirect are left out, because they often have other domains. */
 function hostsOf({ services }: ComposeModel): string[] {
   const labels = Object.values(services).flatMap(({ deploy }) => Object.entries(deploy?.labels ?? {}));
-  return labels.flatMap(([label, value]) => (HOST_LABEL.test(label) ? splitList(value) : []));
+  return labels.flatMap(([label, value]) => (HOST_LABEL.test(label) ? splitHosts(value) : []));
 }
 
 function hasMemoryLimit({ deploy, mem_limit }: ComposeService): boolean {

@@ -1,10 +1,10 @@
 /** The nodes do not have the project's directory. See docs/reference/compose.md#relative-bind-mounts for what they get instead. */
-import { cleanPath, isWithinPath, type Mount } from '../../model/index.ts';
+import { cleanPath, isWithinPath, type Mount, maxPayloadBytes } from '../../model/index.ts';
 import { baseName, type FileInfo, parentOf, relativePath } from '../files.ts';
 import type { ComposeMount } from '../load/schema.ts';
 import type { Place, Translation } from './context.ts';
 import { shortHash } from './names.ts';
-import { maxPayloadBytes, type Payloads, type PayloadUse, readContent } from './payloads.ts';
+import { type Payloads, type PayloadUse, readContent } from './payloads.ts';
 import { pathInProject, projectSourceOf } from './project-paths.ts';
 import type { StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';

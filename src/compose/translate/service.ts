@@ -24,7 +24,7 @@ import { discoveryLabels, exposedPortsLabel } from './discovery.ts';
 import { reportUntranslatedKeys } from './keys.ts';
 import { type PlacedMount, translateMounts } from './mounts.ts';
 import { serviceNameOf } from './names.ts';
-import { type LinkAliases, translateAttachments } from './networks.ts';
+import { type LinkAliases, stackNetworkOf, translateAttachments } from './networks.ts';
 import { type Payloads, type PayloadUse, payloadReferences } from './payloads.ts';
 import {
   translateMode,
@@ -241,5 +241,12 @@ function translateBuild(build: ComposeBuild, image: string, place: Place): Stack
     place.key('secrets', index).reject('unsupported', 'a build secret must come from a file or a variable');
     return [];
   });
-  return { ...build, image, context: build.context ?? directory, secrets, location: place.key('context').location };
+  return {
+    ...build,
+    ...stackNetworkOf(build, place),
+    image,
+    context: build.context ?? directory,
+    secrets,
+    location: place.key('context').location,
+  };
 }

@@ -88,6 +88,8 @@ export interface StackBuild extends Omit<ComposeBuild, 'context' | 'secrets'> {
   /** A directory on the client, or a Git URL. */
   readonly context: string;
   readonly secrets: readonly BuildSecret[];
+  /** Whether `network` is the full name of one of the stack's own networks. */
+  readonly isInStackNetwork?: true;
   readonly location: Location;
 }
 

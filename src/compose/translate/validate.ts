@@ -4,6 +4,7 @@ import {
   acceptSpecBeforeImageVolumes,
   type ContainerSpec,
   type ServiceSpec,
+  unclearTimeZone,
 } from '../../model/index.ts';
 import { failureOf, type Place } from './context.ts';
 
@@ -46,12 +47,22 @@ const serviceKeys = {
 /** Runs the checks that the API would run on a spec, and reports a failure at the Compose key that caused it. */
 export function validateSpec(spec: ServiceSpec, place: Place): void {
   chargeValue(spec, place);
+  refuseUnclearTimeZone(spec, place);
   const failure = specFailure(spec, place);
   if (failure === undefined) return;
   // The checks do not name a field, so this looks for the field that fails in the same way on its own.
   const culprit = singleFieldSpecs(spec).find(([, part]) => specFailure(part, place) === failure);
   if (culprit === undefined) place.reject('invalid', failure);
   else place.key(...culprit[0].split('.')).reject('invalid', failure);
+}
+
+function refuseUnclearTimeZone(spec: ServiceSpec, place: Place): void {
+  const problem = unclearTimeZone(spec);
+  if (problem === undefined) return;
+  const { reason, line, suggestion } = problem;
+  const advice =
+    suggestion === undefined ? `name the zone in full, as in ${line}` : `add the label ${suggestion}, or ${line}`;
+  place.key('labels').reject('refused', `${reason}; ${advice}`);
 }
 
 /** Names the variables of an invalid label instead of its value, which may contain a password. Pipelines log their errors. */

@@ -26,6 +26,8 @@ export interface EndpointRequest {
   readonly mac?: string;
   /** The network with the highest priority provides the default route. */
   readonly gatewayPriority: number;
+  /** The stack whose image the container builds. On a manager, it can join a network of that stack that is not attachable. */
+  readonly buildOf?: string;
 }
 
 /** A container port that is published on the host. */

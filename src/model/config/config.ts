@@ -11,13 +11,11 @@ import {
   checkTemplating,
   driverSchema,
   isValidDataSize,
+  maxPayloadBytes,
   type PayloadIndex,
   type PayloadInternal,
   payloadIndexes,
 } from '../secret/payload.ts';
-
-/** Swarm's size limit. The data must be strictly smaller. */
-const CONFIG_LIMIT_BYTES = 1000 * 1024;
 
 export const configSpecSchema = struct('ConfigSpec', {
   Name: string(),
@@ -52,7 +50,7 @@ export function canonicalConfigSpec(spec: ConfigSpec, apiMinor?: number): Config
 export function acceptConfigSpec(requested: ConfigSpec, apiMinor?: number): ConfigSpec {
   const spec = canonicalConfigSpec(requested, apiMinor);
   checkSecretName(spec.Name);
-  if (!isValidDataSize(spec.Data, CONFIG_LIMIT_BYTES)) throw modelError('config-data-size');
+  if (!isValidDataSize(spec.Data, maxPayloadBytes.config)) throw modelError('config-data-size');
   checkTemplating(spec);
   return spec;
 }

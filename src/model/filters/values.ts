@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { parseUntilFilter } from '../timestamp.ts';
+import { parseUntilFilter } from '../written-time.ts';
 
 const TRUE_VALUES: readonly string[] = ['1', 't', 'T', 'true', 'TRUE', 'True'];
 const FALSE_VALUES: readonly string[] = ['0', 'f', 'F', 'false', 'FALSE', 'False'];

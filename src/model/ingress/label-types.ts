@@ -28,6 +28,17 @@ export function isRouteHost(text: string): boolean {
   return labels.every(isDnsLabel) && !/^\d+$/.test(labels.at(-1) ?? '');
 }
 
+/** Converts a host name with capitals or accents to the form that a browser sends. Returns `undefined` if it is invalid. */
+export function parseRouteHost(text: string): string | undefined {
+  if (isRouteHost(text)) return text;
+  // A URL would also accept a port, a path, a user or an escape.
+  if (text.length > MAX_HOST_LENGTH || !/^(\*\.)?([a-z\d.-]|\P{ASCII})+$/iu.test(text)) return undefined;
+  const wildcard = text.startsWith('*.') ? '*.' : '';
+  const hostname = URL.parse(`http://${text.slice(wildcard.length)}`)?.hostname;
+  if (hostname === undefined || hostname.includes('*')) return undefined;
+  return isRouteHost(wildcard + hostname) ? wildcard + hostname : undefined;
+}
+
 /** Parses a comma-separated list and removes its duplicates. Returns `undefined` if it is too long or an item is invalid. */
 function parseList(text: string, maxItems: number, parseItem: (item: string) => string | undefined) {
   const items = text.split(',', maxItems + 1).map((item) => parseItem(item.trim()));
@@ -37,20 +48,20 @@ function parseList(text: string, maxItems: number, parseItem: (item: string) => 
 
 export const hostListType: LabelType<readonly string[]> = {
   name: 'host names',
-  expected: `up to ${MAX_ROUTE_HOSTS} lowercase host names that are separated by commas, such as example.com,*.example.com, in Punycode and without a scheme, a port or a path`,
-  parse: (text) => parseList(text, MAX_ROUTE_HOSTS, (host) => (isRouteHost(host) ? host : undefined)),
+  expected: `up to ${MAX_ROUTE_HOSTS} host names that are separated by commas, such as example.com,*.example.com, without a scheme, a port or a path`,
+  parse: (text) => parseList(text, MAX_ROUTE_HOSTS, parseRouteHost),
 };
 
 export const exactHostListType: LabelType<readonly string[]> = {
   name: 'host names',
-  expected: `up to ${MAX_ROUTE_HOSTS} lowercase host names without wildcards that are separated by commas, such as www.example.com`,
+  expected: `up to ${MAX_ROUTE_HOSTS} host names without wildcards that are separated by commas, such as www.example.com`,
   parse: (text) => (text.includes('*') ? undefined : hostListType.parse(text)),
 };
 
 export const hostType: LabelType<string> = {
   name: 'host name',
-  expected: 'a lowercase host name as a route spells it, such as example.com',
-  parse: (text) => (isRouteHost(text) ? text : undefined),
+  expected: 'a host name of a route, such as example.com',
+  parse: parseRouteHost,
 };
 
 /** The parsed value is in CIDR notation, also for a single address. */

@@ -37,7 +37,7 @@ const invalidValues = {
   host: [
     '',
     'a.test,',
-    'A.test',
+    'A.test:80',
     'a.test.',
     'a b',
     'a\nb',
@@ -48,7 +48,7 @@ const invalidValues = {
     'a.*.test',
     '-a.test',
     '192.0.2.1',
-    'é.test',
+    'é .test',
     'a'.repeat(64),
     'a,'.repeat(20).concat('a'),
   ],

@@ -94,6 +94,14 @@ export const lifecycleLabels = {
     description:
       'With compose, a new task is checked within seconds, is not stopped by its health check until it has been healthy, and reaches itself by the name of its service. The command ruche deploy sets it.',
   },
+  'ruche.run.placeholder': {
+    scope: 'service',
+    level: LEVEL_0_7,
+    privilege: 'none',
+    type: booleanType,
+    default: 'false',
+    description: 'Marks a service that ruche run has set up without tasks, before its first deployment.',
+  },
   'ruche.update.overlap': {
     scope: 'service',
     level: LEVEL_0_7,

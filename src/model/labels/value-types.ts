@@ -1,4 +1,4 @@
-import { nanosToMs, parseDuration, parseDurationWithDays } from '../duration.ts';
+import { nanosToMs, parseDuration } from '../duration.ts';
 
 /** The syntax of a label's value. Validation and reading both use `parse`, so they cannot disagree. */
 export interface LabelType<T> {
@@ -21,7 +21,7 @@ export const booleanType: LabelType<boolean> = {
 /** Accepts any text. Use a stricter type for a value that reaches a program, a path or a configuration file. */
 export const textType: LabelType<string> = { name: 'text', expected: 'a string', parse: (text) => text };
 
-/** A duration in Go's syntax. The parsed value is in milliseconds. */
+/** A duration such as `1m30s` or `7d`. The parsed value is in milliseconds. */
 export const durationType: LabelType<number> = {
   name: 'duration',
   expected: 'a duration such as 1m30s',
@@ -45,7 +45,7 @@ export const retentionType: LabelType<number> = {
   name: 'duration',
   expected: 'a duration from 10m to 90d, such as 24h',
   parse(text) {
-    const retentionMs = nanosToMs(parseDurationWithDays(text) ?? 0);
+    const retentionMs = nanosToMs(parseDuration(text) ?? 0);
     return retentionMs >= MIN_RETENTION_MS && retentionMs <= MAX_RETENTION_MS ? retentionMs : undefined;
   },
 };

@@ -68,8 +68,13 @@ export function parseCron(text: string, timeZone?: string): ParsedCron {
   }
 }
 
+/** Returns the time zone that an expression names in its prefix. */
+export function zonePrefixOf(text: string): string | undefined {
+  return TIME_ZONE_PREFIX.exec(text.trim())?.[1];
+}
+
 /** Reports whether a name, such as `Europe/Paris`, is in the time zone database of Node.js. */
-function isTimeZone(name: string): boolean {
+export function isTimeZone(name: string): boolean {
   if (name === UTC) return true;
   if (!TIME_ZONE.test(name)) return false;
   try {

@@ -100,5 +100,8 @@ export function isValidDataSize(data: string | undefined, limit: number): boolea
   if (data === undefined) return false;
   const padding = data.endsWith('==') ? 2 : data.endsWith('=') ? 1 : 0;
   const bytes = (data.length / 4) * 3 - padding;
-  return bytes > 0 && bytes < limit;
+  return bytes > 0 && bytes <= limit;
 }
+
+/** The largest content of a secret and of a config, as in Swarm. */
+export const maxPayloadBytes = { secret: 500 * 1024 - 1, config: 1000 * 1024 - 1 } as const;

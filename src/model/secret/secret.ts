@@ -11,13 +11,11 @@ import {
   checkTemplating,
   driverSchema,
   isValidDataSize,
+  maxPayloadBytes,
   type PayloadIndex,
   type PayloadInternal,
   payloadIndexes,
 } from './payload.ts';
-
-/** Swarm's size limit. The data must be strictly smaller. */
-const SECRET_LIMIT_BYTES = 500 * 1024;
 
 export const secretSpecSchema = struct('SecretSpec', {
   Name: string(),
@@ -69,7 +67,7 @@ export function acceptSecretSpec(requested: SecretSpec, apiMinor?: number): Secr
     if (name === '') throw modelError('secret-driver-name');
     throw modelError('secret-driver-unknown', { name });
   }
-  if (!isValidDataSize(spec.Data, SECRET_LIMIT_BYTES)) throw modelError('secret-data-size');
+  if (!isValidDataSize(spec.Data, maxPayloadBytes.secret)) throw modelError('secret-data-size');
   checkTemplating(spec);
   return spec;
 }

@@ -1,4 +1,5 @@
 import { parseDuration } from '../duration.ts';
+import { parseSize } from '../labels/option-types.ts';
 import { parseLogAddress, parseSyslogFacility, SHIPPING_LOG_DRIVERS, type ShippingLogDriver } from './log-address.ts';
 
 /** The log drivers of the embedded engine, except `none`. */
@@ -88,8 +89,7 @@ const driverRules: Readonly<Record<LogDriver, Readonly<Record<string, OptionRule
 
 /** Parses a size such as `10m` or `1.5GB` as bytes. Returns `undefined` unless the size is positive. */
 export function parseLogSize(text: string): number | undefined {
-  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?([kmgt]?)i?b?$/.exec(text.trim().toLowerCase()) ?? [];
-  const bytes = Math.floor(Number(digits) * 1024 ** ['', 'k', 'm', 'g', 't'].indexOf(unit));
+  const bytes = parseSize(text.trim()) ?? 0;
   return bytes > 0 ? bytes : undefined;
 }
 

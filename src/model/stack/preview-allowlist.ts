@@ -44,7 +44,7 @@ export const previewLabels: Classification = {
     ...labels('probe.primary probe.primary.failure-threshold probe.primary.interval probe.primary.timeout'),
     ...labels('probe.readiness probe.readiness.failure-threshold probe.readiness.interval'),
     ...labels('probe.readiness.start-period probe.readiness.success-threshold probe.readiness.timeout'),
-    ...labels('project.directories project.untracked'),
+    ...labels('project.directories project.untracked run.placeholder'),
     ...labels('unreachable.action unreachable.timeout update.compare update.deadline'),
     ...labels('volume.affinity volume.ignore volume.rebuild'),
   ]),

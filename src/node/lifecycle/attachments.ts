@@ -35,17 +35,17 @@ export function createAttachmentClient(options: AttachmentClientOptions): Attach
     throw lastError;
   };
   return {
-    find: async (name) => {
+    find: async (name, buildOf) => {
       const local = localAttachments();
       const found =
         local === undefined
           ? (await tryManagers((managerId) => peers.call(managerId, networkFind, { name }))).found
-          : await local.find(name);
+          : await local.find(name, buildOf);
       return found[0];
     },
-    attach: async (request) => {
+    attach: async ({ buildOf, ...request }) => {
       const local = localAttachments();
-      if (local !== undefined) return await local.attach({ ...request, nodeId });
+      if (local !== undefined) return await local.attach({ ...request, nodeId, buildOf });
       // Attaching is not idempotent, so first find a responsive manager with a request that is.
       const target = await tryManagers(async (managerId) => {
         await peers.call(managerId, networkFind, { name: request.network });

@@ -73,9 +73,9 @@ export function registerManagerHandlers(
   peers.handleCall(networkFind, async ({ name }, { from }) => ({
     found: await attachments(from.nodeId).local.find(name),
   }));
-  peers.handleCall(networkAttach, async (request, { from, signal }) => {
+  peers.handleCall(networkAttach, async ({ network, addresses }, { from, signal }) => {
     const { nodeId, local } = attachments(from.nodeId);
-    const attachment = await local.attach({ ...request, nodeId });
+    const attachment = await local.attach({ network, addresses, nodeId });
     // The caller has gone and would never detach it.
     if (signal.aborted) await local.detach(nodeId, attachment.taskId);
     return attachment;

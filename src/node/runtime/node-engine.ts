@@ -70,11 +70,12 @@ export interface HostEngine extends NodeEngine {
 /** Sends network attachment requests to the cluster on behalf of standalone containers. */
 export interface AttachmentPort {
   /** Finds a network by name or ID, or returns `undefined`. Rejects if the network is not attachable. */
-  find(name: string): Promise<AttachableNetwork | undefined>;
+  find(name: string, buildOf?: string): Promise<AttachableNetwork | undefined>;
   /** Resolves with the container's addresses once they are allocated. */
   attach(request: {
     readonly network: NetworkId;
     readonly addresses: readonly string[];
+    readonly buildOf?: string | undefined;
   }): Promise<{ readonly taskId: TaskId; readonly addresses: readonly string[] }>;
   /** Reports the container's ID and names once it has been created. */
   describe(container: AttachedContainer): Promise<void>;

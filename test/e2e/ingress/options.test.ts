@@ -106,6 +106,20 @@ async function statusOverHttp2(headers: http2.OutgoingHttpHeaders, body?: string
 }
 
 function testResponses(): void {
+  test("corrects a redirect to the route's own host that has the task's port", async () => {
+    const port = await listen(({ headers }, response) =>
+      response.writeHead(301, { location: String(headers['x-to']) }).end(),
+    );
+    route('web', port);
+    await apply();
+    const locationFor = async (to: string, host = 'web.test') =>
+      (await open(at('/', { 'x-to': to, host }))).headers.location;
+    expect(await locationFor(`http://web.test:${port}/docs/?a=b:1`)).toBe('http://web.test/docs/?a=b:1');
+    expect(await locationFor(`HTTP://Web.Test:${port}`, 'web.test:8443')).toBe('http://web.test:8443');
+    for (const other of [`http://other.test:${port}/`, `http://web.test:${port}0/`, `/to//web.test:${port}/`])
+      expect(await locationFor(other)).toBe(other);
+  });
+
   test('compresses assets by default, and documents only with the label', async () => {
     const port = await listen(({ url = '' }, response) => response.setHeader('content-type', url.slice(1)).end(TEXT));
     route('web', port);

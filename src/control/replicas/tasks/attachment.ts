@@ -28,16 +28,20 @@ export interface AttachmentRequest {
   readonly network: NetworkId;
   /** The requested IP addresses. If the list is empty, the allocator picks them. */
   readonly addresses: readonly string[];
+  /** The stack whose image the container builds. It can join the networks of that stack. Only a manager's own engine sets this. */
+  readonly buildOf?: string | undefined;
 }
 
 /**
  * Throws Docker's error if standalone containers may not attach to the network.
  *
  * @param nodeId The container's node. Without it, the network must be attachable from some node.
+ * @param buildOf See `AttachmentRequest`.
  */
-export function requireAttachable(view: View, network: Network, nodeId?: NodeId): void {
+export function requireAttachable(view: View, network: Network, nodeId?: NodeId, buildOf?: string): void {
   const name = network.Spec.Name ?? network.ID;
-  const isAttachable = network.Spec.Attachable === true || hasSocketUser(view, network, nodeId);
+  const isOwnBuild = buildOf !== undefined && network.Spec.Labels?.[STACK_LABEL] === buildOf;
+  const isAttachable = network.Spec.Attachable === true || isOwnBuild || hasSocketUser(view, network, nodeId);
   if (!isClusterWide(network.Spec) || !isAttachable) throw controlError('network-not-attachable', { name });
 }
 
@@ -67,12 +71,12 @@ function requireAddressInSubnets({ Allocated }: Network, address: string): void 
 /** Creates the attachment task that represents a standalone container. The allocator assigns its addresses later. */
 export function attach(
   view: View,
-  { nodeId, network: id, addresses }: AttachmentRequest,
+  { nodeId, network: id, addresses, buildOf }: AttachmentRequest,
   { now, random }: { readonly now: Instant; readonly random: Random },
 ): { readonly taskId: TaskId; readonly transaction: Transaction } {
   const network = view.get('network', id);
   if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
-  requireAttachable(view, network, nodeId);
+  requireAttachable(view, network, nodeId, buildOf);
   for (const address of addresses) requireAddressInSubnets(network, address);
   const timestamp = timestampOf({ now, clockOffsetMs: clockOffsetMs(view) });
   const task: Task = {

@@ -2,7 +2,14 @@
  * Chooses the node and the volumes of a run, which is the one-off task that `ruche run` starts with the settings of a
  * service.
  */
-import { isTerminal, type NodeId, type Service, serviceModeKind, writtenDataNames } from '../../../model/index.ts';
+import {
+  isPlaceholder,
+  isTerminal,
+  type NodeId,
+  type Service,
+  serviceModeKind,
+  writtenDataNames,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { isAssigned, isLive, newestOf } from '../../replicas/tasks/index.ts';
@@ -47,7 +54,8 @@ export function chooseReplica(view: View, service: Service, choice: ReplicaChoic
   const [first] = locations;
   if (hasLocalData && replica === undefined && first !== undefined)
     throw refused(`its volumes are on node ${hostnameOf(first.nodeId)}, not on the node that you chose`);
-  if (hasLocalData && replica === undefined && choice.nodeId === undefined)
+  // The volumes of a placeholder are yet to be created, and its tasks will follow them to any node.
+  if (hasLocalData && replica === undefined && choice.nodeId === undefined && !isPlaceholder(service.Spec))
     throw refused('it has a local volume, and no node is known to have the data; choose a node with --node');
 
   const mounts = TaskTemplate?.ContainerSpec?.Mounts ?? [];

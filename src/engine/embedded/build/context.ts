@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { chmod, mkdir, open, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
-import { formatBytes, RucheError } from '../../../base/index.ts';
+import { decodeText, formatBytes, RucheError } from '../../../base/index.ts';
 import { buildError, readChunks } from '../../../images/index.ts';
 import { decompress } from '../../../images/layers/index.ts';
 import { PathPatterns } from '../../../images/tar/index.ts';
@@ -123,7 +123,7 @@ async function readInside(root: string, path: string): Promise<string | undefine
   if (!entry?.stats.isFile()) return undefined;
   if (entry.stats.size > MAX_DOCKERFILE_BYTES)
     throw buildError('build-failed', { reason: `${path} is larger than ${formatBytes(MAX_DOCKERFILE_BYTES)}` });
-  return (await readContent(entry)).toString();
+  return decodeText(await readContent(entry), `the file ${path}`);
 }
 
 async function removeInside(root: string, path: string): Promise<void> {

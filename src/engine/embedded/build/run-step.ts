@@ -139,7 +139,9 @@ async function createStepContainer(
   };
   const hostConfig = { ...stepHostConfig(build), ...(network === 'none' && { NetworkMode: 'none' }) };
   const create = { Image: image.id, Cmd: command, HostConfig: { ...hostConfig, LogConfig: { Type: 'none' } } };
-  return engine.containers.require(await createContainer(engine, '', create, { signal }, { image, mounts }));
+  return engine.containers.require(
+    await createContainer(engine, '', create, { signal }, { image, mounts, stack: options.stack }),
+  );
 }
 
 async function stepMounts(build: Build, step: RunStep, workspace: Workspace): Promise<ResolvedMount[]> {

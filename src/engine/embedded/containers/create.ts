@@ -162,6 +162,8 @@ async function createBundle(
 export interface BuildStepInputs {
   readonly image: ResolvedImage;
   readonly mounts: readonly ResolvedMount[];
+  /** The stack whose image is built, or an empty string. */
+  readonly stack: string;
 }
 
 /** Creates a container's directory and journal record without starting any process. */
@@ -185,7 +187,10 @@ export async function createContainer(
     validateRequest(context, create, image);
     const record = await newRecord(context, id, name, checkHostAccess(context, create), image);
     const caveats = options.userNamespace === undefined ? [] : await findCaveats(image);
-    const details = { ...(buildStep && { isBuildStep: true as const }), ...(caveats.length > 0 && { caveats }) };
+    const details = {
+      ...(buildStep && { isBuildStep: true as const, buildOf: buildStep.stack }),
+      ...(caveats.length > 0 && { caveats }),
+    };
     container = new Container({ ...record, ...details }, context.journal);
     const created = await createBundle(context, container, options, mounts);
     context.containers.add(new Container(created, context.journal));

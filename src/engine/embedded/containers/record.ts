@@ -68,6 +68,8 @@ export interface ContainerRecord {
   readonly isStopped?: boolean;
   /** Set if the container runs a step of a build, which also removes it. Its image is not in the image store. */
   readonly isBuildStep?: true;
+  /** The stack whose image this build step builds, or an empty string. */
+  readonly buildOf?: string;
   readonly state: ContainerPhase;
 }
 

@@ -22,7 +22,7 @@ export async function networkFields(
   { containers, networking }: EngineContext,
   record: ContainerRecord,
 ): Promise<Partial<ContainerRecord>> {
-  const { create, image } = record;
+  const { create, image, buildOf } = record;
   if (isTaskContainer(record)) return {};
   const requested = requestedEndpoints(create, networking?.defaultNetwork ?? 'none');
   const owner = networkOwnerOf(create);
@@ -30,7 +30,9 @@ export async function networkFields(
   if (requested === undefined) return {};
   if (networking === undefined) rejectField('HostConfig.NetworkMode', create.HostConfig?.NetworkMode);
   requestedPorts(create, image.config.ExposedPorts);
-  const resolved = await Promise.all(requested.map((endpoint) => networking.resolve(endpoint)));
+  const resolved = await Promise.all(
+    requested.map((endpoint) => networking.resolve({ ...endpoint, ...(buildOf && { buildOf }) })),
+  );
   // A client may name one network both by name and by ID.
   return { endpoints: [...new Map(resolved.map((endpoint) => [endpoint.network, endpoint])).values()] };
 }

@@ -73,7 +73,7 @@ export class ContainerEndpoints {
     }
     const overlay = await this.#findOverlay(request);
     if (overlay === undefined) throw nodeError('container-network-unknown', { name });
-    const { taskId, addresses } = await this.#overlays.attach(overlay.id, request.addresses);
+    const { taskId, addresses } = await this.#overlays.attach(overlay.id, request.addresses, request.buildOf);
     add({ id: overlay.id, gateways: [], addresses, attachment: taskId }, 'overlay');
   }
 
@@ -96,8 +96,8 @@ export class ContainerEndpoints {
     return addresses;
   }
 
-  async #findOverlay({ network, mac }: EndpointRequest): ReturnType<OverlayAttachments['find']> {
-    const overlay = await this.#overlays.find(network);
+  async #findOverlay({ network, mac, buildOf }: EndpointRequest): ReturnType<OverlayAttachments['find']> {
+    const overlay = await this.#overlays.find(network, buildOf);
     if (overlay !== undefined && mac !== undefined)
       throw nodeError('container-endpoint-invalid', {
         reason: `the overlay network ${overlay.name} derives MAC addresses from IP addresses: omit --mac-address, and use --ip for a stable one`,

@@ -43,12 +43,12 @@ export class OverlayAttachments {
   }
 
   /** Finds a swarm network by name or ID. Rejects if it is not attachable or no manager responds. */
-  async find(name: string): Promise<AttachableNetwork | undefined> {
+  async find(name: string, buildOf?: string): Promise<AttachableNetwork | undefined> {
     const { clock } = this.#options;
     const deadline = clock.now() + MANAGER_TIMEOUT_MS;
     while (this.#port !== undefined) {
       try {
-        return await this.#requirePort().find(name);
+        return await this.#requirePort().find(name, buildOf);
       } catch (error) {
         if (clock.now() >= deadline || !(this.#port === 'unknown' || isRetryable(error))) throw error;
       }
@@ -58,10 +58,14 @@ export class OverlayAttachments {
   }
 
   /** Allocates addresses on a network, and holds them until `detach`. */
-  async attach(network: NetworkId, addresses: readonly string[]): ReturnType<AttachmentPort['attach']> {
+  async attach(
+    network: NetworkId,
+    addresses: readonly string[],
+    buildOf?: string,
+  ): ReturnType<AttachmentPort['attach']> {
     this.#attaching++;
     try {
-      const attachment = await this.#requirePort().attach({ network, addresses });
+      const attachment = await this.#requirePort().attach({ network, addresses, buildOf });
       this.#held.set(attachment.taskId, undefined);
       return attachment;
     } finally {

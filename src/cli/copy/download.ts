@@ -1,0 +1,66 @@
+/** Copies files out of a container. Its contents are not trusted. */
+import { cp, mkdtemp, rm, stat } from 'node:fs/promises';
+import { dirname, join, posix, resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { type DaemonAddress, readContainerPath, statContainerPath } from '../../client/index.ts';
+import { normalizeTar, type TarHeader } from '../../images/tar/index.ts';
+import { undefinedIfNotFound } from '../../os/index.ts';
+import { cliError } from '../errors.ts';
+import { saveExport } from '../volume/export-destination.ts';
+import { withByteProgress } from '../volume/output.ts';
+import type { CopyFlags } from './flags.ts';
+
+const PERMISSION_BITS = 0o777;
+const OWNER_ACCESS = { directory: 0o700, other: 0o400 };
+
+/** Follows the rules of `docker cp`. A source that ends with `/.` stands for the contents of a directory. */
+export async function download(
+  daemon: DaemonAddress,
+  container: string,
+  source: string,
+  destination: string,
+  { followLink }: CopyFlags,
+): Promise<void> {
+  const written = posix.resolve(source);
+  const info = await statContainerPath(daemon, container, written);
+  if (info === undefined) throw cliError('copy-refused', { reason: `the task has no ${written}` });
+  const follows = followLink || /\/\.?$/.test(source);
+  const path = follows && info.linkTarget !== '' ? posix.resolve(info.linkTarget) : written;
+  const interrupted = new AbortController();
+  const open = () => readContainerPath(daemon, container, path, interrupted.signal);
+  if (destination === '-') return await pipeline(await open(), process.stdout, { end: false });
+
+  const isIntoDirectory = (await stat(destination).catch(undefinedIfNotFound))?.isDirectory() === true;
+  const parent = isIntoDirectory ? resolve(destination) : dirname(resolve(destination));
+  const lacksDirectory = !isIntoDirectory && destination.endsWith('/') && !info.isDirectory;
+  if (lacksDirectory || (await stat(parent).catch(undefinedIfNotFound)) === undefined)
+    throw cliError('copy-refused', { reason: `the directory ${lacksDirectory ? destination : parent} does not exist` });
+  const target =
+    isIntoDirectory && !source.endsWith('/.') ? join(parent, posix.basename(written)) : resolve(destination);
+
+  // Nothing at the destination changes until the whole archive has arrived.
+  const temporary = await mkdtemp(join(parent, '.ruche-cp-'));
+  const interrupt = () => interrupted.abort(cliError('copy-refused', { reason: 'the copy was interrupted' }));
+  process.once('SIGINT', interrupt);
+  try {
+    const unpacked = join(temporary, 'files');
+    const archive = normalizeTar(withByteProgress('Received', await open()), asOwnFile);
+    await saveExport(unpacked, archive, interrupted.signal);
+    const options = { recursive: true, verbatimSymlinks: true, preserveTimestamps: true };
+    await cp(join(unpacked, posix.basename(path)), target, options);
+  } finally {
+    process.off('SIGINT', interrupt);
+    await rm(temporary, { recursive: true, force: true });
+  }
+}
+
+/** Lets the user read and remove the file, and drops its privileges. */
+function asOwnFile(header: TarHeader): TarHeader {
+  const { name, kind } = header;
+  if (kind === 'blockDevice' || kind === 'characterDevice' || kind === 'fifo') {
+    const reason = `${JSON.stringify(name)} is a device or a pipe; to get a tar archive instead, use - as the destination`;
+    throw cliError('copy-refused', { reason });
+  }
+  const mode = (header.mode & PERMISSION_BITS) | OWNER_ACCESS[kind === 'directory' ? 'directory' : 'other'];
+  return { ...header, mode };
+}

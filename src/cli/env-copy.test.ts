@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { copyOfVariables } from './env-copy.ts';
+
+const source = {
+  ...NOTHING_DEPLOYED,
+  Variables: { Generation: 1, Values: { OWN: 'a', FOREIGN: 'b' } },
+  OtherAuthors: { Variables: { OWN: [], FOREIGN: ['bob'] }, ReplacedLines: {}, Files: {}, Directories: {} },
+};
+
+test('replaces only the variables that the user names', () => {
+  expect(copyOfVariables('shop', source, [], ['bob'])).toMatchObject({ KeepExisting: true, Variables: { length: 2 } });
+  expect(copyOfVariables('shop', source, ['OWN'], [])).toEqual({
+    KeepExisting: false,
+    Variables: [{ Name: 'OWN', Value: 'a' }],
+  });
+});
+
+test("does not make the caller the author of another operator's value without trust", () => {
+  expect(() => copyOfVariables('shop', source, [], [])).toThrow('--trust bob');
+});
+
+test('refuses a name or a stack without a stored value', () => {
+  expect(() => copyOfVariables('shop', source, ['constructor'], [])).toThrow('no stored variable constructor');
+  expect(() => copyOfVariables('shpo', NOTHING_DEPLOYED, [], [])).toThrow('no stored variables');
+});

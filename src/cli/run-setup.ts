@@ -1,0 +1,55 @@
+/** Lets `ruche run` use a service of the project that has not been deployed yet. */
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import type { Stack, StackService } from '../compose/index.ts';
+import { isPlaceholder, placeholderOf, type Service, STACK_LABEL } from '../model/index.ts';
+import type { ConnectionOptions } from './connection.ts';
+import { cliError } from './errors.ts';
+import { printNote } from './output.ts';
+import { localProject } from './project.ts';
+
+export interface SetupFlags extends ConnectionOptions {
+  /** Whether to start the services that the service depends on. */
+  readonly deps: boolean;
+  readonly yes?: true;
+}
+
+/**
+ * Deploys a service of the project in the working directory without tasks, together with the dependencies that the cluster lacks.
+ * It changes no service that has been deployed in earnest, and does nothing if the service is one of those.
+ *
+ * @param name The full name of the service.
+ * @throws {RucheError} The errors of `ruche deploy`, or `run-aborted` if the deployment fails.
+ */
+export async function setUpService(daemon: DaemonAddress, name: string, flags: SetupFlags): Promise<void> {
+  // The lookup of short names has already reported a project that cannot be read.
+  const project = await localProject().catch(() => undefined);
+  const [key] = [...(project?.services ?? [])].find(([, fullName]) => fullName === name) ?? [];
+  if (project === undefined || key === undefined) return;
+  const filters = JSON.stringify({ label: [`${STACK_LABEL}=${project.stack}`] });
+  const live = await fetchApi<Service[]>(daemon, `/services?${new URLSearchParams({ filters })}`);
+  const deployed = new Set(live.filter(({ Spec }) => !isPlaceholder(Spec)).map(({ Spec }) => Spec.Name));
+  if (deployed.has(name)) return;
+
+  printNote(`The service ${key} is not deployed yet, so this sets it up without starting it.`);
+  const isWanted = (dependency: string) => flags.deps && !deployed.has(project.services.get(dependency));
+  const profile = project.profileOf(key);
+  const { deploy } = await import('./deploy.ts');
+  await deploy([key], {
+    ...flags,
+    profile: profile === undefined ? undefined : [profile],
+    ingress: false,
+    usesStderr: true,
+    isAgreed: deployed.size === 0,
+    adapt: (stack) => withPlaceholder(stack, key, isWanted),
+  });
+  if (process.exitCode) throw cliError('run-aborted', { reason: `${key} could not be set up` });
+}
+
+function withPlaceholder(stack: Stack, key: string, isWanted: (dependency: string) => boolean): Stack {
+  const adapt = (service: StackService): StackService => ({
+    ...service,
+    spec: service.key === key ? placeholderOf(service.spec) : service.spec,
+    dependsOn: service.dependsOn.filter((dependency) => isWanted(dependency.service)),
+  });
+  return { ...stack, services: stack.services.map(adapt) };
+}
