@@ -18,7 +18,7 @@ const OLD_WORKER_BACKOFF = { initialMs: 1_000, maxMs: 10_000 };
 
 /** Clients control only earlier fields, and no line is long enough to be cut, so they cannot forge this end of a line. */
 const LINE_END =
-  / (repeated=true )?status=(-?\d+) bytes=\d+ duration_ms=(\d+) route=(\S+) task=(\S+) termination=\S+ response_ms=(-?\d+)$/;
+  / status=(-?\d+) bytes=\d+ duration_ms=(\d+) route=(\S+) task=(\S+) termination=\S+ response_ms=(-?\d+)$/;
 /** Version 3.0 ends this message with a further byte. */
 const DROPPED = /^\S+ \d+ events? dropped/;
 
@@ -39,7 +39,8 @@ export interface LoggedRequest {
 
 /** Parses a line of the buffer, which starts with its time. Returns `undefined` unless it describes a request. */
 export function parseLoggedRequest(line: string): LoggedRequest | undefined {
-  const [, repeated, status, durationMs, backend, server = '', headersMs] = LINE_END.exec(line) ?? [];
+  const end = LINE_END.exec(line);
+  const [, status, durationMs, backend, server = '', headersMs] = end ?? [];
   const timeEnd = line.indexOf(' ');
   // A time that ends with Z is converted several times faster.
   const time = fixedTimestamp(line.slice(0, timeEnd).replace('+00:00', 'Z'));
@@ -47,7 +48,8 @@ export function parseLoggedRequest(line: string): LoggedRequest | undefined {
   const waitedMs = Number(status === '504' ? durationMs : headersMs);
   const text = line.slice(timeEnd + 1).replaceAll(/[^ -~]/g, '?');
   const responseMs = waitedMs < 0 ? undefined : waitedMs;
-  return { time, backend, server, status: Number(status), responseMs, isRepeated: repeated !== undefined, text };
+  const isRepeated = line.endsWith(' repeated=true', end?.index);
+  return { time, backend, server, status: Number(status), responseMs, isRepeated, text };
 }
 
 interface AccessLogReaderOptions {

@@ -4,6 +4,7 @@ import { FALLBACK_HOST, paths } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import type { Haproxy } from './haproxy.ts';
 import type { Routing } from './plan.ts';
+import { hostsWithHttp2, PREFER_HTTP2 } from './protocols.ts';
 import { createUntrustedCertificate } from './untrusted-certificate.ts';
 
 /** A command and its payload must fit in one buffer of HAProxy, which has 16 kB. */
@@ -20,7 +21,13 @@ const PEM_BLOCK = /-----BEGIN (CERTIFICATE|(?:RSA |EC )?PRIVATE KEY)-----\n(?:[A
 const fileOf = (host: string) => `${paths.certificates}/${hash('sha256', host).slice(0, 32)}.pem`;
 
 /** The host name is an SNI filter. It keeps a certificate from being served for the other names that it lists. */
-const listEntry = (host: string) => `${fileOf(host)} ${host}`;
+function listEntry(host: string, http2Hosts: ReadonlySet<string>): string {
+  return http2Hosts.has(host) ? `${fileOf(host)} [${PREFER_HTTP2}] ${host}` : `${fileOf(host)} ${host}`;
+}
+
+function renderList(hosts: readonly string[], http2Hosts: ReadonlySet<string>): string {
+  return hosts.map((host) => `${listEntry(host, http2Hosts)}\n`).join('');
+}
 
 /** Returns those of some host names whose certificates are not loaded, because they would only slow down every reload. */
 export function excessCertificates(hosts: readonly string[], { backends, settings }: Routing): ReadonlySet<string> {
@@ -48,6 +55,8 @@ export class CertificateStore {
   #loaded: Map<string, string> | undefined;
   readonly #rejected = new Map<string, string>();
   #fallback: string | undefined;
+  /** The result of `hostsWithHttp2`. A change always comes with a reload, which applies it to the loaded certificates. */
+  #http2Hosts: ReadonlySet<string> = new Set();
 
   constructor(haproxy: Haproxy) {
     this.#haproxy = haproxy;
@@ -84,6 +93,7 @@ export class CertificateStore {
     const omitted = excessCertificates([...this.#desired.keys()], routing);
     this.#loaded ??= await this.#readFiles();
     const loaded = this.#loaded;
+    this.#http2Hosts = hostsWithHttp2(routing);
     const isObsolete = (host: string) => omitted.has(host) || (this.#isComplete && !this.#desired.has(host));
     for (const host of [...loaded.keys()].filter(isObsolete)) await this.#unload(host, loaded);
     const pending = [...this.#desired].filter(
@@ -113,6 +123,12 @@ export class CertificateStore {
     const host = [...this.#loaded.keys()].find((each) => error.includes(fileOf(each)));
     if (host !== undefined) await this.#removeFile(host, this.#loaded);
     return host !== undefined;
+  }
+
+  /** Returns the list of the loaded certificates for a worker that is about to start with these routes. */
+  async renderList(routing: Routing): Promise<string> {
+    this.#loaded ??= await this.#readFiles();
+    return renderList([...this.#loaded.keys()], hostsWithHttp2(routing));
   }
 
   /** Returns the certificate and the key for clients without a known server name: those of `host`, or else untrusted ones. */
@@ -149,10 +165,11 @@ export class CertificateStore {
       await this.#deleteFromWorker(file);
       await this.#haproxy.command(`new ssl cert ${file}`);
     }
+    const entry = listEntry(host, this.#http2Hosts);
     const steps = [
       { command: `set ssl cert ${file}`, payload: pem, success: /^Transaction (created|updated)/ },
       { command: `commit ssl cert ${file}`, success: /Success!$/ },
-      { command: `add ssl crt-list ${paths.certificateList}`, payload: listEntry(host), success: /Success!$/ },
+      { command: `add ssl crt-list ${paths.certificateList}`, payload: entry, success: /Success!$/ },
     ];
     for (const { command, payload, success } of isRenewal ? steps.slice(0, 2) : steps) {
       const response = await this.#haproxy.command(command, payload);
@@ -183,14 +200,14 @@ export class CertificateStore {
   }
 
   #writeList(hosts: readonly string[]): Promise<void> {
-    return this.#haproxy.write(paths.certificateList, hosts.map((host) => `${listEntry(host)}\n`).join(''));
+    return this.#haproxy.write(paths.certificateList, renderList(hosts, this.#http2Hosts));
   }
 
   async #readFiles(): Promise<Map<string, string>> {
     const loaded = new Map<string, string>();
     for (const line of ((await this.#haproxy.read(paths.certificateList)) ?? '').split('\n')) {
-      const [, host] = line.split(' ');
-      if (host !== undefined) loaded.set(host, ((await this.#haproxy.read(fileOf(host))) ?? '').trimEnd());
+      const host = line.split(' ').at(-1);
+      if (host) loaded.set(host, ((await this.#haproxy.read(fileOf(host))) ?? '').trimEnd());
     }
     return loaded;
   }

@@ -3,8 +3,8 @@
 import { CANONICAL_HOST } from './canonical-request.ts';
 import type { Backend } from './plan.ts';
 
-/** Only HAProxy can connect to this socket, so it can trust the headers. */
-const SOCKET = 'unix@sockets/compressed';
+/** A socket of the private frontend. Only HAProxy can connect to it, so it can trust the headers. */
+export const PRIVATE_SOCKET = 'unix@sockets/compressed';
 const BACKEND_HEADER = 'ruche-backend';
 
 /** Has `all` or `none` for each backend whose route has the label. */
@@ -71,12 +71,12 @@ export const compressionOptions = {
 
 export const compressingBackends = Object.entries(compressionOptions).map(([mode, options]) => ({
   name: `compress-${mode}`,
-  lines: [...options, ...privateBackendLines, `server route ${SOCKET}`],
+  lines: [...options, ...privateBackendLines, `server route ${PRIVATE_SOCKET}`],
 }));
 
 /** Restores the variables of the public frontend, which has checked or replaced all of these headers. */
 export const privateFrontendLines = [
-  `bind ${SOCKET} mode 600`,
+  `bind ${PRIVATE_SOCKET} mode 600`,
   // The connection ends with that of its client.
   'timeout http-keep-alive 24d',
   'http-request set-var(txn.client) req.hdr_ip(x-real-ip)',

@@ -34,6 +34,7 @@ import {
   type Routing,
   serversOfBackend,
 } from './plan.ts';
+import { IS_GRPC, withProtocols } from './protocols.ts';
 import {
   ATTEMPT_TABLE,
   attemptLines,
@@ -44,19 +45,12 @@ import {
 } from './repeated-assets.ts';
 import { rateTables, routeOptionLines, userLine } from './route-options.ts';
 import { MARK_STREAMS } from './runtime-api.ts';
-import {
-  LUA_UPLOAD_FILTER,
-  UPLOAD_BACKEND,
-  UPLOAD_BIND_LINE,
-  UPLOAD_LIST,
-  uploadBackendLines,
-  uploadLines,
-} from './uploads.ts';
+import { LUA_UPLOAD_FILTER, UPLOAD_BACKEND, UPLOAD_LIST, uploadBackendLines, uploadLines } from './uploads.ts';
+import { LUA_LAST_BYTE_FILTER, WAITED_UPLOAD_BACKEND, waitedUploadBackendLines } from './waited-uploads.ts';
 import {
   LUA_AWAIT_TASK,
   lateWaitingLines,
   NOTICE_CLOSED_CLIENTS,
-  SELECT_EXPIRED_WAIT,
   WAITING_MAP,
   WAITING_TABLE,
   waitingLines,
@@ -185,7 +179,7 @@ export function parseConfigurationId(description: string): ConfigurationId {
   return { digest, ports: ports.slice(0, 2).map((port) => Number.parseInt(port, 10) || 0) };
 }
 
-/** Returns the contents of the configuration file and of the files that it loads, by path. `CertificateStore` writes the certificate list. */
+/** Returns the contents of the configuration file and of the files that it loads, by path. `CertificateStore` renders the certificate list. */
 export function renderConfiguration(
   plan: Pick<ProxyPlan, 'routing' | 'servers'>,
   host: HostOptions,
@@ -205,7 +199,6 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
     section('defaults', defaultLines),
     section('frontend private', [
-      UPLOAD_BIND_LINE,
       ...privateFrontendLines,
       ...attemptLines,
       'use_backend %[var(txn.route)]',
@@ -214,6 +207,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
     ]),
     ...[...compressingBackends, ...repeatingBackends].map(({ name, lines }) => section(`backend ${name}`, lines)),
     section(`backend ${UPLOAD_BACKEND}`, uploadBackendLines),
+    section(`backend ${WAITED_UPLOAD_BACKEND}`, waitedUploadBackendLines),
     section('frontend auth', authFrontendLines),
     ...[...rateTables, WAITING_TABLE, ATTEMPT_TABLE].map(({ name, line }) => section(`backend ${name}`, [line])),
     section('backend no-route', [respondWithPage('no-route')]),
@@ -224,7 +218,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
   ];
   return new Map([
     [paths.configuration, sections.join('\n')],
-    [paths.luaActions, LUA_ACTIONS + LUA_UPLOAD_FILTER + LUA_AUTHENTICATE + LUA_AWAIT_TASK],
+    [paths.luaActions, LUA_ACTIONS + LUA_UPLOAD_FILTER + LUA_LAST_BYTE_FILTER + LUA_AUTHENTICATE + LUA_AWAIT_TASK],
     // The filter keeps the names in the default certificate from hiding other certificates.
     [paths.defaultCertificateList, `${paths.defaultCertificate} ${FALLBACK_HOST}\n`],
     ...renderErrorPages(settings.ErrorPage),
@@ -316,12 +310,15 @@ const defaultLines = [
 
 function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: HostOptions): readonly string[] {
   // The first certificate is the default one, which must not be that of an arbitrary stack.
-  const tls = `ssl crt-list ${paths.defaultCertificateList} crt-list ${paths.certificateList} alpn h2,http/1.1`;
-  const lines = [`bind 0.0.0.0:${settings.HttpPort} name http`, `bind 0.0.0.0:${settings.HttpsPort} name https ${tls}`];
+  const tls = `ssl crt-list ${paths.defaultCertificateList} crt-list ${paths.certificateList}`;
+  const lines = [
+    `bind 0.0.0.0:${settings.HttpPort} name http`,
+    ...withProtocols(`bind 0.0.0.0:${settings.HttpsPort} name https ${tls}`),
+  ];
   if (hasIpv6)
     lines.push(
       `bind :::${settings.HttpPort} v6only name http`,
-      `bind :::${settings.HttpsPort} v6only name https ${tls}`,
+      ...withProtocols(`bind :::${settings.HttpsPort} v6only name https ${tls}`),
     );
   const published = parseRanges(publishAddresses.concat(settings.FloatingAddress ?? []));
   if (publishAddresses.length > 0)
@@ -364,13 +361,13 @@ const handoverLines = [
   `bind unix@${paths.sockets}/http mode 600 accept-proxy name handover-http`,
   `bind unix@${paths.sockets}/https mode 600 accept-proxy name handover-https`,
   'acl over_tls so_name -m str https handover-https',
-  'acl is_handover var(txn.handover) -m found',
+  'acl is_handover var(txn.backend) -m beg handover-',
 ];
 
 function handOverIf(condition: string): readonly string[] {
   return [
     // The variable keeps the decision stable if the reload happens between two rules.
-    `http-request set-var(txn.handover) bool(true) if ${condition}`,
+    `http-request set-var-fmt(txn.backend) handover-%[so_name,field(-1,-)] if ${condition}`,
     // The current worker logs the request.
     'http-request set-log-level silent if is_handover',
     'http-request allow if is_handover',
@@ -378,7 +375,16 @@ function handOverIf(condition: string): readonly string[] {
 }
 
 function handoverBackendLines(scheme: string): readonly string[] {
-  return ['http-reuse never', `server current unix@${paths.sockets}/${scheme} send-proxy-v2 proto h2 ws h1`];
+  const server = `unix@${paths.sockets}/${scheme} send-proxy-v2`;
+  return [
+    'http-reuse never',
+    `server current ${server} proto h2 ws h1`,
+    // A step over HTTP/2 would make a body that was cut look complete. Later versions need that step for waiting requests.
+    '.if version_before(2.8)',
+    `server http1 ${server} weight 0`,
+    `use-server http1 unless ${IS_GRPC}`,
+    '.endif',
+  ];
 }
 
 /** Determines the client's address and scheme, and replaces the headers in which a client could claim others. */
@@ -466,11 +472,10 @@ const routingLines = [
   ...AMBIGUOUS_PATH_CONDITIONS.map((condition) => `${INVALID_PATH} if has_restriction ${condition}`),
   `http-request set-var(txn.route) var(txn.route),concat(,txn.path),map_beg(${paths.prefixes},no-route) if has_prefixes`,
   `http-request set-var(txn.route) var(txn.restricted) if has_restriction !{ var(txn.restricted) -m str -- ${UNRESTRICTED} }`,
-  ...waitingLines(handOverIf),
   ...compressionLines,
-  'use_backend handover-https if is_handover over_tls',
-  'use_backend handover-http if is_handover',
-  SELECT_EXPIRED_WAIT,
+  ...waitingLines(handOverIf),
+  // A handover and a wait can select the backend.
+  'use_backend %[var(txn.backend)] if { var(txn.backend) -m found }',
   ...repeatLines,
   SELECT_COMPRESSION,
   ...uploadLines,

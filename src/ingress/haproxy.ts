@@ -137,7 +137,6 @@ export class Haproxy {
     this.#installation = undefined;
     await requireFreePorts(ports);
     await this.#createDirectories();
-    if ((await this.read(paths.certificateList)) === undefined) await this.write(paths.certificateList, '');
     for (const [path, content] of files) await this.write(path, content);
     const [program, args] = await this.#commandLine(['-W', '-S', `unix@${paths.masterSocket},mode,600`]);
     const log = await open(join(this.#directory, LOG_FILE), 'a', 0o600);

@@ -450,6 +450,7 @@ export class IngressProxy {
       [WAITING_MAP, renderMap(this.#entries.waiting)],
       [VERSIONS_MAP, renderMap(this.#entries.versions)],
       [paths.passwordFiles, savedUsers(plan.routing)],
+      [paths.certificateList, await this.#certificates.renderList(plan.routing)],
       [paths.defaultCertificate, await this.#certificates.defaultPem(plan.routing.settings.DefaultCertificate)],
     ]);
   }

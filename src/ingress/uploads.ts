@@ -1,9 +1,8 @@
 // If a task resets its connection during an upload, HAProxy 2.6 aborts the request before any rule of `failed-requests.ts` runs,
-// and refuses the HTTP/2 stream. Only a filter runs after that, and the backend of a route cannot have one. Uploads therefore pass
+// and sends no response. Only a filter runs after that, and the backend of a route cannot have one. Uploads therefore pass
 // through a backend with a filter, and then through the private frontend. See docs/decisions/89-failed-requests.md.
-import { MAX_SMALL_BODY_BYTES, privateBackendLines } from './compression.ts';
-
-const SOCKET = 'unix@sockets/uploads';
+import { MAX_SMALL_BODY_BYTES, PRIVATE_SOCKET, privateBackendLines } from './compression.ts';
+import { IS_GRPC } from './protocols.ts';
 
 export const UPLOAD_BACKEND = 'upload';
 
@@ -31,21 +30,19 @@ core.register_filter('upload', Upload, function(upload) return upload end)
 /** The rules of the public frontend, after it has set `txn.route`. A small body is sent in one piece, so it needs no filter. */
 export const uploadLines = [
   '.if version_before(2.8)',
-  `acl is_small_body req.hdr(content-length) -m int le ${MAX_SMALL_BODY_BYTES}`,
   // Over HTTP/2, no header announces a body without a length.
   'acl is_small_body internal.htx.has_eom -m bool',
-  'acl is_stream req.hdr(upgrade) -m found',
-  'acl is_stream req.hdr(content-type) -i -m beg application/grpc',
-  // For a client with HTTP/1.1, the step over HTTP/2 would make a response that was cut look complete.
-  `use_backend ${UPLOAD_BACKEND} if { fc_http_major ge 2 } !is_small_body !is_stream { var(txn.route) -m str -f ${UPLOAD_LIST} }`,
+  `acl is_small_body req.hdr(content-length) -m int le ${MAX_SMALL_BODY_BYTES}`,
+  `use_backend ${UPLOAD_BACKEND} if !is_small_body !{ req.hdr(upgrade) -m found } !${IS_GRPC} { var(txn.route) -m str -f ${UPLOAD_LIST} }`,
   '.endif',
 ];
 
 export const uploadBackendLines = [
+  // With version 3.0, a stream can hang after this filter has responded to a client that has left.
+  '.if version_before(2.8)',
   'filter lua.upload',
+  '.endif',
   'http-after-response set-var(txn.has_responded) bool(true)',
   ...privateBackendLines,
-  `server route ${SOCKET} proto h2`,
+  `server route ${PRIVATE_SOCKET}`,
 ];
-
-export const UPLOAD_BIND_LINE = `bind ${SOCKET} mode 600 proto h2`;

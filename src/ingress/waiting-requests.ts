@@ -2,6 +2,7 @@
 import type { Instant } from '../base/index.ts';
 import { DEFAULT_ROUTE_WAIT_MS } from '../model/index.ts';
 import { type Backend, type ProxyPlan, serversOfBackend } from './plan.ts';
+import { WAITED_UPLOAD_BACKEND } from './waited-uploads.ts';
 
 /** Has the longest wait in milliseconds for each backend whose requests must wait. The daemon changes it at runtime. */
 export const WAITING_MAP = 'waiting.map';
@@ -21,22 +22,28 @@ const SURELY_NOT_FULL_BYTES = 16 * 1024;
 const MAX_PLANNED_OUTAGE_MS = 120_000;
 
 /**
- * Defines the action `lua.await_task`. HAProxy calls it again after each yield. It sets `txn.wait` to `over` or `expired`,
- * unless the client has left.
+ * Defines the action `lua.await_task`. It sets `txn.wait` to `over` or `expired`, unless the client has left.
+ *
+ * The action must not return a value, not even `act.YIELD`. HAProxy would leave it on the Lua stack of the stream, and then
+ * silently skip the Lua filters of the backend.
  */
 export const LUA_AWAIT_TASK = `
 local waiting = Map.new('${WAITING_MAP}', Map._str)
 
+local function await_task(txn)
+  local since = txn.f:date(0, 'ms')
+  while txn.req:may_recv() or txn.req:input() >= ${SURELY_NOT_FULL_BYTES} do
+    local limit_ms = waiting:lookup(txn:get_var('txn.route') or '')
+    if not limit_ms or txn.f:stopping() == 1 then return 'over' end
+    if txn.f:date(0, 'ms') - since >= tonumber(limit_ms) then return 'expired' end
+    act.wake_time(${POLL_MS} + (txn:get_var('txn.waiting_before') or 0) // ${REQUESTS_PER_EXTRA_MS})
+    coroutine.yield(true)
+  end
+end
+
 core.register_action('await_task', { 'http-req' }, function(txn)
-  if not txn.req:may_recv() and txn.req:input() < ${SURELY_NOT_FULL_BYTES} then return act.CONTINUE end
-  local now = txn.f:date(0, 'ms')
-  local limit_ms = waiting:lookup(txn:get_var('txn.route') or '')
-  local since = txn:get_var('txn.waits_since') or now
-  if not limit_ms or txn.f:stopping() == 1 then return txn:set_var('txn.wait', 'over') end
-  if now - since >= tonumber(limit_ms) then return txn:set_var('txn.wait', 'expired') end
-  txn:set_var('txn.waits_since', since)
-  act.wake_time(${POLL_MS} + (txn:get_var('txn.waiting_before') or 0) // ${REQUESTS_PER_EXTRA_MS})
-  return act.YIELD
+  local outcome = await_task(txn)
+  if outcome then txn:set_var('txn.wait', outcome) end
 end)
 `;
 
@@ -55,33 +62,35 @@ const HAS_OUTCOME = '{ var(txn.wait) -m found }';
 const DROP_REQUEST = 'http-request return status 499';
 
 /**
- * The rules of the public frontend, after it has set `txn.route`.
+ * The last `http-request` rules of the public frontend, after it has set `txn.route`. All but the first apply only to a
+ * request that must wait. They can select a backend in `txn.backend`.
  *
  * Requests wait here, and not in their backend, because the servers of a worker cannot change after a reload. A request
  * that no backend has processed yet can still be handed over to the new worker.
  *
- * @param handOverIf Returns the rules that send a request to the current worker, over HTTP/2.
+ * @param handOverIf Returns the rules that send a request to the current worker.
  */
 export const waitingLines = (handOverIf: (condition: string) => readonly string[]): readonly string[] => [
-  `http-request set-var(txn.must_wait) bool(true) if ${IS_WAITING_ROUTE}`,
-  'acl must_wait var(txn.must_wait) -m found',
-  // These versions notice the end of an HTTP/1 connection only while its request is at a server.
+  `http-request allow unless ${IS_WAITING_ROUTE}`,
+  // These versions notice the end of an HTTP/1 connection only while its request is at a server, and hand it over in HTTP/2.
   '.if version_atleast(2.8)',
-  ...handOverIf('must_wait { fc_http_major eq 1 } !{ so_name -m beg handover- }'),
+  ...handOverIf('{ fc_http_major eq 1 } !{ so_name -m beg handover- }'),
   '.endif',
-  `http-request track-sc1 var(txn.route) table ${WAITING_TABLE.name} if must_wait`,
-  `http-request track-sc2 str(all) table ${WAITING_TABLE.name} if must_wait`,
-  'http-request set-var(txn.waiting_before) sc2_conn_cur if must_wait',
+  `http-request track-sc1 var(txn.route) table ${WAITING_TABLE.name}`,
+  `http-request track-sc2 str(all) table ${WAITING_TABLE.name}`,
+  'http-request set-var(txn.waiting_before) sc2_conn_cur',
   `acl has_no_room sc1_conn_cur gt ${MAX_WAITING_PER_ROUTE}`,
   `acl has_no_room sc2_conn_cur gt ${MAX_WAITING_PER_PROXY}`,
-  'http-request set-var(txn.wait) str(expired) if must_wait has_no_room',
-  `http-request lua.await_task if must_wait !${HAS_OUTCOME}`,
-  `${DROP_REQUEST} if must_wait !${HAS_OUTCOME}`,
-  ...handOverIf('must_wait { stopping }'),
+  'http-request set-var(txn.wait) str(expired) if has_no_room',
+  `http-request lua.await_task unless ${HAS_OUTCOME}`,
+  `${DROP_REQUEST} unless ${HAS_OUTCOME}`,
+  ...handOverIf('{ stopping }'),
+  `acl may_have_unread_data req.body_len ge ${SURELY_NOT_FULL_BYTES}`,
+  'acl may_have_unread_data internal.htx.has_eom,not -m bool',
+  `http-request set-var(txn.backend) str(${WAITED_UPLOAD_BACKEND}) if may_have_unread_data !{ req.hdr(upgrade) -m found }`,
+  // The route sends the error page. Through the private frontend, the request would lose its variables, and wait again.
+  'http-request set-var(txn.backend) var(txn.route) if { var(txn.wait) -m str expired }',
 ];
-
-/** The route sends the error page. Through the private frontend, the request would lose its variables, and wait again. */
-export const SELECT_EXPIRED_WAIT = 'use_backend %[var(txn.route)] if { var(txn.wait) -m str expired }';
 
 /**
  * The last rules of a route's backend. A request can pass the frontend just before the last task leaves, and then be

@@ -75,8 +75,8 @@ const requirements = {
     oldestVersion: '2.6',
     defect: {
       fixedIn: '3.0',
-      effect: 'a download without Content-Length can look complete over HTTP/2 although its task has crashed',
-      fix: 'send Content-Length with downloads, or install HAProxy 3.0, which Debian 13 has',
+      effect: 'browsers get HTTP/1.1, because a download that was cut would look complete over HTTP/2',
+      fix: 'install HAProxy 3.0, which Debian 13 has',
     },
     upgrades: { 'ubuntu 22.04': 'add-apt-repository ppa:vbernat/haproxy-2.8 && apt-get install haproxy' },
   },

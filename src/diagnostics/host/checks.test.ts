@@ -30,7 +30,7 @@ test('reports the version of a program, and fails for an old one only if the dae
 
 test('notes the defect of a supported version, without calling that version outdated', async () => {
   const finding = await checkProgram('haproxy', hostWith('HAProxy version 2.6.12'));
-  expect(finding).toMatchObject({ state: 'note', hasDefect: true, detail: expect.stringContaining('Content-Length') });
+  expect(finding).toMatchObject({ state: 'note', hasDefect: true, detail: expect.stringContaining('HTTP/2') });
   expect(finding).not.toHaveProperty('isOutdated');
   expect(await checkProgram('haproxy', hostWith('HAProxy version 3.0.11'))).toMatchObject({ state: 'ok' });
 });

@@ -73,9 +73,10 @@ function route(service: string, labels: Record<string, string | number> = {}): v
 async function startTask(id: string, version: number, service = 'web') {
   const server = http.createServer(async (request, response) => {
     const [body] = await Promise.allSettled([buffer(request)]);
-    if (body.status === 'rejected') return;
     const { url = '', headers } = request;
+    if (body.status === 'rejected') return;
     received.push(`${id} ${url} ${body.value.length}`);
+    if (url === '/cut') return void response.write('half', () => request.socket.end());
     if (url === '/events') return void response.setHeader('content-type', 'text/event-stream').write('data: 1\n\n');
     response.statusCode = Number(/v(\d+)/.exec(url)?.[1] ?? version) === version ? 200 : 404;
     response.setHeader('content-type', 'text/javascript').end(JSON.stringify({ name: id, url, headers }));
@@ -111,13 +112,22 @@ async function beginOutage(labels: Record<string, string> = {}): Promise<void> {
   await stopFirst(old);
 }
 
-function post(path: string, bytes: number) {
-  const request = http.request({ ...at(path), method: 'POST', agent: false, headers: { host: 'web.test' } });
-  const status = new Promise((resolve) => {
-    request.on('response', (response) => resolve(response.resume().statusCode)).on('error', () => resolve(0));
+/** The status is 0 unless the whole response arrives. */
+function post(path: string, bytes: number, headers: http.OutgoingHttpHeaders = {}) {
+  const request = http.request({
+    ...at(path),
+    method: 'POST',
+    agent: false,
+    headers: { host: 'web.test', ...headers },
   });
-  request.end(Buffer.alloc(bytes));
-  return { status, leave: () => void request.destroy() };
+  const status = new Promise((resolve) => {
+    request.on('error', () => resolve(0));
+    request.on('response', (response) => {
+      response.resume().on('close', () => resolve(response.complete ? response.statusCode : 0));
+    });
+  });
+  const sent = new Promise<void>((resolve) => request.end(Buffer.alloc(bytes), resolve));
+  return { status, sent, leave: () => void request.destroy() };
 }
 
 function postOverHttp2(path: string, bytes: number) {
@@ -127,8 +137,13 @@ function postOverHttp2(path: string, bytes: number) {
   const status = new Promise((resolve) => {
     stream.on('response', (headers) => resolve(headers[':status'])).on('error', () => resolve(0));
   });
-  stream.end(Buffer.alloc(bytes)).resume();
-  return { status, cancel: () => stream.close(http2.constants.NGHTTP2_CANCEL), leave: () => session.destroy() };
+  const sent = new Promise<void>((resolve) => stream.end(Buffer.alloc(bytes), resolve).resume());
+  return {
+    status,
+    sent,
+    cancel: () => stream.close(http2.constants.NGHTTP2_CANCEL),
+    leave: () => void session.destroy(),
+  };
 }
 
 function testWaiting(): void {
@@ -199,6 +214,59 @@ function testWaiting(): void {
     await finishChange('new', 2);
     expect(await staying.status).toBe(200);
     expect(received).toEqual(['new /stayed 10']);
+  });
+
+  test.each([
+    45_000, 120_000, 400_000,
+  ])('an upload of %d bytes that its client has sent and left never arrives complete', async (bytes) => {
+    await beginOutage();
+    const canceled = postOverHttp2('/canceled', bytes);
+    const leaving = [post('/left', bytes), post('/chunked', bytes, { 'transfer-encoding': 'chunked' })];
+    leaving.push(postOverHttp2('/left', bytes));
+    const staying = [post('/stayed', bytes, { 'transfer-encoding': 'chunked' }), postOverHttp2('/stayed', bytes)];
+    await waitForWaiting(6);
+    // The kernel has all of each upload, and delivers it even after its socket has been closed.
+    await Promise.all([...leaving, canceled].map(({ sent }) => sent));
+    canceled.cancel();
+    for (const { leave } of leaving) leave();
+    await finishChange('new', 2);
+
+    expect(await Promise.all(staying.map(({ status }) => status))).toEqual([200, 200]);
+    await waitForWaiting(0);
+    expect(received).toEqual(staying.map(() => `new /stayed ${bytes}`));
+  });
+
+  test('an upload that its client has left half sent is aborted', async () => {
+    await beginOutage();
+    const uploads = [post('/a', 50_000_000), post('/b', 50_000_000, { 'transfer-encoding': 'chunked' })];
+    uploads.push(postOverHttp2('/c', 50_000_000));
+    await waitForWaiting(uploads.length);
+    for (const { leave } of uploads) leave();
+    await finishChange('new', 2);
+    await waitForWaiting(0);
+    await expect.poll(() => command('show sess')).not.toMatch(/fe=(ingress|private)/);
+    expect(received).toEqual([]);
+  });
+
+  test('a response that was cut is an error after a wait, also across a reload', async () => {
+    await beginOutage();
+    const handedOver = [post('/cut', 0), post('/cut', 200_000)];
+    await waitForWaiting(2);
+    route('other');
+    await apply();
+    const requests = [...handedOver, post('/cut', 0), post('/cut', 200_000)];
+    await waitForWaiting(4);
+    await finishChange('new', 2);
+    expect(await Promise.all(requests.map(({ status }) => status))).toEqual([0, 0, 0, 0]);
+    expect(received).toHaveLength(4);
+  });
+
+  test('an upload that has waited is still refused by the rules of its route', async () => {
+    await beginOutage({ 'max-body': '100k' });
+    const uploads = [post('/a', 200_000), post('/b', 100_000)];
+    await waitForWaiting(uploads.length);
+    await finishChange('new', 2);
+    expect(await Promise.all(uploads.map(({ status }) => status))).toEqual([413, 200]);
   });
 
   test('a client that only half-closes its connection is served outside of a change', async () => {

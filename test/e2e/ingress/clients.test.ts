@@ -106,7 +106,8 @@ test('no request of a browser and no gRPC call fails during a release', LONG, as
     isReleased = true;
   });
   expect(await results).toEqual(calls.map(() => ['v1', 'v2']));
-  expect(await site.evaluate(`performance.getEntriesByType('navigation')[0].nextHopProtocol`)).toBe('h2');
+  const protocol = await site.evaluate(`performance.getEntriesByType('navigation')[0].nextHopProtocol`);
+  expect(protocol).toBe(/version 2\./.test(await succeed('haproxy', ['-v'])) ? 'http/1.1' : 'h2');
 });
 
 test('the labels of the route apply, and ruche logs searches and follows its requests', LONG, async () => {

@@ -733,6 +733,33 @@ test('carries a bidirectional HTTP/2 stream with trailers, as gRPC needs', async
   client.destroy();
 });
 
+test('before version 3.0, only a host with an h2c route prefers HTTP/2', async () => {
+  const negotiate = async (servername: string, ALPNProtocols = ['h2', 'http/1.1']) => {
+    const options = { servername, ALPNProtocols, ca: ca.certificate };
+    const socket = tls.connect({ host: '127.0.0.1', port: ports.HttpsPort, ...options });
+    await once(socket, 'secureConnect');
+    socket.destroy();
+    return socket.alpnProtocol;
+  };
+  const protocols = () => Promise.all([negotiate('a.test'), negotiate('b.test')]);
+  records.putService('a', { host: 'a.test', port });
+  records.putService('b', { host: 'b.test', port, protocol: 'h2c' });
+  proxy.updateCertificates({ put: [await certificate('a.test'), await certificate('b.test')] });
+  await apply();
+  const info = await sendCommand(join(directory, 'sockets/worker'), 'show info');
+  const usual = /^Version: 2\./m.test(info) ? 'http/1.1' : 'h2';
+  expect(await protocols()).toEqual([usual, 'h2']);
+  expect(await negotiate('a.test', ['h2'])).toBe('h2');
+
+  // A new daemon knows the certificates only from their list.
+  proxy.close();
+  proxy = newProxy();
+  records.putService('a', { host: 'a.test', port, protocol: 'h2c' });
+  records.putService('b', { host: 'b.test', port });
+  await apply();
+  expect(await protocols()).toEqual(['h2', usual]);
+});
+
 test('a new daemon takes over the running HAProxy, with its servers and certificates', async () => {
   records.putService('web', { host: 'a.test', port });
   const stopFirst = await startTask('web', 1);
@@ -1021,9 +1048,25 @@ describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
       response.write('half', () => socket.end());
     });
     expect((await curl(['/length'], '--fail')).status).not.toBe(0);
-    // The guide states this limit of older versions.
-    const isBeforeVersion3 = /^Version: 2\./m.test(await sendCommand(join(directory, 'sockets/worker'), 'show info'));
-    if (version === '--http1.1' || !isBeforeVersion3) expect((await curl(['/chunked'], '--fail')).status).not.toBe(0);
+    expect((await curl(['/chunked'], '--fail')).status).not.toBe(0);
+  });
+
+  test('a large upload is not repeated if its task resets the connection', async () => {
+    let attempts = 0;
+    const server = createHttpServer((request, response) => {
+      if (request.url === '/ok') return void request.resume().once('end', () => response.end());
+      attempts += 1;
+      request.socket.resetAndDestroy();
+    });
+    await listen(server, port, '127.0.1.1');
+    onTestFinished(() => void server.close().closeAllConnections());
+    records.putService('web', { host: 'a.test', port });
+    records.putTask('t1', 'web', '127.0.1.1');
+    await apply();
+    const file = join(parent, 'upload');
+    await writeFile(file, Buffer.alloc(2 ** 21));
+    const { stdout } = await curl(['/ok', '/reset'], '-H', 'Expect:', '--data-binary', `@${file}`);
+    expect([stdout.slice(-3), attempts]).toEqual(['502', 1]);
   });
 
   test('32 KiB of cookies pass in both directions', async () => {
@@ -1108,6 +1151,20 @@ describe('large uploads over HTTP/2', () => {
     const results = await upload((_request, response) => response.writeHead(413, { connection: 'close' }).end());
     expect(results).toEqual(Array(COUNT).fill(expect.stringMatching(/^(413|502) /)));
     expect(results).toContain('413 ');
+  });
+
+  test('do not look complete to their task if their client leaves', async () => {
+    const server = await listen(createHttpServer(), port, '127.0.1.1');
+    onTestFinished(() => void server.close().closeAllConnections());
+    records.putService('web', { host: 'a.test', port, tls: 'off' });
+    records.putTask('t1', 'web', '127.0.1.1');
+    await apply();
+    const client = http2.connect(`http://127.0.0.1:${ports.HttpPort}`);
+    client.request({ ':method': 'POST', ':authority': 'a.test' }).write('half');
+    const [request] = await once(server, 'request');
+    await once(request, 'data');
+    client.destroy();
+    await expect(once(request, 'end')).rejects.toThrow('aborted');
   });
 
   test("arrive with the client's address, and get the whole response", async () => {
