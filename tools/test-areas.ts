@@ -60,6 +60,7 @@ export const AREAS: readonly Area[] = [
       'sim-failover',
       'sim-panic',
       'sim-outages',
+      'sim-overlap',
       'test/sim/failover',
       'test/sim/volume-operations',
       'install/standby',

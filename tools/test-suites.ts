@@ -94,6 +94,7 @@ const SIMULATIONS: Readonly<Record<string, Simulation>> = {
   'sim-snapshots': { args: '--plan snapshots', soakSeeds: 20 },
   'sim-standby': { args: '--plan standby', soakSeeds: 20 },
   'sim-failover': { args: '--plan failover', soakSeeds: 20 },
+  'sim-overlap': { args: '--plan overlap', soakSeeds: 20 },
   'sim-outages': { args: '--plan outages', soakSeeds: 20 },
   'sim-panic': { args: '--plan panic', soakSeeds: 20 },
   'sim-slow-heartbeats': { args: '--plan slow-heartbeats', soakSeeds: 20 },

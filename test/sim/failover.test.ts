@@ -6,6 +6,7 @@ import { searchSeeds } from './seed-search.ts';
 import {
   activeJob,
   afterSetUp,
+  duringOverlap,
   faultAfter,
   lossAfterRestore,
   lossOfPrimary,
@@ -69,6 +70,28 @@ describe('a job that uses the volume', () => {
   test('does not complete on the old copy after a manual failover', async () => {
     const events = [activeJob('long', false), lossOfPrimary('partition', 21_000), promoteAfter(70_000)];
     await expectFailovers(afterSetUp(events, false), { manual: 1 });
+  });
+});
+
+describe('a service that starts first', () => {
+  test('runs both tasks on the node of its data', async () => {
+    const { failure, counts } = await runScenario({ scenario: generateScenario(duringOverlap([]), 1) });
+    expect(failure).toBeUndefined();
+    expect(counts.get('branch tasks overlap')).toBe(1);
+  });
+
+  test.each([
+    ['powerLoss', 1_000],
+    ['partition', 300],
+    ['partition', 1_000],
+    ['partition', 5_000],
+    ['partition', 30_000],
+  ] as const)('fails over after a %s that begins %i ms into a release', async (kind, delayMs) => {
+    await expectFailovers(duringOverlap([lossOfPrimary(kind, delayMs)]), { automatic: 1 });
+  });
+
+  test('hands over if its host shuts down during a release', async () => {
+    await expectFailovers(duringOverlap([lossOfPrimary('shutdown', 1_000)]), { handovers: 1 });
   });
 });
 

@@ -1,7 +1,7 @@
 import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
 import { stackId, taskIdOf } from '../../../src/model/index.ts';
 import type { Changed, View } from '../../../src/store/index.ts';
-import { ANONYMOUS_LEDGER, DATA_STACK, LEDGER, SHARER } from '../workload/data.ts';
+import { ANONYMOUS_LEDGER, DATA_STACK, LEDGER, OVERLAPPER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
 import { hasAnonymousVolume, volumeNamesOf } from '../world/host-volumes.ts';
@@ -27,8 +27,10 @@ export const dataSurvives: Invariant = {
         if (kind !== 'started') return;
         const databases = ledgerUsers(host).filter(({ isDatabase }) => isDatabase);
         const started = databases.find((user) => user.id === id);
-        if (databases.some((other) => other !== started && other.volume === started?.volume))
-          world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
+        const others = databases.filter((other) => other !== started && other.volume === started?.volume);
+        if (others.length === 0) return;
+        if (started?.mayOverlap && others.every(({ mayOverlap }) => mayOverlap)) world.count('branch tasks overlap');
+        else world.fail(name, `two databases write to ${started?.volume} on ${host.name}`);
       },
       onCommit: ({ changes }) => {
         for (const change of changes) forgetGenerations(world, change);
@@ -73,7 +75,8 @@ function ledgerUsers({ engine }: Host) {
     const { id, isRunning, create } = container;
     const volume = isRunning ? volumeNamesOf(container).find((each) => each.startsWith(LEDGER)) : undefined;
     if (volume === undefined) return [];
-    return { id, volume, taskId: taskIdOf(create.Labels) ?? '', isDatabase: !container.name.includes(SHARER) };
+    const roles = { isDatabase: !container.name.includes(SHARER), mayOverlap: container.name.includes(OVERLAPPER) };
+    return { id, volume, taskId: taskIdOf(create.Labels) ?? '', ...roles };
   });
 }
 

@@ -1,20 +1,22 @@
 import { isExclusive, TASK_ID_LABEL } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { OVERLAPPER } from '../workload/data.ts';
 import type { Host } from '../world/host.ts';
 import type { Invariant } from './invariant.ts';
 import { slotName } from './slots.ts';
 
 /**
- * Checks the containers themselves, whatever the store says about them. It excuses nothing, so a plan with exclusive services must
- * inject only the faults that the stateful services guide allows.
+ * Checks the containers themselves, whatever the store says about them. It excuses no fault, so a plan with exclusive services must
+ * inject only those that the stateful services guide allows.
  */
 export const oneWriterPerSlot: Invariant = {
   name: 'one-writer-per-slot',
-  description: 'a slot of a service with ruche.unreachable.action=stop never has two running containers',
+  description:
+    'a slot of a service with ruche.unreachable.action=stop never has two running containers, except on one host if it starts first',
   observe: (world) => {
     /** The slot of each exclusive task. It stays known after the task has been deleted. */
     const slots = new Map<string, { readonly key: string; readonly name: string }>();
-    const lastWriters = new Map<string, { readonly host: Host; readonly containerId: string }>();
+    const writers = new Map<string, ReadonlyArray<{ readonly host: Host; readonly containerId: string }>>();
     const learn = (view: View, taskId: string) => {
       const task = view.get('task', taskId);
       if (task === undefined || slots.has(taskId)) return;
@@ -31,11 +33,15 @@ export const oneWriterPerSlot: Invariant = {
       onContainerEvent: (host, { kind, id, labels }) => {
         const slot = slots.get(labels[TASK_ID_LABEL] ?? '');
         if (kind !== 'started' || slot === undefined) return;
-        const last = lastWriters.get(slot.key);
-        lastWriters.set(slot.key, { host, containerId: id });
-        if (last === undefined || (last.host === host && last.containerId === id)) return;
-        if (last.host.engine.container(last.containerId)?.inspect().State.Running)
-          world.fail('one-writer-per-slot', `${slot.name} started on ${host.name} while it ran on ${last.host.name}`);
+        const others = (writers.get(slot.key) ?? []).filter(
+          (other) =>
+            (other.host !== host || other.containerId !== id) &&
+            other.host.engine.container(other.containerId)?.inspect().State.Running,
+        );
+        writers.set(slot.key, [...others, { host, containerId: id }]);
+        const rival = others.find((other) => other.host !== host || !slot.name.includes(OVERLAPPER));
+        if (rival !== undefined)
+          world.fail('one-writer-per-slot', `${slot.name} started on ${host.name} while it ran on ${rival.host.name}`);
       },
     };
   },

@@ -168,6 +168,13 @@ export const failoverPlan: Plan = {
   ],
 };
 
+/** The same with a service that starts first, so that two tasks write to the volume during each release. */
+const overlapPlan: Plan = {
+  ...failoverPlan,
+  name: 'overlap',
+  workload: { ...failoverPlan.workload, dataEveryMs: 10_000, startsFirst: true },
+};
+
 /** A database with a standby has three outages, and its user panics in each. The workload brings its own faults. */
 export const panicPlan: Plan = {
   ...basePlan,
@@ -209,6 +216,7 @@ export const namedPlans: readonly Plan[] = [
   failoverPlan,
   panicPlan,
   outagesPlan,
+  overlapPlan,
   affinityPlan,
   automationPlan,
   singleWriterPlan,

@@ -104,6 +104,8 @@ export const planSchema = Type.Object(
         hasStandby: Type.Optional(Type.Boolean()),
         /** Whether those services have leases, so that they fail over by themselves. */
         failsOver: Type.Optional(Type.Boolean()),
+        /** Whether that stack has only one service, with a standby and `order: start-first`. */
+        startsFirst: Type.Optional(Type.Boolean()),
         /** Whether a database with a standby has outages, in which its user tries commands at random. */
         panics: Type.Optional(Type.Boolean()),
         /** Whether a database with a standby has outages of its nodes and their pools, one at a time, and no user intervenes. */

@@ -14,6 +14,8 @@ export const LEDGER = `${DATA_STACK}_ledger`;
 export const ANONYMOUS_LEDGER = `${LEDGER}.data`;
 /** The service that shares the first volume with the database. */
 export const SHARER = 'audit';
+/** The service whose file has `order: start-first`, so that two of its tasks may write to its volume during a release. */
+export const OVERLAPPER = 'wiki';
 
 const DATA_ACTIONS = ['move', 'move', 'backup', 'backup', 'restore', 'load', 'import', 'prune', 'delete'] as const;
 const POOL_ACTIONS = ['snapshot', 'snapshot', 'rewind', 'rewind', 'rewind', 'fill', 'fill', 'move'] as const;
@@ -153,6 +155,12 @@ export function deploymentWith(options: Partial<StackMember>): StackAction {
   return { ...deployment, services: deployment.services.map((member) => ({ ...member, ...options })) };
 }
 
+/** A release of the service that starts first. Its tasks need up to 5 seconds to become healthy, and some never do. */
+export function overlappingRelease(image: string): StackMember {
+  const release = { ...params, image, order: 'start-first', health: 'cmd', monitorMs: 5_000 } as const;
+  return { key: OVERLAPPER, params: release, volume: `${LEDGER}1`, hasStandby: true, failsOver: true };
+}
+
 /** Adds a scheduled job that mounts the volume of the database. One of its runs is nearly always active. */
 export function deploymentWithJob(options: Partial<StackMember>, kind: 'short' | 'long'): StackAction {
   const job = { ...params, mode: 'replicated-job', image: imageReference(kind, 0), schedule: 'skip' } as const;
@@ -249,9 +257,11 @@ function drawPromotions(durationMs: number, hosts: readonly string[], random: Ra
 }
 
 function drawMembers(
-  { hasSnapshots, hasStandby, failsOver = false }: SizedPlan['workload'],
+  { hasSnapshots, hasStandby, failsOver = false, startsFirst }: SizedPlan['workload'],
   random: Random,
 ): StackMember[] {
+  if (startsFirst)
+    return [overlappingRelease(imageReference(withProbability(random, 0.2) ? 'doomed' : 'steady', random.below(9)))];
   const members = hasSnapshots ? drawRelease(random) : drawServices(random);
   if (!hasStandby) return members;
   return members.map((member) =>

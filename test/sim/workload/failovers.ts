@@ -1,7 +1,8 @@
 /** Scripted failures of a database that has a standby. */
 import { failoverPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
-import { deploymentWith, deploymentWithJob } from './data.ts';
+import { imageReference } from '../world/images.ts';
+import { deploymentWith, deploymentWithJob, overlappingRelease } from './data.ts';
 
 type Fault = NonNullable<ScenarioEvent['fault']>;
 type Loss = 'powerLoss' | 'partition' | 'crash' | 'pause' | 'restart' | 'shutdown';
@@ -10,9 +11,13 @@ type Loss = 'powerLoss' | 'partition' | 'crash' | 'pause' | 'restart' | 'shutdow
 export const READY_MS = 100_000;
 
 /** Returns a plan with only these events, after the database has moved to `worker2` and then to `worker1`. */
-export function afterSetUp(events: readonly ScenarioEvent[], failsOver = true): Plan {
+export function afterSetUp(
+  events: readonly ScenarioEvent[],
+  failsOver = true,
+  stack = deploymentWith({ hasStandby: true, failsOver, isOnWorkers: true }),
+): Plan {
   const setUp: ScenarioEvent[] = [
-    { atMs: 500, stack: deploymentWith({ hasStandby: true, failsOver, isOnWorkers: true }) },
+    { atMs: 500, stack },
     // The first action sets the repository.
     { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
     { atMs: 30_000, data: { kind: 'move', host: 'worker2', slot: 1 } },
@@ -63,4 +68,11 @@ export function activeJob(kind: 'short' | 'long', failsOver = true): ScenarioEve
     atMs: READY_MS - 15_000,
     stack: deploymentWithJob({ hasStandby: true, failsOver, isOnWorkers: true }, kind),
   };
+}
+
+/** The service starts first, and is released at `READY_MS`. Its old task is slow to stop, which makes the overlap longer. */
+export function duringOverlap(events: readonly ScenarioEvent[]): Plan {
+  const release = (image: string) => deploymentWith({ ...overlappingRelease(image), isOnWorkers: true });
+  const update = { atMs: READY_MS, stack: release(imageReference('steady', 1)) };
+  return afterSetUp([update, ...events], true, release(imageReference('stubborn', 0)));
 }

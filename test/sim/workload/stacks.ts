@@ -28,6 +28,7 @@ import { type ImageKind, imageReference } from '../world/images.ts';
 import { simulatedExamination } from '../world/leader-jobs.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
+import { OVERLAPPER } from './data.ts';
 import { secretContent } from './secrets.ts';
 import { buildSpec } from './service-spec.ts';
 import { adoptAnonymousVolumes, gatherVolumes, observeAnonymousLedger } from './stack-volumes.ts';
@@ -234,6 +235,7 @@ export function requestOf(stack: string, members: readonly StackMember[]): Stack
         TaskTemplate: { ...TaskTemplate, ...(isOnWorkers && { Placement: { Constraints: ['node.role==worker'] } }) },
       },
       ...(key === 'worker' && { DefaultOrders: ROLLOUT_BLOCKS }),
+      ...(key === OVERLAPPER && { DefaultOrders: [] }),
       DependsOn: after === undefined ? [] : [{ Service: `${stack}_${after}`, Condition } as const],
     };
   });
