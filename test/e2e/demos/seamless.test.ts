@@ -5,18 +5,17 @@ import { appendFile, cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { Agent } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { waitFor } from '../../support/command.ts';
 import { injectors } from '../../support/game-day/faults.ts';
 import { send, statusOf, type Target } from '../../support/ingress/client.ts';
+import { findFaults, type Visitor, visitDuring } from '../../support/ingress/note-visitors.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { OPERATION_TIMEOUT_MS, TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const RELEASES = Number(process.env.RELEASES ?? 20);
-const PAUSE_MS = 200;
 const patient = { timeout: OPERATION_TIMEOUT_MS, interval: 500 };
 
 /** With this wait, a request that waits by mistake fails its test. */
@@ -33,7 +32,6 @@ describe("planned changes of the README's application", { ...requiresBtrfs, time
   let root: string;
   let ca: string;
   let manager = 'node1';
-  let noteCount = 0;
   const { ruche, rucheWithInput, docker, runningTask } = commandsOn(() => swarm.socketOf(manager));
   const siteOn = (name: string): Target => ({
     name: 'notes.example.com',
@@ -49,35 +47,17 @@ describe("planned changes of the README's application", { ...requiresBtrfs, time
 
   /** Runs a change under traffic. No request may fail, and each note must be stored once. */
   async function expectUnnoticed(change: () => Promise<unknown>): Promise<void> {
-    const failures: string[] = [];
-    const notes: string[] = [];
-    let isOver = false;
-    let slowestMs = 0;
-    const visit = async (host: string, method: 'GET' | 'POST') => {
-      const agent = new Agent({ keepAlive: true });
-      while (!isOver) {
-        const [note, sentAt] = [String(noteCount++), Date.now()];
-        const signal = AbortSignal.timeout(OPERATION_TIMEOUT_MS);
-        const status = await statusOf({ ...siteOn(host), agent, method, signal, path: `/?${note}` });
-        slowestMs = Math.max(slowestMs, Date.now() - sentAt);
-        if (status !== 200) failures.push(`${new Date(sentAt).toISOString()} ${method} through ${host}: ${status}`);
-        else if (method === 'POST') notes.push(note);
-        await delay(PAUSE_MS);
-      }
-      agent.destroy();
-    };
-    const visitors = swarm.hosts.flatMap((host) => [visit(host, 'GET'), visit(host, 'POST')]);
-    try {
-      await change();
-    } finally {
-      isOver = true;
-      await Promise.all(visitors);
-    }
-    console.log(`${notes.length} notes; the slowest request took ${slowestMs} ms`);
-    expect(failures).toEqual([]);
-    const counts = Map.groupBy((await send(siteOn(manager))).body.split('\n'), (note) => note);
-    expect(notes).not.toEqual([]);
-    expect(notes.filter((note) => counts.get(note)?.length !== 1)).toEqual([]);
+    const agent = new Agent({ keepAlive: true });
+    const visitor: Visitor = ({ host, method, note }) =>
+      statusOf({
+        ...siteOn(host),
+        agent,
+        method,
+        signal: AbortSignal.timeout(OPERATION_TIMEOUT_MS),
+        path: `/?${note}`,
+      });
+    const visits = await visitDuring(swarm.hosts, visitor, change).finally(() => agent.destroy());
+    expect(findFaults(visits, (await send(siteOn(manager))).body)).toEqual([]);
   }
 
   async function waitForStandby(): Promise<void> {
@@ -134,13 +114,13 @@ describe("planned changes of the README's application", { ...requiresBtrfs, time
   });
 
   test('a crash gives the error page without a wait', async () => {
-    const { id } = await runningTask('notes_web');
-    await docker('service update --detach --restart-delay 20s notes_web');
+    await docker('service update --quiet --no-resolve-image --restart-delay 20s notes_web');
     const task = await runningTask('notes_web');
     const container = await docker(`inspect --format {{.Status.ContainerStatus.ContainerID}} ${task.id}`);
     await commandsOn(() => swarm.socketOf(task.node)).docker(`kill ${container}`);
     await expect.poll(() => statusOf(siteOn(manager)), patient).toBe(503);
-    await runningTask('notes_web', id);
+    await runningTask('notes_web', task.id);
+    await expect.poll(() => statusOf(siteOn(manager)), patient).toBe(200);
   });
 
   test('start-first runs both tasks on the node of the data, and keeps the failover', async () => {

@@ -37,7 +37,7 @@ const REQUIRED_STEPS: readonly Step[] = [
   ['Bob releases', ({ operator }) => operator.release('bob')],
   ['Alice deploys the same commit', ({ forge }) => forge.redeploy('alice')],
   ["Gitea's node loses power", ({ operator }) => operator.fail('Gitea', 'power failure')],
-  ["Alice's release damages the files", ({ operator }) => operator.release('alice', { isBroken: true })],
+  ["Alice's release damages the files", ({ operator }) => operator.releaseBroken('alice')],
   ["The primary's node is cut off", ({ operator }) => operator.fail('the database primary', 'partition')],
   ["Gitea's node is rebooted", ({ operator }) => operator.reboot('Gitea')],
   ["Gitea's node is replaced", ({ operator }) => operator.replace('Gitea')],
@@ -49,7 +49,7 @@ const REQUIRED_STEPS: readonly Step[] = [
 const STEPS: readonly Step[] = [
   ...REQUIRED_STEPS,
   ["Gitea's node is cut off", ({ operator }) => operator.fail('Gitea', 'partition')],
-  ["Bob's release damages the files", ({ operator }) => operator.release('bob', { isBroken: true })],
+  ["Bob's release damages the files", ({ operator }) => operator.releaseBroken('bob')],
   ["The primary's node loses power", ({ operator }) => operator.fail('the database primary', 'power failure')],
   ['Everything is backed up', ({ forge }) => forge.rucheOk(['backup', 'now'])],
   ['The leader is cut off', ({ operator }) => operator.fail('the leader', 'partition')],
@@ -138,10 +138,11 @@ async function saveServiceLogs(forge: Forge): Promise<void> {
 }
 
 function evaluate({ users, records }: GameDay): void {
-  for (const violation of releaseViolations(records.releases)) records.addProblem(violation);
+  const violations = releaseViolations(records.releases, { stopsIfBroken: true });
+  for (const violation of violations) records.addProblem(violation);
   const unexplained = users.failures.filter((failure) => attribute(failure, records.interruptions) === 'neither');
   if (unexplained.length > 0)
-    records.addProblem(`${unexplained.length} requests failed outside a failover or a stop-first release`);
+    records.addProblem(`${unexplained.length} requests failed outside a failover, a broken release or a data rollback`);
   // The samples of a replaced host come from several machines, each of which starts with an empty disk.
   const usage = [...records.usage.values()].filter(({ host }) => !records.replacedHosts.has(host));
   for (const name of findLeaks(usage, MINUTES)) records.addProblem(`${name} keeps growing`);

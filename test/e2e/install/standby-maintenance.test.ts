@@ -7,8 +7,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { VolumeOperationInfo } from '../../../src/contract/index.ts';
 import { requiresBtrfs } from '../../support/backups.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed, waitFor } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import { buildPackages, Machines } from '../../support/machines/machines.ts';
+import { providePool } from '../../support/machines/pool.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
 
 const { address } = Machines;
@@ -65,23 +66,6 @@ describe('maintenance of the servers of a service with a standby', { ...requires
     return result.stdout.trim();
   }
 
-  /** A server cannot create loop devices, so it gets one with btrfs, which it mounts before its daemon starts. */
-  async function providePool(server: number): Promise<void> {
-    const image = path(`pool${server}.img`);
-    await succeed('truncate', ['--size', '4G', image]);
-    await succeed('mkfs.btrfs', ['-q', image]);
-    const device = (await succeed('losetup', ['--find', '--show', image])).trim();
-    cleanup.defer(async () => void (await succeed('losetup', ['--detach', device])));
-    const numbers = (await succeed('stat', ['--format', '%Hr %Lr', device])).trim();
-    const mount = `[ -e ${device} ] || { mknod ${device} b ${numbers}; mount -o nodatacow ${device} /pool; }`;
-    await machines.on(
-      server,
-      `mkdir -p /pool /etc/systemd/system/ruche.service.d
-      printf '[Service]\\nExecStartPre=/bin/sh -c "${mount}"\\n' > /etc/systemd/system/ruche.service.d/pool.conf
-      sed -i 's|^{|{"volumePool": "/pool", |' /etc/ruche/ruche.json`,
-    );
-  }
-
   async function keepWriting(): Promise<void> {
     for (let n = 1; !finished.signal.aborted; n++) {
       const url = `http://${address(1 + (n % SERVERS.length))}:8080/cgi-bin/store?${n}`;
@@ -111,7 +95,7 @@ describe('maintenance of the servers of a service with a standby', { ...requires
   beforeAll(async () => {
     machines = await Machines.start(SERVERS.length);
     cleanup.defer(() => machines.stop());
-    for (const server of SERVERS) await providePool(server);
+    for (const server of SERVERS) await providePool(machines, server, cleanup);
     await buildPackages(path('shop'), '--format', 'deb');
     await symlink(resolve('dist/ruche.mjs'), path('ruche'));
     await symlink(process.execPath, path('node'));

@@ -19,8 +19,10 @@ export class SiteClient {
   readonly failures: FailedRequest[] = [];
   readonly #domain: string;
   readonly #agent: Agent;
+  readonly #timeoutMs: number;
 
-  constructor(domain: string, ca: string) {
+  constructor(domain: string, ca: string, timeoutMs = REQUEST_TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
     this.#domain = domain;
     this.#agent = new Agent({ ca, keepAlive: true });
   }
@@ -48,7 +50,7 @@ export class SiteClient {
     path: string,
     content: Content = {},
   ): Promise<Buffer> {
-    const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+    const signal = AbortSignal.timeout(this.#timeoutMs);
     const headers = { ...content.headers, host: this.#domain };
     const call = request({ host: address, method, path, signal, agent: this.#agent, headers }).end(content.body);
     const [response] = (await once(call, 'response')) as [IncomingMessage];

@@ -45,19 +45,24 @@ export interface Release {
   readonly revisions: readonly Pick<RevisionInfo, 'Number' | 'State'>[];
 }
 
-/** Describes the releases whose result is wrong. A fault may reject a release or roll it back, and the command may miss a success. */
-export function releaseViolations(releases: readonly Release[]): string[] {
+/**
+ * Describes the releases whose result is wrong. A fault may reject a release or roll it back, and the command may miss a success.
+ *
+ * @param options.stopsIfBroken Whether a broken release changes data that cannot be rolled back automatically.
+ */
+export function releaseViolations(releases: readonly Release[], { stopsIfBroken = false } = {}): string[] {
   const numbers = releases.flatMap(({ revisions }) => revisions.map((revision) => revision.Number));
   return releases.flatMap(({ version, isBroken, exitStatus, accepted, revisions }) => {
     const [revision] = revisions;
     const hasSucceeded = revision?.State === 'succeeded';
+    const hasStopped = revision?.State === 'failed' && !(isBroken && stopsIfBroken);
     const rules: [isViolated: boolean, description: string][] = [
       [revisions.length > 1, 'created several revisions'],
       [accepted !== undefined && accepted !== revision?.Number, `was accepted as revision ${accepted}, which is lost`],
       [numbers.filter((number) => number === revision?.Number).length > 1, 'shares its revision with another release'],
       [exitStatus === 0 && !hasSucceeded, 'reported a success that the stack does not have'],
       [isBroken && hasSucceeded, 'is broken, but succeeded'],
-      [revision?.State === 'failed' || revision?.State === 'rollback-failed', 'failed and was not rolled back'],
+      [hasStopped || revision?.State === 'rollback-failed', 'failed and was not rolled back'],
     ];
     return rules.filter(([isViolated]) => isViolated).map(([, description]) => `release ${version} ${description}`);
   });

@@ -43,15 +43,33 @@ export class Operator {
     this.#records = records;
   }
 
-  async release(developer: Developer, { isBroken = false } = {}): Promise<void> {
-    const { releases } = this.#records;
+  /** No request may fail in a good release, although Gitea stops first. */
+  async release(developer: Developer): Promise<void> {
     const members = await this.#databaseContainers();
-    await this.#interrupt('stop-first release', async (interruption) => {
-      releases.push(await this.#forge.release(developer, { version: releases.length + 2, isBroken }));
+    await this.#deployNext(developer, { isBroken: false });
+    await this.#expectOutcome('succeeded', members);
+  }
+
+  /** The deployment stops, because the database could refer to the changed files. The operator then restores them. */
+  async releaseBroken(developer: Developer): Promise<void> {
+    const members = await this.#databaseContainers();
+    await this.#interrupt('broken release', async (interruption) => {
+      await this.#deployNext(developer, { isBroken: true });
       // No request may fail during the build.
       interruption.startedAt = Math.max(interruption.startedAt, await this.#lastRevisionTime());
+      await this.#forge.rucheOk(['stack', 'rollback', 'forge', '--data', '--yes']);
     });
-    expect(releases.at(-1)?.revisions.at(-1)?.State).toBe(isBroken ? 'rolled-back' : 'succeeded');
+    await this.#expectOutcome('failed', members);
+  }
+
+  async #deployNext(developer: Developer, { isBroken }: { isBroken: boolean }): Promise<void> {
+    const { releases } = this.#records;
+    releases.push(await this.#forge.release(developer, { version: releases.length + 2, isBroken }));
+  }
+
+  async #expectOutcome(state: 'succeeded' | 'failed', members: readonly string[]): Promise<void> {
+    const { releases } = this.#records;
+    expect(releases.at(-1)?.revisions.at(-1)?.State).toBe(state);
     expect(await this.#users.servedVersion(), 'the served version').toBe(currentVersion(releases));
     expect(await this.#databaseContainers(), "the database's containers").toEqual(members);
   }
@@ -71,7 +89,7 @@ export class Operator {
     const { releases } = this.#records;
     const previous = { version: currentVersion(releases.slice(0, -1)), isBroken: false };
     const startedAt = await this.#lastRevisionTime();
-    await this.#interrupt('stop-first release', async () => {
+    await this.#interrupt('data rollback', async () => {
       releases.push(
         await deploy(forge, forge.defaultManager, ['stack', 'rollback', 'forge', '--data', '--yes'], previous),
       );

@@ -134,7 +134,7 @@ export class Records {
       ...tally([...this.#fileStates.values()]),
       '  A missing file keeps its row, so Gitea lists an attachment that it cannot serve.',
       `Requests: ${failures.length} of ${acknowledged + failures.length} failed`,
-      ...['failover', 'stop-first release', 'neither'].map((kind) => {
+      ...['failover', 'broken release', 'data rollback', 'neither'].map((kind) => {
         const { length } = failures.filter((failure) => attribute(failure, this.interruptions) === kind);
         return `${String(length).padStart(6)}  ${kind}`;
       }),

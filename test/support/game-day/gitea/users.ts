@@ -1,5 +1,6 @@
 import { hash, randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
+import { DEFAULT_ROUTE_WAIT_MS } from '../../../../src/model/index.ts';
 import { waitFor } from '../../command.ts';
 import { SiteClient } from '../site-client.ts';
 import type { AcknowledgedRow } from '../verdicts.ts';
@@ -8,6 +9,8 @@ import type { Attachment } from './verdicts.ts';
 
 const ISSUES = '/api/v1/repos/team/project/issues';
 const INTERVAL_MS = 1_000;
+/** A request may wait at the proxy during a release. */
+const REQUEST_TIMEOUT_MS = DEFAULT_ROUTE_WAIT_MS + 10_000;
 const FILE_BYTES = { small: 10_000, large: 1_000_000 };
 const LARGE_FILE_INTERVAL = 50;
 /** An outage is over when this many visits in a row have succeeded. */
@@ -23,7 +26,7 @@ export class Users extends SiteClient {
   readonly #authorization: string;
 
   private constructor(address: string, ca: string, token: string) {
-    super('git.example.com', ca);
+    super('git.example.com', ca, REQUEST_TIMEOUT_MS);
     this.#address = address;
     this.#authorization = `token ${token}`;
   }

@@ -10,7 +10,7 @@ export interface Attachment extends AcknowledgedRow {
 
 /** A period in which requests may fail. It ends as soon as the site works again, so it does not include the return of a node. */
 export interface Interruption extends Period {
-  readonly kind: 'failover' | 'stop-first release';
+  readonly kind: 'failover' | 'broken release' | 'data rollback';
 }
 
 export function attribute(
