@@ -1,4 +1,4 @@
-import { failsReadiness, type TaskId } from '../../../src/model/index.ts';
+import { failsReadiness, type Task, type TaskId } from '../../../src/model/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
 import { QUIESCENCE_DELAY } from './quiescence.ts';
@@ -17,14 +17,17 @@ export const unreadyTasksGetNoTraffic: Invariant = {
         for (const changed of changes) {
           if (changed.table !== 'task') continue;
           const id = changed.id as TaskId;
-          const status = changed.after?.Status;
-          if (status?.State !== 'running' || !failsReadiness(status)) {
+          if (!isUnready(changed.after)) {
             unreadySince.delete(id);
           } else if (!unreadySince.has(id)) {
             unreadySince.set(id, world.timeline.now);
             world.count('branch task lost its readiness');
           }
         }
+      },
+      // Entries that are committed during a leader change are not observed one by one.
+      onLeaderServing: (_before, view) => {
+        for (const id of unreadySince.keys()) if (!isUnready(view.get('task', id))) unreadySince.delete(id);
       },
       onTick: () => {
         for (const [id, since] of unreadySince)
@@ -37,3 +40,7 @@ export const unreadyTasksGetNoTraffic: Invariant = {
     };
   },
 };
+
+function isUnready(task: Task | undefined): boolean {
+  return task?.Status.State === 'running' && failsReadiness(task.Status);
+}
