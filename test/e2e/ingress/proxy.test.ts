@@ -809,10 +809,10 @@ test('reports a port that is in use without delaying acknowledgments, and keeps 
   await apply();
   await expect.poll(() => proxy.report?.Problem).toContain(`uses port ${port}`);
   records.configure(ports);
-  await writeFile(join(directory, 'certificates.list'), 'missing.pem\n');
+  await mkdir(join(directory, 'haproxy.cfg.new'));
   records.putService('other', { host: 'other.test', port, tls: 'off' });
   await apply();
-  await expect.poll(() => proxy.report?.Problem).toMatch(/failed to accept its configuration: .*missing\.pem/);
+  await expect.poll(() => proxy.report?.Problem).toContain('EISDIR');
   await startTask('web', 2);
   await stopFirst();
   expect(await serverOf(plain('a.test', { method: 'POST' }))).toBe('t2');
