@@ -45,7 +45,10 @@ export class RouteWorld extends StackWorld {
     return this.#seen?.get(url) ?? [];
   }
 
-  /** Returns `404`, `503` if any request can fail, or the service and the images that respond, as in `web app:1+app:2`. */
+  /**
+   * Returns `404`, `503` if any request can fail, `waits` if the proxy holds requests for a new task, or the service and the
+   * images that respond, as in `web app:1+app:2`.
+   */
   get(url: string, records = [...allRecords(this.view)]): string {
     const [host = '', ...segments] = url.split('/');
     const routes = records.flatMap((each) =>
@@ -65,6 +68,7 @@ export class RouteWorld extends StackWorld {
       const template = this.view.template(task.ServiceID, task.Internal.SpecVersion);
       return [this.agents.listensOn(task, checkedPortOf(target)) ? template?.Spec.ContainerSpec?.Image : undefined];
     });
+    if (images.length === 0 && route.owner.AwaitsReplacement && route.WaitMs !== 0) return 'waits';
     if (images.length === 0 || images.includes(undefined)) return '503';
     return `${route.owner.Names[0]?.replace('shop_', '')} ${[...new Set(images)].sort().join('+')}`;
   }

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { imageOf, ReleaseWorld } from '../../../../../test/support/control/release-world.ts';
 import {
+  type App,
   appAt,
   editProject,
   initialProject,
@@ -22,6 +23,21 @@ const RELEASES = 5;
 function expectedResponse(project: Project, url: string): string {
   const app = appAt(project, url);
   return app === undefined ? '404' : `${app.key} ${imageOf(app)}`;
+}
+
+/**
+ * Requests may wait without a warning if their service stops first. They may then fail only if its new task crashes.
+ *
+ * @param versions The application that serves the URL, before and after the release.
+ */
+function needsWarning(responses: readonly string[], versions: ReadonlyArray<App | undefined>): boolean {
+  const stopsFirst = versions.some((app) => app?.stopsFirst);
+  const crashes = versions.some((app) => app?.defect === 'crash');
+  return responses.some((response, index) => {
+    if (response === 'waits') return !stopsFirst;
+    if (response === '503') return !(crashes && responses[index - 1] === 'waits');
+    return response === '404';
+  });
 }
 
 /** Returns what must not depend on the history of a stack. */
@@ -65,8 +81,7 @@ test.each(
     if (record.Number !== previous || isBroken(next))
       expect(record.State, context).toBe(isBroken(next) ? 'rolled-back' : 'succeeded');
     for (const url of served) {
-      const hasFailed = world.responses(url).some((response) => response === '503' || response === '404');
-      if (hasFailed)
+      if (needsWarning(world.responses(url), [appAt(current, url), appAt(next, url)]))
         expect(warnsAbout(plan, url, current, next), `${url} ${world.responses(url)} ${context}`).toBe(true);
     }
     if (!isBroken(next)) current = next;
