@@ -50,7 +50,7 @@ export const bench: Bench = {
       progress('measuring with standbys');
       const samples = await sample();
       progress('measuring without');
-      for (const name of names) await docker(`service update --detach --label-rm ruche.volume.standby ${name}`);
+      for (const name of names) await docker(`service update --detach --label-add ruche.volume.standby=off ${name}`);
       const baseline = await sample();
       for (const [at, role] of ['leader and standby', 'primary'].entries()) {
         const ofHost = (rows: number[][]) => rows.map((row) => row[at] ?? 0);

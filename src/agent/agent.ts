@@ -18,6 +18,7 @@ import {
   taskIdOf,
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
+import type { AnonymousVolumes } from './container/anonymous-volumes.ts';
 import { EngineWatcher } from './container/engine-watcher.ts';
 import type { ProjectMounts } from './container/project-mounts.ts';
 import { withDeadline } from './deadline.ts';
@@ -86,6 +87,7 @@ export interface AgentOptions {
   readonly addDevices?: AddDevices;
   readonly checkVolume?: CheckVolume | undefined;
   readonly projectMounts?: ProjectMounts | undefined;
+  readonly anonymousVolumes?: AnonymousVolumes | undefined;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
@@ -225,6 +227,7 @@ class NodeAgent implements Agent {
       describe: async (signal) => this.#description ?? this.#describe(signal),
       addDevices: options.addDevices,
       projectMounts: options.projectMounts,
+      anonymousVolumes: options.anonymousVolumes,
       checkVolume: options.checkVolume,
       hostPathExists: options.hostPathExists,
     });

@@ -12,6 +12,7 @@
  * - Secrets and registry credentials are never written to the agent's state file.
  */
 export { type Agent, type AgentOptions, createAgent, type FinishedTask } from './agent.ts';
+export type { AnonymousVolumes, RemovedContainer } from './container/anonymous-volumes.ts';
 export { withServiceDiscovery } from './container/dns-config.ts';
 export { bindSources } from './container/host-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';

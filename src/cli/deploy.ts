@@ -26,6 +26,7 @@ import type { OutputFlags } from './stack/wait.ts';
 
 interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags, OutputFlags {
   readonly allowEmptyVolumes?: true;
+  readonly snapshot?: boolean;
   readonly fileConflicts?: ConflictResolution;
   readonly offline?: true;
   readonly pull?: PullPolicy;
@@ -85,6 +86,7 @@ export function registerDeploy(program: Command): void {
       ).choices(conflictResolutions),
     )
     .option('--allow-empty-volumes', 'Create the missing volumes even if a node that may have them does not respond')
+    .option('--no-snapshot', 'Take no snapshots first, so that "ruche rollback --data" cannot undo this release')
     .option(
       '--remove-untracked <path>',
       'Remove the deployed files at this path in the project that this checkout does not have (repeatable)',
@@ -97,6 +99,10 @@ export function registerDeploy(program: Command): void {
     )
     .option('--offline', 'Only print how the files are translated. This needs no cluster, and changes nothing');
   withConnection(withSubmitOptions(command)).action(deploy);
+}
+
+function snapshotChoice({ snapshot }: DeployFlags) {
+  return snapshot === false ? { SkipsSnapshots: true } : {};
 }
 
 export async function deploy(services: readonly string[], flags: DeployFlags): Promise<void> {
@@ -156,6 +162,7 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
     ...(NewAbsolutePaths.length > 0 && { NewAbsolutePaths }),
     ...failureRules,
     ...(flags.allowEmptyVolumes && { AllowsEmptyVolumes: true }),
+    ...snapshotChoice(flags),
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { acceptContainerLabels, STACK_LABEL } from '../model/index.ts';
-import { describeRefusedStacks } from './refused-stacks.ts';
+import { acceptContainerLabels, type Mount, STACK_LABEL } from '../model/index.ts';
+import { describeChangedServices, describeRefusedStacks } from './refused-stacks.ts';
 
 function service(Name: string, TargetPort: number, { labels = {}, address = '' } = {}) {
   const PublishMode = address === '' ? 'ingress' : 'host';
@@ -52,4 +52,35 @@ test.each([
     TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } },
   } as const;
   expect(describeRefusedStacks(['shop'], [spec]).at(-1)?.split('write: ')[1]).toBe(line);
+});
+
+const data = { Type: 'volume', Source: 'data', Target: '/data' } as const;
+const mounting = (Name: string, mount: Mount, labels = {}) => ({
+  Name,
+  Labels: { [STACK_LABEL]: 'shop', ...labels },
+  TaskTemplate: { ContainerSpec: { Mounts: [mount] } },
+});
+
+test('lists the data that x-ruche or a dump leaves out', () => {
+  const specs = [
+    mounting('shop_app', data, { 'ruche.backup.schedule': '@daily', 'ruche.backup.command': 'dump' }),
+    mounting('shop_files', { Type: 'bind', Source: '/srv/files', Target: '/files' }),
+  ];
+  expect(describeRefusedStacks(['shop'], specs).join('\n')).toMatch(
+    /shop_app: .*only its dump.*\n.*dump-only.*\n {2}shop_files: .*\/srv\/files.*\n.*ruche.backup.schedule: "off"/,
+  );
+});
+
+test('names the services that will wait for their node, or will be fenced', () => {
+  const specs = [
+    mounting('local', data),
+    mounting('labeled', data, { 'ruche.volume.affinity': 'require' }),
+    mounting('remote', { ...data, VolumeOptions: { DriverConfig: { Name: 'rbd' } } }),
+  ];
+  expect(describeChangedServices(specs)).toEqual([
+    expect.stringContaining('ruche.volume.affinity=prefer'),
+    '  local',
+    expect.stringContaining('will be fenced'),
+    '  remote',
+  ]);
 });

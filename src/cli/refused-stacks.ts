@@ -1,11 +1,20 @@
-/** Lists, before an upgrade, the stacks that have something which the new version no longer deploys by default. */
+/** Lists, before an upgrade, the stacks that the new version no longer deploys by default, and the services that it treats differently. */
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import {
+  declaredAffinityOf,
+  declaresSoleWriter,
+  describeDumpChoice,
   describeExposure,
   describeIpv6Choice,
   explicitPortLine,
   exposedPorts,
+  findUnprotectedData,
+  hasBackupSchedule,
+  hasRequiredData,
+  hasSnapshots,
+  hasStandby,
+  hasUnconfirmedDump,
   LEVEL_0_7,
   mayHaveOverriddenOrder,
   portsOnAllAddresses,
@@ -15,6 +24,7 @@ import {
   STACK_LABEL,
   sharedWritableMount,
   unclearTimeZone,
+  writableFilePaths,
 } from '../model/index.ts';
 import { printable, writeOutput } from './output.ts';
 
@@ -25,9 +35,49 @@ interface Refusal {
 }
 
 /** Returns the refusals that the file of a running service will get. */
-function refusalsOf(spec: ServiceSpec): Refusal[] {
-  const timeZone = unclearTimeZone(spec);
-  return [...portRefusals(spec), ...orderRefusals(spec), ...(timeZone === undefined ? [] : [timeZone])];
+function refusalsOf(spec: ServiceSpec, stack: readonly ServiceSpec[]): Refusal[] {
+  const timeZone = unclearTimeZone(spec) ?? [];
+  return [portRefusals(spec), orderRefusals(spec), dataRefusals(spec, stack), timeZone].flat();
+}
+
+/** A spec shows neither whether its protection comes from `x-ruche`, nor whether its image is that of a database. */
+function dataRefusals(spec: ServiceSpec, stack: readonly ServiceSpec[]): Refusal[] {
+  const isInUse = { standby: hasStandby, snapshots: hasSnapshots, backup: hasBackupSchedule };
+  const keys = (['standby', 'snapshots', 'backup'] as const).filter((key) => stack.some(isInUse[key]));
+  const gaps = findUnprotectedData(stack, keys).filter((gap) => gap.spec === spec);
+  const refusals = gaps.map(({ reason, line }) => ({ reason: `if its file has that key, ${reason}`, line }));
+  const { reason, line } = describeDumpChoice();
+  if (hasUnconfirmedDump(spec))
+    refusals.push({ reason: `unless it runs PostgreSQL, MariaDB or MySQL, ${reason}`, line });
+  const [first, second] = stack.filter((each) => hasBackupSchedule(each) && !hasSnapshots(each));
+  if (spec === first && second !== undefined)
+    refusals.push({
+      reason: `if x-ruche has only "backup", it is saved at another instant than ${second.Name}`,
+      line: '"snapshots: off" under x-ruche',
+    });
+  return refusals;
+}
+
+/** Names the services, whoever has created them, that behave differently once the cluster is upgraded. */
+export function describeChangedServices(specs: readonly ServiceSpec[]): string[] {
+  const changes = [
+    {
+      isAffected: (spec: ServiceSpec) => declaredAffinityOf(spec) === undefined && hasRequiredData(spec),
+      text: 'These services will wait for the node with their volumes, instead of starting empty on another one. To let one move, add the label ruche.volume.affinity=prefer',
+    },
+    {
+      isAffected: declaresSoleWriter,
+      text: 'These services will be fenced, so that two tasks never write to their network volumes. They stop without a quorum, or wait for their node if there are fewer than three managers. To allow two writers, add the label ruche.unreachable.action=keep',
+    },
+    {
+      isAffected: (spec: ServiceSpec) => writableFilePaths(spec.TaskTemplate?.ContainerSpec?.Labels).length > 0,
+      text: 'These services mount single files, which their next deployment makes read-only unless they lie in a volume. To write to one, add ":rw" to its mount',
+    },
+  ];
+  return changes.flatMap(({ isAffected, text }) => {
+    const names = specs.filter(isAffected).map(({ Name }) => `  ${Name}`);
+    return names.length === 0 ? [] : [`${text}:`, ...names.sort()];
+  });
 }
 
 function portRefusals(spec: ServiceSpec): Refusal[] {
@@ -64,18 +114,17 @@ export async function printRefusedStacks(daemon: DaemonAddress): Promise<void> {
   ]);
   // A stack without a revision comes from `docker stack deploy`, which refuses nothing that a service already has.
   const deployed = stacks.filter(({ Latest }) => Latest !== undefined).map(({ Name }) => Name);
-  const lines = describeRefusedStacks(
-    deployed,
-    services.map(({ Spec }) => Spec),
-  );
+  const specs = services.map(({ Spec }) => Spec);
+  const lines = [...describeRefusedStacks(deployed, specs), ...describeChangedServices(specs)];
   if (lines.length > 0) writeOutput(`${lines.map(printable).join('\n')}\n\n`);
 }
 
 export function describeRefusedStacks(stacks: readonly string[], specs: readonly ServiceSpec[]): string[] {
   const specsByStack = Map.groupBy(specs, ({ Labels }) => Labels?.[STACK_LABEL]);
   const sections = stacks.flatMap((stack) => {
-    const lines = (specsByStack.get(stack) ?? []).flatMap((spec) =>
-      refusalsOf(spec).flatMap(({ reason, line }) => [
+    const members = specsByStack.get(stack) ?? [];
+    const lines = members.flatMap((spec) =>
+      refusalsOf(spec, members).flatMap(({ reason, line }) => [
         `  ${spec.Name}: ${reason}.`,
         `    To keep that, write: ${line}`,
       ]),

@@ -136,6 +136,7 @@ const serviceSummary = named('ServiceSummary', {
   Completed: optional(flag('Set for a one-shot service that has done its work. Like a job, it then needs no task.')),
   Autoscaled: optional(flag()),
   UnsharedData: optional(list(text(), 'The volumes and host paths whose data further replicas would split.')),
+  SharesDataWhenScaled: optional(flag('Further replicas would run on the node with that data instead, and share it.')),
 });
 export type ServiceSummary = Type.Static<typeof serviceSummary>;
 

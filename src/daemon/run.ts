@@ -113,6 +113,7 @@ async function start(
     node,
     leaderIo: { volumes: volumes.leaderIo, notifications: notifier },
     projectMounts: volumes.projectMounts,
+    anonymousVolumes: volumes.anonymousVolumes,
     checkVolume: volumes.checkVolume,
     copies: volumes.copies,
     takesPartInStandby: () => volumes.takesPartInStandby(),

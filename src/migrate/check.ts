@@ -6,10 +6,13 @@ import {
   acceptServiceSpec,
   checkEffective,
   DOCKER_SOCKETS,
+  declaredAffinityOf,
+  declaresSoleWriter,
   decodeJson,
   describeVolumes,
   findUnsupportedField,
   hasEncryptedOption,
+  hasRequiredData,
   isJob,
   localVolumeMounts,
   type NetworkSpec,
@@ -104,6 +107,11 @@ function* checkService({ spec, isUpdating, hasFinished }: SourceService): Genera
     yield ['note', `The log driver ${LogDriver.Name} needs nodes that use the Docker Engine.`];
   if (JSON.stringify(Placement ?? {}).includes('engine.labels.'))
     yield ['note', 'Its placement uses engine labels. On a new machine, set them in the "labels" of the daemon.'];
+  if (declaresSoleWriter(spec))
+    yield [
+      'note',
+      'Unlike in Swarm, it is fenced, so that two tasks never write to its network volume. If they may, add the label ruche.unreachable.action=keep.',
+    ];
   yield* checkMounts(spec);
 }
 
@@ -145,6 +153,11 @@ function* checkVolumes({ spec, slots }: SourceService, inventory: Inventory): Ge
       ? `The data in ${volumes} is on ${hosts.join(', ')}. Its tasks will start there.`
       : `No task shows which node has ${volumes}. Add a constraint before it runs again.`,
   ];
+  if (declaredAffinityOf(spec) === undefined && hasRequiredData(spec))
+    yield [
+      'note',
+      `Unlike in Swarm, it waits for the node with ${volumes} instead of starting empty on another one. To let it move, add the label ruche.volume.affinity=prefer.`,
+    ];
 }
 
 function* validate<T extends TSchema>(

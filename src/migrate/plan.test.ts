@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ServiceSpec, Task } from '../model/index.ts';
+import { checkInventory } from './check.ts';
 import { hasFinished, type Inventory, type SourceNode, type SourceService, slotsOf } from './inventory.ts';
 import { type ImportOptions, planImport } from './plan.ts';
 
@@ -153,4 +154,13 @@ test('lists the volumes that each node must have, and warns about missing manage
   );
   expect(volumes.map(({ name, node: { ID } }) => `${name} on ${ID}`)).toEqual(['db-b on new2', 'db-a on new1']);
   expect(warnings).toEqual([expect.stringContaining('had 1 managers, but this cluster has 0')]);
+});
+
+test.each([
+  [1, true],
+  [2, false],
+])('the check of a service with %i replicas says that it will wait for its volume: %s', (Replicas, waits) => {
+  const services = [{ spec: { ...db(), Mode: { Replicated: { Replicas } } }, slots, isUpdating: false }];
+  const inventory = { clusterId: '', settings: [], nodes: [], networks: [], configs: [], secrets: [], services };
+  expect(JSON.stringify(checkInventory(inventory)).includes('ruche.volume.affinity=prefer')).toBe(waits);
 });

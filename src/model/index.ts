@@ -42,7 +42,16 @@ export {
 } from './access/trust.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
 export { areOfOneBackup, describeSpread, matchOlderBackup } from './backup/common-instant.ts';
-export { archivedMounts, countDataPlaces, isImplausiblySmall, MIN_COMPARED_VOLUME_BYTES } from './backup/coverage.ts';
+export {
+  archivedMounts,
+  DUMP_ONLY_LABEL,
+  describeDumpChoice,
+  hasInheritedDump,
+  hasUnconfirmedDump,
+  isImplausiblySmall,
+  MIN_COMPARED_VOLUME_BYTES,
+  mountsWithoutBackup,
+} from './backup/coverage.ts';
 export {
   BACKUP_REPOSITORY_ID,
   type BackupRecord,
@@ -327,7 +336,13 @@ export { encodeJson, type Json, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
-export { checkLabelIsKnown, checkLabels, labelPrivileges } from './labels/check.ts';
+export {
+  checkLabelIsKnown,
+  checkLabels,
+  findMisspelledLabel,
+  labelPrivileges,
+  resemblesRuche,
+} from './labels/check.ts';
 export {
   acceptContainerLabels,
   classifyContainerLabels,
@@ -338,7 +353,7 @@ export {
 export { ENCRYPTION_LABEL, ENCRYPTION_UNAVAILABLE_LABEL } from './labels/encryption-labels.ts';
 export { type ContainerCommand, HOOK_LABELS } from './labels/lifecycle-labels.ts';
 export { MAX_PIDS } from './labels/limit-labels.ts';
-export { findLabel, isReservedLabel, labelInGroup, labelValue } from './labels/lookup.ts';
+export { findLabel, isReservedLabel, labelInGroup, labelValue, parseLabel } from './labels/lookup.ts';
 export {
   CDI_KIND,
   CDI_NAME,
@@ -479,7 +494,6 @@ export {
 export { inheritedLabels, REBOOT_LABEL, SSH_LABEL } from './node/machine-labels.ts';
 export {
   type CdiAlias,
-  type ChangedFile,
   type DataPath,
   type DiskPressure,
   MAX_LEASE_GRANTS,
@@ -523,12 +537,6 @@ export {
   type NotificationEvent,
 } from './notification/destination.ts';
 export { defaultFormat, maskUrl, parseWebhookUrl } from './notification/urls.ts';
-export {
-  changedFilesByService,
-  describeChangedFile,
-  MAX_CHANGED_FILES,
-  MAX_CHANGED_PATH,
-} from './project/changed-files.ts';
 export type { FileComparison, FileComparisonRequest, FileVersions } from './project/comparison.ts';
 export {
   COMPOSE_PROJECT_LABEL,
@@ -566,6 +574,13 @@ export {
   type ProjectManifest,
   projectEntrySchema,
 } from './project/manifest.ts';
+export {
+  describeReadOnlyFiles,
+  MOUNTED_FILES_LABEL,
+  type MountedFile,
+  mountedFilesOf,
+  READ_ONLY_FILES_LABEL,
+} from './project/mounted-files.ts';
 export { type CronSchedule, cronType, nextOccurrence, parseCron, previousOccurrence } from './schedule/cron.ts';
 export {
   activeRuns,
@@ -605,6 +620,7 @@ export {
   pinnedHostname,
   requiresSameNode,
   runsOnAnyNode,
+  withCompanions,
 } from './service/affinity.ts';
 export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';
 export {
@@ -635,7 +651,16 @@ export type {
   ResourceRequirements,
   RestartPolicy,
 } from './service/container-spec.ts';
-export { type DatabaseName, type ImageProcess, type ImageSettings, recognizeDatabase } from './service/database.ts';
+export {
+  DATABASE_DIRECTORY_LABEL,
+  type DatabaseName,
+  databaseMountOf,
+  filesDataByHostname,
+  findDataDirectory,
+  type ImageProcess,
+  type ImageSettings,
+  recognizeDatabase,
+} from './service/database.ts';
 export {
   canKeepTask,
   haveSameTaskEffects,
@@ -648,7 +673,9 @@ export {
   allowsOverlap,
   COMMIT_ALLOWANCE_MS,
   checkExclusiveSpec,
+  declaresSoleWriter,
   declinesLease,
+  expectsOneWriter,
   FENCING_DELAY_MS,
   isExclusive,
   MIN_MANAGERS_FOR_LEASES,
@@ -693,15 +720,21 @@ export {
   countsAsWritable,
   dataMounts,
   dataNameOf,
+  declaredAffinityOf,
   hasBackupSchedule,
+  hasOneReplica,
   hasRequiredData,
   hasSnapshots,
   hasStandby,
   isIgnoredMount,
+  isNetworkStorage,
   isNodeLocal,
   isOverlappingData,
+  isScratchPath,
   isWithinPath,
   localVolumeMounts,
+  mountAbove,
+  networkVolumeMounts,
   normalPath,
   potentialDataMounts,
   rebuildsVolumes,
@@ -814,7 +847,7 @@ export {
   type UpdateConfig,
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
-export { unsharedData } from './service/unshared-data.ts';
+export { describeSharedDatabase, spreadsReplicas, unsharedData } from './service/unshared-data.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
 export type { UpdateReason } from './service/update-reason.ts';
 export {
@@ -888,6 +921,7 @@ export {
   describeLostProtection,
   describeProtectionGaps,
   findGroupObstacles,
+  findUnprotectedData,
   type ProtectionKey,
   protectionLabels,
 } from './stack/protection.ts';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { CheckVolume, ProjectMounts } from '../agent/index.ts';
+import type { AnonymousVolumes, CheckVolume, ProjectMounts } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import type { VolumeIo } from '../control/index.ts';
@@ -8,6 +8,7 @@ import { isStandbyHolder, type Node, VOLUME_NAME } from '../model/index.ts';
 import type { ReclaimSpace } from '../os/index.ts';
 import { type HostState, PROBE_PORT, probeTasks } from '../rpc/index.ts';
 import {
+  anonymousVolumeKeeper,
   BackupRunner,
   type Downloads,
   exportVolume,
@@ -58,6 +59,7 @@ export interface NodeVolumes {
   readonly port: VolumesPort;
   readonly checkVolume: CheckVolume;
   readonly projectMounts: ProjectMounts;
+  readonly anonymousVolumes: AnonymousVolumes;
   readonly leaderIo: VolumeIo;
   readonly copies: NodeCopies;
   /** Reports whether this node is the primary or the standby of any volume. It needs no manager. */
@@ -176,6 +178,7 @@ export async function openNodeVolumes(
     copies: host.copies,
     checkVolume: (binding, signal) => host.checkForTask(binding, signal),
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
+    anonymousVolumes: anonymousVolumeKeeper(engines, host.copies, log),
     port: {
       async compareFiles(nodeId, request, versions, signal) {
         const current = versions.current && (await openFileSet(versions.current, openImage, signal));

@@ -18,7 +18,9 @@ import {
   type ClusterProblem,
   changesNode,
   clockOffsetMs,
+  describeDumpChoice,
   describeVolumes,
+  hasInheritedDump,
   hasOperationEnded,
   isImplausiblySmall,
   labelValue,
@@ -239,7 +241,9 @@ function findingsOf(view: View, status: BackupStatus, now: Instant) {
   const problems = Object.entries(messages).flatMap(([kind, Message]) =>
     Message ? { Key: `${kind}/${ServiceID}`, Message } : [],
   );
-  const ofSchedule = isScheduled ? [doubts.unsaved, doubts.coverage] : [];
+  const { reason, line } = describeDumpChoice();
+  const inherited = state?.service && hasInheritedDump(view, state.service) && `${Name}: ${reason}; give it ${line}`;
+  const ofSchedule = isScheduled ? [doubts.unsaved, doubts.coverage, inherited] : [];
   const pause =
     state &&
     mayBePaused(view, state, now) &&

@@ -32,7 +32,6 @@ import {
 import type { View } from '../store/index.ts';
 import { autoscaleWarnings } from './autoscale.ts';
 import { backupWarnings } from './backups.ts';
-import { changedFileWarnings } from './changed-files.ts';
 import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
@@ -149,7 +148,6 @@ export function* assessCluster(
       ...withCode('history', shortenedHistoryWarnings(view, permissions, manager.storeNow())),
       ...withCode('variables', variableWarnings(view, permissions)),
       ...withCode('stopping', stoppingTaskWarnings(view, permissions, manager.storeNow())),
-      ...withCode('data', changedFileWarnings(view, permissions)),
       ...withCode('data', protectionGapWarnings(view, permissions)),
       ...withCode('split-data', splitDataWarnings(view, permissions)),
       ...withCode('volume-pool', poolProblems(view, permissions?.viewsAllStacks !== false)),

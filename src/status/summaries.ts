@@ -8,7 +8,7 @@ import type {
   ServiceSummary,
   TaskSummary,
 } from '../contract/index.ts';
-import { roleOf, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
+import { roleOf, sharesDataWhenScaled, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
 import { isCompletedOneShot } from '../control/replicas/state/index.ts';
 import { isKnownToRun, isLive, isOutdated, mayRunGlobal } from '../control/replicas/tasks/index.ts';
 import {
@@ -151,6 +151,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     ...(isSkipped && { Skipped: true }),
     ...(isAutoscaled(Spec) && { Autoscaled: true }),
     ...(UnsharedData.length > 0 && { UnsharedData }),
+    ...(UnsharedData.length > 0 && sharesDataWhenScaled(view, service) && { SharesDataWhenScaled: true }),
   };
 }
 

@@ -48,6 +48,12 @@ export const volumeDataError = defineErrors({
     message: ({ id, reason }: { id: string; reason: string }) =>
       `snapshot ${id.slice(0, 8)} is damaged (${reason}); choose another one, and find all damaged ones with "ruche backup verify"`,
   },
+  'restic-unreadable': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ node, reason }: { node: string; reason: string }) =>
+      `${node} could not download a file of the backup repository, so its state is unknown; check the storage, and try again: ${reason}`,
+  },
   'restic-locked': {
     kind: 'unavailable',
     retryable: true,

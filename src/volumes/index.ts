@@ -15,6 +15,7 @@ export { type CopyTransport, reviewCopies } from './copies/review.ts';
 export { type VolumeStorage, VolumeTrash } from './copies/volume-trash.ts';
 export { volumeDataError } from './errors.ts';
 export { exportVolume } from './export.ts';
+export { anonymousVolumeKeeper } from './host/anonymous-volumes.ts';
 export { dataGenerationOf, isTrashed, type VolumeMark, VolumeMarks } from './host/marks.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';

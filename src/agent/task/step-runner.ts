@@ -26,6 +26,7 @@ import {
   writableFilePaths,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
+import { type AnonymousVolumes, mayHaveAnonymousData } from '../container/anonymous-volumes.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
 import { bindSources, networkMode, withHostGateway } from '../container/host-config.ts';
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
@@ -101,6 +102,7 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly checkVolume?: CheckVolume | undefined;
   readonly defaultPidsLimit?: number | undefined;
   readonly projectMounts?: ProjectMounts | undefined;
+  readonly anonymousVolumes?: AnonymousVolumes | undefined;
   /** Checks that a bind mount's source exists on the node. If undefined, the check is left to the engine. */
   readonly hostPathExists: ((path: string) => Promise<boolean>) | undefined;
 }
@@ -455,7 +457,12 @@ export class StepRunner {
   }
 
   async #remove({ task, template, container }: StepTarget, signal: AbortSignal): Promise<undefined> {
-    await this.removeContainer(requireContainer(task, container).id, signal, template);
+    const { id } = requireContainer(task, container);
+    if (template !== undefined && mayHaveAnonymousData(task, template)) {
+      const removed = { id, service: template.ServiceName, labels: template.ServiceLabels ?? {} };
+      await this.#options.anonymousVolumes?.moveToTrash(removed, signal);
+    }
+    await this.removeContainer(id, signal, template);
     await this.releaseNetwork(task.ID, signal);
     if (projectDirectories(template?.Spec).length > 0) await this.#options.projectMounts?.collect(signal);
   }

@@ -63,7 +63,7 @@ export function mountedPayload(checkout: Checkout, path: string) {
 
 /** Returns attributes with which a mounted file translates to the payload that it is now. */
 function attributesOf({ Kind, UID, GID, Mode }: DeployedCheckout['Payloads'][number]) {
-  if (Kind === 'config') return { mode: Mode };
+  if (Kind === 'config') return { mode: Mode, ...(UID !== 0 && { owner: { uid: UID, gid: GID } }) };
   if ((Mode & 0o004) !== 0) return { mode: Mode & 0o700 };
   return { mode: Mode, owner: { uid: UID, gid: GID } };
 }

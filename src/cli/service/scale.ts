@@ -16,7 +16,7 @@ export function registerScale(program: Command): void {
   withChangeOptions(program.command('scale <service=count...>'))
     .summary('Set the number of replicas of services')
     .description('Set the number of replicas of services, and wait until they are ready')
-    .option('-y, --yes', 'Do not prompt before splitting the data of a volume between nodes')
+    .option('-y, --yes', 'Do not prompt before adding replicas to a service with data')
     .action(scale);
 }
 

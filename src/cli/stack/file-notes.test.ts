@@ -12,7 +12,7 @@ function notesOf(...keys: string[]) {
 
 test('merges equal notes, and omits the harmless ones', () => {
   expect(notesForPlan(notesOf('a', 'b'), [], false)).toEqual({
-    notes: [expect.stringMatching(/^a\.volumes\[0], b\.volumes\[0]: .* are lost/)],
+    notes: [expect.stringMatching(/^a\.volumes\[0], b\.volumes\[0]: A single file is read-only/)],
     warnings: [expect.stringMatching(/^a\.cpu_shares, b\.cpu_shares: /)],
     omittedWarnings: 0,
   });

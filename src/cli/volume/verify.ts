@@ -30,7 +30,8 @@ export async function verifyRepository(flags: VerifyFlags): Promise<void> {
   printDamage(damage);
   if (!flags.repair) throw volumeCliError('backup-repository-damaged', { advice: 'run: ruche backup verify --repair' });
 
-  if (damage.Snapshots.length > 0 && !flags.yes) await confirm('Delete these snapshots, including their intact parts?');
+  const deleted = damage.Snapshots.length > 0 ? 'these snapshots, including their intact parts' : 'the damaged data';
+  if (!flags.yes) await confirm(`Rebuild the index, and delete ${deleted}?`);
   printNote('Repairing the repository, and reading it again.');
   const { Damage: remaining } = await verify(daemon, { Repair: { Snapshots: damage.Snapshots.map(({ ID }) => ID) } });
   if (remaining === undefined)

@@ -1,3 +1,4 @@
+import { resemblesRuche } from '../../model/index.ts';
 import { fail, quote, suggestion } from '../diagnostics.ts';
 import { cut, isEmpty } from '../records.ts';
 import {
@@ -203,6 +204,9 @@ export function struct<F extends Fields, Present extends keyof F & string = neve
     if (field !== undefined) return field;
     const special = advice?.(key);
     if (special !== undefined) fail(at, `unknown key; ${special}`);
+    if (key === 'x-ruche')
+      fail(at, 'unknown key; it belongs at the top of the file, and labels set the same for one service');
+    if (key.startsWith('x-') && resemblesRuche(key.slice(2))) fail(at, 'unknown key; did you mean "x-ruche"?');
     if (key.startsWith('x-')) return anything;
     const fallback = known.size <= 12 ? `; the keys here are ${[...known.keys()].join(', ')}` : '';
     return fail(at, `unknown key${suggestion(key, known.keys(), fallback)}`);

@@ -2,19 +2,40 @@
  * Each label of Ruche belongs either to a service or to its containers. A Compose file may have it under `labels` or
  * under `deploy.labels`, so the loader moves it to its place before anything reads or checks it.
  */
-import { findLabel, isReservedLabel } from '../../model/index.ts';
+import { findLabel, findMisspelledLabel, isReservedLabel } from '../../model/index.ts';
 import { fail } from '../diagnostics.ts';
-import { childOf, entriesOf, mappingTree, type Tree, withEntry } from './tree.ts';
+import { childOf, entriesOf, itemsOf, mappingTree, type Tree, withEntry } from './tree.ts';
 
 /**
  * @param source The merged files in their long form.
- * @throws `compose-rejected` if a label is in both places.
+ * @throws `compose-rejected` if a label is in both places, or where it would be ignored.
  */
 export function withLabelsInScope(source: Tree): Tree {
+  rejectIgnoredLabels(source);
   const services = childOf(source, 'services');
   if (services?.kind !== 'mapping') return source;
   const entries = Array.from(services.entries, ([key, service]) => [key, moveLabels(service)] as const);
   return withEntry(source, 'services', mappingTree(services.at, entries));
+}
+
+/** A label that protects data must not be ignored silently, because its user would believe that the data is safe. */
+function rejectIgnoredLabels(source: Tree): void {
+  const definitionsOf = (section: string) => Array.from(entriesOf(childOf(source, section)), ([, tree]) => tree);
+  const labelsOf = (tree: Tree | undefined) => [...entriesOf(childOf(tree, 'labels'))];
+  const services = definitionsOf('services');
+  for (const [label, { at }] of services.flatMap((each) => [...labelsOf(each), ...labelsOf(childOf(each, 'deploy'))])) {
+    const intended = findMisspelledLabel(label);
+    if (intended !== undefined) fail(at, `unknown label; did you mean "${intended}"?`);
+  }
+  const mounts = services.flatMap((service) => itemsOf(childOf(service, 'volumes')));
+  const others = [
+    ...['volumes', 'networks', 'secrets', 'configs'].flatMap(definitionsOf),
+    ...mounts.map((mount) => childOf(mount, 'volume')),
+    ...services.map((service) => childOf(service, 'build')),
+  ];
+  for (const [label, { at }] of others.flatMap(labelsOf))
+    if (isReservedLabel(label) || findMisspelledLabel(label) !== undefined)
+      fail(at, 'a label of Ruche has no effect here; put it under "labels" of a service');
 }
 
 function moveLabels(service: Tree): Tree {

@@ -480,7 +480,6 @@ export const serviceKeys = {
 export const serviceField = struct(serviceKeys, {
   advice(key) {
     if (Object.hasOwn(deployKeys, key)) return 'it belongs under "deploy"';
-    if (key === 'x-ruche') return 'it belongs at the top of the file, and labels set the same for one service';
     return /^extend?s?$/.test(key) ? 'did you mean "extends"?' : undefined;
   },
 });

@@ -121,7 +121,7 @@ export function expandMount(tree: Tree, scope: Scope): Tree {
     type: isBind ? 'bind' : 'volume',
     source,
     target,
-    read_only: lastOf('ro', 'rw') === 'ro' || undefined,
+    read_only: lastOf('ro', 'rw') === undefined ? undefined : lastOf('ro', 'rw') === 'ro',
     bind: isBind || bind.propagation || bind.selinux ? bind : undefined,
     // Compose does not parse a text of up to two characters, and so it adds no options to it.
     volume: (!isBind && text.length > 2) || nocopy ? { nocopy } : undefined,

@@ -1,4 +1,4 @@
-import { hasRequiredData, localVolumeMounts, type Mount, parseSize } from '../../model/index.ts';
+import { hasRequiredData, localVolumeMounts, type Mount, type MountedFile, parseSize } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeMount, ComposeService } from '../load/schema.ts';
 import { textOf } from '../load/tree.ts';
@@ -13,7 +13,7 @@ import {
   rejectFormerProjectPath,
   warnAboutKeptHostPath,
 } from './project-paths.ts';
-import type { DirectoryMount, RelativeMounts, SingleFile } from './relative-mounts.ts';
+import type { DirectoryMount, RelativeMounts } from './relative-mounts.ts';
 import type { AbsoluteDataPath, StackDirectory } from './stack.ts';
 import { templateField } from './templates.ts';
 
@@ -44,7 +44,7 @@ export function translateMounts(service: ComposeService, relativeMounts: Relativ
   const { volumes = [], tmpfs = [], secrets = [], configs = [] } = service;
   const mounts: PlacedMount[] = [];
   const files: PayloadUse[] = [];
-  const singleFiles: SingleFile[] = [];
+  const singleFiles: MountedFile[] = [];
   const hasUser = !/^(0|root)(:|$)/.test(String(service.user ?? 0));
   const absolutePaths: AbsoluteDataPath[] = [];
   const targets = new Set([

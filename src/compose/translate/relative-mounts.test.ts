@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { requestOf } from '../../../test/support/compose-model.ts';
+import { mountedFilesOf } from '../../model/index.ts';
 import { loadProject } from '../load/project.ts';
 import { translateProject } from './translate.ts';
 
@@ -113,16 +114,17 @@ test('an absolute data path is recorded, and does not become a host path in anot
 });
 
 test.each([
-  ['./site.conf:/etc//site.conf', 'a', '/etc/site.conf', 'notice'],
-  ['./state:/state', '', '/state', 'warning'],
-  ['./site.conf:/site.conf:ro', 'a', '', undefined],
-  ['./db.sqlite3:/app/data', 'a', '', 'warning'],
-  ['./certificates:/acme.json', '', '', 'warning'],
-])('the single file in %s is writable unless it is read-only or looks like data', (mount, content, paths, level) => {
-  const [source = ''] = mount.slice('./'.length).split(':');
-  const compose = `services: {app: {image: a, volumes: ["${mount}"]}}`;
-  const request = requestOf({ files: { [source]: content, 'compose.yaml': compose } });
-  const { services, notes } = translateProject(loadProject(request), request.files, new Set());
-  expect(services[0]?.spec.TaskTemplate?.ContainerSpec?.Labels?.['ruche-writable-files']).toBe(paths);
-  expect(notes.find(({ message }) => /mount its directory/i.test(message))?.level).toBe(level);
+  ['./site.conf:/etc//site.conf', 'default'],
+  ['./site.conf:/etc/site.conf:ro', 'ro'],
+  ['./site.conf:/etc/site.conf:rw', 'rw'],
+  ['./site.conf:/etc/site.conf:z', 'default'],
+  [{ type: 'bind', source: './site.conf', target: '/etc/site.conf' }, 'default'],
+  [{ type: 'bind', source: './site.conf', target: '/etc/site.conf', read_only: false }, 'rw'],
+])('the cluster learns that the single file in %j has the access %s', (mount, Access) => {
+  const compose = JSON.stringify({ services: { app: { image: 'a', volumes: [mount] } } });
+  const request = requestOf({ files: { 'site.conf': 'a', 'compose.yaml': compose } });
+  const [service] = translateProject(loadProject(request), request.files, new Set()).services;
+  expect(mountedFilesOf(service?.spec ?? {})).toMatchObject([
+    { Target: '/etc/site.conf', Path: './site.conf', Access },
+  ]);
 });

@@ -1,5 +1,5 @@
 /** The nodes do not have the project's directory. See docs/reference/compose.md#relative-bind-mounts for what they get instead. */
-import { cleanPath, isWithinPath, type Mount, maxPayloadBytes } from '../../model/index.ts';
+import { cleanPath, isWithinPath, type Mount, type MountedFile, maxPayloadBytes } from '../../model/index.ts';
 import { baseName, type FileInfo, parentOf, relativePath } from '../files.ts';
 import type { ComposeMount } from '../load/schema.ts';
 import type { Place, Translation } from './context.ts';
@@ -15,19 +15,9 @@ const MAX_PATH_CHARACTERS_IN_NAME = 60;
 /** Compose creates a directory for any missing source. With such a name, the user has forgotten to create a file. */
 const FILE_NAME =
   /(\.(cfg|cnf|conf|crt|env|hjson|ini|js|json|key|pem|php|properties|py|sh|sql|sqlite3?|toml|txt|xml|ya?ml)|\/Caddyfile)$/;
-/** An application keeps its data in a file with such a name. `acme.json` has Traefik's certificates. */
-const DATA_FILE_NAME = /(\.(db3?|sqlite3?|s3db|duckdb|bolt|rdb|aof)|\/acme\.json)$/i;
-
-/** A single file of the project, which arrives as a secret, as a config, or in a volume of its own. */
-export interface SingleFile {
-  /** The normalized path in the container. */
-  readonly path: string;
-  /** Whether the task may change its copy. */
-  readonly isWritable: boolean;
-}
 
 /** What a part of a relative bind mount becomes. */
-export type TranslatedMount = (DirectoryMount | PayloadUse) & { readonly singleFile?: SingleFile };
+export type TranslatedMount = (DirectoryMount | PayloadUse) & { readonly singleFile?: MountedFile };
 
 /** A volume mount in the place of a bind mount. */
 export interface DirectoryMount {
@@ -41,7 +31,7 @@ export class RelativeMounts {
   readonly #payloads: Payloads;
   /** The directories that are volumes. */
   readonly #roots: ReadonlySet<string>;
-  /** The sources that are single files, other than databases. */
+  /** The sources that are single files, other than those that a mount declares as data. */
   readonly #settingsFiles: readonly string[];
 
   /** @param existingVolumes A directory stays in the volume that it has, whichever mounts above it come or go. */
@@ -50,7 +40,7 @@ export class RelativeMounts {
     this.#payloads = payloads;
     const mounts = projectMounts(translation);
     const written = new Set(mounts.filter(isWritableDirectory).map(({ source }) => source));
-    const files = mounts.filter(({ source, info }) => info?.kind === 'file' && !DATA_FILE_NAME.test(source));
+    const files = mounts.filter(({ info, access }) => info?.kind === 'file' && access !== 'rw');
     this.#settingsFiles = [...new Set(files.map(({ source }) => source))];
     const roots = Array.from(written, (path) => {
       const candidates = pathAndParents(path);
@@ -112,11 +102,31 @@ export class RelativeMounts {
     const fitsPayload = info.sizeBytes > 0 && info.sizeBytes <= maxPayloadBytes[kindOf(info)];
     const description = `The file ${displayed} is uploaded with the stack${fitsPayload ? ` as a ${kindOf(info)}` : ''}`;
     place.note(`${description}.`);
-    const singleFile = { path: cleanPath(target), isWritable: decideWritable(bind, info, place) };
+    const singleFile = this.#describeFile(bind, info, place);
     const translated = fitsPayload
       ? this.#mountPayload(bind, info, hasUser, place)
       : this.#mountContent(bind, baseName(source), place);
     return [{ ...translated, singleFile }];
+  }
+
+  /** The cluster decides whether a single file is data. If so, it needs these facts. */
+  #describeFile(bind: ComposeMount, { mode, owner }: FileInfo, place: Place): MountedFile {
+    const { source = '', target } = bind;
+    const { files, directory } = this.#translation;
+    const Access = accessOf(bind, place);
+    if (Access === 'default')
+      place.notice('A single file is read-only, unless it lies in a volume. To keep what is written to it, add ":rw".');
+    // The owner of the project differs between checkouts, so it means nothing in a container.
+    const isChosen = owner !== undefined && owner.uid !== 0 && owner.uid !== files.stat(directory)?.owner?.uid;
+    return {
+      Target: cleanPath(target),
+      Path: this.#displayPath(source),
+      Access,
+      Volume: this.#volumeName(source, '#file'),
+      Mode: (mode & 0o777) | 0o200,
+      UID: isChosen ? owner.uid : 0,
+      GID: isChosen ? owner.gid : 0,
+    };
   }
 
   #mountData(bind: ComposeMount, root: string, place: Place): DirectoryMount {
@@ -182,24 +192,10 @@ export class RelativeMounts {
   }
 }
 
-/**
- * Decides whether a task may change its copy of a single file, and tells the user what happens to the changes.
- *
- * Many entrypoints give their whole data directory to their user, and exit if that fails for a file of settings in it. The kernel
- * allows that only on a writable mount. The copy is not stored as data, though, so a database must stay read-only: an error on its
- * first write is better than an empty database after the next release.
- */
-function decideWritable({ source = '', target, read_only }: ComposeMount, info: FileInfo, place: Place): boolean {
-  if (read_only) return false;
-  if (DATA_FILE_NAME.test(source) || DATA_FILE_NAME.test(target)) {
-    place.warn('This file is read-only, because data in a single file would be lost. Mount its directory instead.');
-    return false;
-  }
-  const message = 'Changes to a mounted file are lost with its task. To keep them, mount its directory instead.';
-  // Users mount an empty file so that the application fills it.
-  if (info.sizeBytes === 0) place.warn(message);
-  else place.notice(message);
-  return true;
+/** The model omits `read_only: false`, so only the files show whether a mount asks to be writable. */
+function accessOf({ read_only }: ComposeMount, place: Place): MountedFile['Access'] {
+  if (read_only) return 'ro';
+  return place.key('read_only').written === undefined ? 'default' : 'rw';
 }
 
 interface ProjectMount {
@@ -207,13 +203,15 @@ interface ProjectMount {
   /** The absolute path on the client. */
   readonly source: string;
   readonly info: FileInfo | undefined;
+  readonly access: MountedFile['Access'];
 }
 
 function projectMounts({ model, root, files }: Translation): ProjectMount[] {
   return Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
     volumes.flatMap((mount, index) => {
-      const source = projectSourceOf(mount, root.key('services', key, 'volumes', index));
-      return source === undefined ? [] : { mount, source, info: files.stat(source) };
+      const place = root.key('services', key, 'volumes', index);
+      const source = projectSourceOf(mount, place);
+      return source === undefined ? [] : { mount, source, info: files.stat(source), access: accessOf(mount, place) };
     }),
   );
 }

@@ -5,14 +5,13 @@ import {
   type EndpointSpec,
   isExclusive,
   isIgnoredMount,
+  MOUNTED_FILES_LABEL,
   PRIVATE_FILES_LABEL,
   parentStackOf,
   recordedMounts,
   requestsBudget,
   type ServiceSpec,
   type TaskSpec,
-  unsharedData,
-  WRITABLE_FILES_LABEL,
 } from '../../model/index.ts';
 import { baseName } from '../files.ts';
 import type { ComposeBuild, ComposeService } from '../load/schema.ts';
@@ -36,7 +35,7 @@ import {
   writtenOrders,
 } from './policies.ts';
 import { ipv6Label, translatePorts } from './ports.ts';
-import type { RelativeMounts, SingleFile } from './relative-mounts.ts';
+import type { RelativeMounts } from './relative-mounts.ts';
 import type { StackBuild, StackDependency, StackService } from './stack.ts';
 import { validateSpec } from './validate.ts';
 import { variableFields } from './variable-fields.ts';
@@ -97,7 +96,6 @@ export function translateService(
         ...(service.expose !== undefined && exposedPortsLabel(service)),
         ...(hasSocketUser && discoveryLabels(key, service, Networks, place)),
         ...privateFilesLabel(files),
-        ...writableFilesLabel(singleFiles),
         ...container.Labels,
       },
       ...(Mounts.length > 0 && { Mounts }),
@@ -135,6 +133,7 @@ export function translateService(
       ...ipv6Label(service, place.key('ports')),
       ...deploy?.labels,
       [IMAGE_LABEL]: image,
+      ...(singleFiles.length > 0 && { [MOUNTED_FILES_LABEL]: JSON.stringify(singleFiles) }),
     }),
     TaskTemplate,
     Mode,
@@ -176,29 +175,17 @@ function privateFilesLabel(files: readonly PayloadUse[]): Record<string, string>
   return paths.length === 0 ? {} : { [PRIVATE_FILES_LABEL]: paths.sort().join('\n') };
 }
 
-function writableFilesLabel(files: readonly SingleFile[]): Record<string, string> {
-  const paths = files.filter(({ isWritable }) => isWritable).map(({ path }) => path);
-  return files.length === 0 ? {} : { [WRITABLE_FILES_LABEL]: paths.sort().join('\n') };
-}
-
 /** Adds `latest` to an image that has neither a tag nor a digest, as the docker CLI does. */
 function withDefaultTag(image: string): string {
   return baseName(image).includes(':') ? image : `${image}:latest`;
 }
 
 /** A database must never start on another node with an empty volume. */
-function affinityLabel(
-  { deploy, scale }: ComposeService,
-  spec: ServiceSpec,
-  servicePlace: Place,
-): Record<string, string> {
+function affinityLabel({ deploy }: ComposeService, spec: ServiceSpec, servicePlace: Place): Record<string, string> {
   const place = servicePlace.key('volumes');
   const required = { ...spec, Labels: { ...deploy?.labels, [AFFINITY_LABEL]: 'require' } };
   const written = dataMounts(required);
   if (written.length === 0 && !recordedMounts(required).some(({ Type }) => Type === 'volume')) return {};
-  const maxReplicas = Number(own(deploy?.labels, 'ruche.autoscale.max') ?? deploy?.replicas ?? scale ?? 1);
-  if (maxReplicas > 1 && unsharedData(required).length > 0)
-    place.warn('Replicas on different nodes do not see the same data in a local volume.');
   if (own(deploy?.labels, AFFINITY_LABEL) !== undefined) return {};
   place.note(`A task stays on the node that has its volumes (${AFFINITY_LABEL}=require).`);
   return { [AFFINITY_LABEL]: 'require' };

@@ -161,12 +161,6 @@ describe('volumes', () => {
       `services: {a: {image: a, volumes: [data:/a], ${keys}}, b: {image: b, volumes: [data:/b:ro], ${keys}}}\nvolumes: {data: ${volume}}`,
     );
 
-  test('warns about the copies of an autoscaled service', () => {
-    const labels = '[ruche.autoscale.min=1, ruche.autoscale.max=3, ruche.autoscale.cpu=70]';
-    const keys = `volumes: [data:/a]\ndeploy: {labels: ${labels}, resources: {reservations: {cpus: '0.1'}}}`;
-    expect(JSON.stringify(stackOf(serviceCase(keys)))).toContain('do not see the same data');
-  });
-
   test('ties a service to its local volumes and writable host paths, unless the file decides', () => {
     const affinity = (keys: string) => specOf(keys).Labels?.['ruche.volume.affinity'];
     expect(affinity('volumes: [data:/a]')).toBe('require');

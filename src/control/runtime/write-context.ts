@@ -57,7 +57,6 @@ export interface Finding {
     | 'ingress-disabled'
     | 'job-not-repeated'
     | 'job-repeated'
-    | 'job-unscheduled'
     | 'label-ignored'
     | 'no-check'
     | 'no-rollback'

@@ -1,18 +1,26 @@
 /** Decides which data of a service a backup saves as files. The plan, the status and the backup itself all ask here. */
+
+import type { Cluster } from '../cluster/cluster.ts';
+import { hasFeatureLevel, LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { Mount } from '../service/container-spec.ts';
+import { databaseMountOf } from '../service/database.ts';
 import {
   countsAsWritable,
   dataNameOf,
   hasBackupSchedule,
   hasSnapshots,
   localVolumeMounts,
+  networkVolumeMounts,
   potentialDataMounts,
   rebuildsVolumes,
 } from '../service/local-volumes.ts';
+import type { Service } from '../service/service.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
 import type { SavedSnapshot } from './kinds.ts';
+
+export const DUMP_ONLY_LABEL = 'ruche.backup.dump-only';
 
 /** A smaller volume says nothing about the size that its dump should have. */
 export const MIN_COMPARED_VOLUME_BYTES = 1_024 * 1_024;
@@ -24,28 +32,83 @@ const MAX_PLAUSIBLE_RATIO = 1_000_000;
 /**
  * Returns the mounts whose files a backup saves.
  *
- * Ruche cannot tell what the output of `ruche.backup.command` covers, so the files are saved beside it. There are two
- * exceptions. The files of a service that replicates itself cannot be restored. And if a service has only one volume and
- * no snapshots, the dump stands for that volume, because a copy would pause the task.
+ * Ruche cannot tell what the output of `ruche.backup.command` covers, so the files are saved beside it. There are three
+ * exceptions. The files of a service that replicates itself cannot be restored. A label can say that the dump is enough.
+ * And the dump of a recognized database stands for its only volume, if a copy of that would pause the task.
  *
  * @param others Other services. If one of them also writes to the volume and has backups, the dump cannot stand for it,
  * because a restore takes the newest backup of a volume, whichever service has made it.
+ * @param trustsDump Whether to treat the only volume of any service as that of a database. See `hasInheritedDump`.
  */
-export function archivedMounts(spec: ServiceSpec, others: readonly ServiceSpec[] = []): readonly Mount[] {
+export function archivedMounts(
+  spec: ServiceSpec,
+  others: readonly ServiceSpec[] = [],
+  trustsDump = false,
+): readonly Mount[] {
   const volumes = localVolumeMounts(spec.TaskTemplate);
   if (labelValue(spec, 'ruche.backup.command') === undefined) return volumes;
-  if (rebuildsVolumes(spec) || hasPrimaryProbe(spec.TaskTemplate?.ContainerSpec)) return [];
+  if (replicatesItself(spec)) return [];
   const isShared = others
     .filter(hasBackupSchedule)
     .flatMap((other) => localVolumeMounts(other.TaskTemplate))
     .some((mount) => volumes.some(({ Source }) => Source === mount.Source));
-  if (!hasSnapshots(spec) && countDataPlaces(spec) <= 1 && !isShared) return [];
+  const standsForVolume = hasOnePlainVolume(spec) && (trustsDump || databaseMountOf(spec) !== undefined);
+  if ((labelValue(spec, DUMP_ONLY_LABEL) ?? standsForVolume) && !isShared) return [];
   // A volume with driver options cannot be copied, which may be the reason for the command.
-  return volumes.filter(({ VolumeOptions }) => Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length === 0);
+  return volumes.filter(hasNoDriverOptions);
+}
+
+/** Returns the data of a service that is in no backup, neither as files nor in a dump that is known to cover it. */
+export function mountsWithoutBackup(spec: ServiceSpec): Mount[] {
+  const hasDump = labelValue(spec, 'ruche.backup.command') !== undefined;
+  if (hasDump && (replicatesItself(spec) || labelValue(spec, DUMP_ONLY_LABEL))) return [];
+  const dumped = hasDump ? databaseMountOf(spec) : undefined;
+  const data = [...potentialDataMounts(spec), ...networkVolumeMounts(spec)];
+  return data.filter((mount) => mount !== dumped && !isPlainVolume(spec, mount));
+}
+
+/** Reports whether a mount is of a local volume that Ruche can copy. */
+export function isPlainVolume(spec: ServiceSpec, mount: Mount): boolean {
+  return localVolumeMounts(spec.TaskTemplate).includes(mount) && hasNoDriverOptions(mount);
+}
+
+/** Reports whether the backups of version 0.6 had only the dump of a service, and nothing says that this is enough. */
+export function hasUnconfirmedDump(spec: ServiceSpec): boolean {
+  return archivedMounts(spec, [], true).length < archivedMounts(spec).length;
+}
+
+/**
+ * Reports whether a service from before version 0.7 still has only its dump. A copy of its files would pause it, which an
+ * upgrade must not begin to do by itself. The label, or a deployment that recognizes a database, ends this.
+ */
+export function hasInheritedDump(view: { cluster(): Cluster | undefined }, { ID, Spec }: Service): boolean {
+  const isOlder =
+    !hasFeatureLevel(view, LEVEL_0_7) || view.cluster()?.Internal.InheritedAccess?.DumpServices?.includes(ID);
+  return isOlder === true && hasUnconfirmedDump(Spec);
+}
+
+/** Returns a clause about a service with an inherited dump, and the label that it needs. */
+export function describeDumpChoice(): { readonly reason: string; readonly line: string } {
+  return {
+    reason: 'its backups have only its dump, and none of the other files in its volume',
+    line: `the label ${DUMP_ONLY_LABEL}: "true" (or "false" to save the files too)`,
+  };
+}
+
+function replicatesItself(spec: ServiceSpec): boolean {
+  return rebuildsVolumes(spec) || hasPrimaryProbe(spec.TaskTemplate?.ContainerSpec);
+}
+
+function hasOnePlainVolume(spec: ServiceSpec): boolean {
+  return !hasSnapshots(spec) && countDataPlaces(spec) <= 1;
+}
+
+function hasNoDriverOptions({ VolumeOptions }: Mount): boolean {
+  return Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length === 0;
 }
 
 /** Counts the named volumes of any driver and the host paths that a service writes to. */
-export function countDataPlaces(spec: ServiceSpec): number {
+function countDataPlaces(spec: ServiceSpec): number {
   const named = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(
     (mount) => mount.Type === 'volume' && mount.Source && countsAsWritable(mount),
   );

@@ -1,5 +1,6 @@
+import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from '../labels/rule.ts';
-import type { LabelType } from '../labels/value-types.ts';
+import { booleanType, type LabelType } from '../labels/value-types.ts';
 import { cronType } from '../schedule/cron.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
@@ -18,7 +19,17 @@ export const backupLabels = {
     privilege: 'none',
     defaultText: 'only the files of the volumes',
     description:
-      'Backs up the output of this command, such as pg_dumpall. It runs with /bin/sh -e in each task, and the snapshot is stored only if it succeeds. The files are saved too if the service has snapshots or several volumes, unless it replicates itself.',
+      'Backs up the output of this command, such as pg_dumpall. It runs with /bin/sh -e in each task, and the snapshot is stored only if it succeeds. The files are saved too, except as ruche.backup.dump-only describes.',
+  },
+  'ruche.backup.dump-only': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_7,
+    privilege: 'none',
+    defaultText:
+      'true for a deployed database with one volume and no snapshots, and for a service that replicates itself',
+    description:
+      'Declares that the output of ruche.backup.command has all data of the service, so that a backup copies no files and pauses no task.',
   },
   'ruche.backup.restore-command': {
     scope: 'service',

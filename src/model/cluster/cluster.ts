@@ -101,6 +101,8 @@ export interface InheritedAccess {
   readonly MetadataStacks: readonly string[];
   /** The names of the services whose published ports serve IPv6 clients. */
   readonly Ipv6Services: readonly string[];
+  /** The IDs of the services whose backups have only a dump. */
+  readonly DumpServices?: readonly string[];
 }
 
 export interface ClusterInternal extends InternalMeta {

@@ -1,7 +1,7 @@
 import type { Privilege } from '../access/grant.ts';
 import type { Feature } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
-import { nearestName } from '../names.ts';
+import { editDistance, nearestName } from '../names.ts';
 import { findLabel, isReservedLabel, type Labels } from './lookup.ts';
 import { labelRegistry } from './registry.ts';
 import { type LabelRule, type LabelScope, OFF } from './rule.ts';
@@ -26,6 +26,8 @@ export function checkLabels(labels: Labels | undefined, scope: LabelScope): void
     } else if (isReservedLabel(label)) {
       if (rule !== undefined) throw modelError('label-wrong-scope', { label, found: scope, expected: rule.scope });
       throw modelError('label-unknown', { label, nearest: nearestLabel(label, [scope]) });
+    } else if (scope === 'service' && findMisspelledLabel(label) !== undefined) {
+      throw modelError('label-unknown', { label, nearest: findMisspelledLabel(label) });
     }
   }
 }
@@ -34,6 +36,21 @@ export function checkLabels(labels: Labels | undefined, scope: LabelScope): void
 export function checkLabelIsKnown(label: string): void {
   if (isReservedLabel(label) && findLabel(label) === undefined)
     throw modelError('label-unknown', { label, nearest: nearestLabel(label, ['service', 'container']) });
+}
+
+/** Returns the label that a key such as `Ruche.volume.standby` was meant to be. Without its prefix, it would be ignored. */
+export function findMisspelledLabel(label: string): string | undefined {
+  const [, prefix, rest] = /^([a-z]{4,6})[._-](.*)$/.exec(label.toLowerCase()) ?? [];
+  if (isReservedLabel(label) || prefix === undefined || !resemblesRuche(prefix)) return undefined;
+  const intended = [`ruche.${rest}`, `ruche.${rest?.replaceAll('_', '.')}`];
+  return intended.find((name) => findLabel(name) !== undefined);
+}
+
+/** Reports whether a word is the product's name in any case, or has one typing mistake. */
+export function resemblesRuche(word: string): boolean {
+  const lowered = word.toLowerCase();
+  const hasSameLetters = [...lowered].sort().join('') === 'cehru';
+  return word.length <= 'ruche'.length + 1 && (hasSameLetters || editDistance(lowered, 'ruche') <= 1);
 }
 
 function nearestLabel(label: string, scopes: readonly LabelScope[]): string | undefined {

@@ -1,6 +1,6 @@
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
-import { booleanType, choiceType, type LabelType, positiveDurationType } from './value-types.ts';
+import { booleanType, choiceType, type LabelType, positiveDurationType, textType } from './value-types.ts';
 
 /** A command that runs in a task's container. The fields are those of an exec in the Engine API. */
 export interface ContainerCommand {
@@ -53,6 +53,14 @@ export const lifecycleLabels = {
     default: 'auto',
     description:
       'With off, the service does not count as a PostgreSQL, MariaDB or MySQL server, whatever its image is.',
+  },
+  'ruche.database.directory': {
+    scope: 'service',
+    level: LEVEL_0_7,
+    isInternal: true,
+    privilege: 'none',
+    type: textType,
+    description: 'Names the data directory of a PostgreSQL, MariaDB or MySQL server. The command ruche deploy sets it.',
   },
   'ruche.hook.post-start': {
     ...common,

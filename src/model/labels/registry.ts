@@ -207,7 +207,7 @@ export const labelRegistry = {
     privilege: 'none',
     default: 'keep',
     description:
-      'Controls what a node does with a task when it has lost the managers. With stop, it kills the task after 20 seconds, and the replacement waits for that, so that a replica never runs twice. A change replaces the tasks. A service with a standby stops in the same way, unless the label is set to keep.',
+      'Controls what a node does with a task when it has lost the managers. With stop, it kills the task after 20 seconds, and the replacement waits for that, so that a replica never runs twice. A change replaces the tasks. A service with a standby, or one replica with a writable network volume, stops in the same way, unless the label is set to keep.',
   },
   'ruche.unreachable.timeout': {
     scope: 'service',
@@ -252,7 +252,7 @@ export const labelRegistry = {
     scope: 'service',
     type: choiceType(volumeAffinities),
     privilege: 'none',
-    default: 'prefer',
+    defaultText: 'require for one replica, and otherwise prefer',
     description:
       'Controls whether a task with a writable local volume stays on the node that has its data. With prefer, it moves only if that node is not eligible or has been down for 60 seconds. With require, it never moves. With none, it is placed like any other task, as in Swarm.',
   },
@@ -284,7 +284,7 @@ export const labelRegistry = {
     canBeOff: true,
     privilege: 'none',
     description:
-      "Takes a snapshot of the service's volumes every five minutes, and keeps that history on their node for this long, such as 24h or 7d. Backups and exports then read a snapshot while the service runs. Adding or removing the label copies the data, with a short stop. It implies ruche.volume.affinity=require.",
+      "Takes a snapshot of the service's volumes every five minutes, and keeps that history on their node for this long, such as 24h or 7d. Backups and exports then read a snapshot while the service runs. Turning it on or off copies the data, with a short stop. It implies ruche.volume.affinity=require.",
   },
   'ruche.volume.standby': {
     scope: 'service',
@@ -292,7 +292,7 @@ export const labelRegistry = {
     canBeOff: true,
     privilege: 'none',
     description:
-      "Updates a copy of the service's volumes on another node at this interval, such as 10s. The service continues there if its node is drained or fails. A failure normally loses about one interval of writes, and a drain loses none. An automatic failover needs three managers. It implies ruche.volume.snapshots=24h. Adding or removing it replaces the tasks.",
+      "Updates a copy of the service's volumes on another node at this interval, such as 10s. The service continues there if its node is drained or fails. A failure normally loses about one interval of writes, and a drain loses none. An automatic failover needs three managers. It implies ruche.volume.snapshots=24h. Turning it on or off replaces the tasks.",
   },
   ...containerOptionLabels,
   ...portLabels,

@@ -103,8 +103,6 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly ServicesAwaitingUserNamespace?: readonly string[];
     /** The IDs of the services whose user namespaces share the quotas of the node's root, because they have `ulimits`. */
     readonly ServicesSharingQuotas?: readonly string[];
-    /** Only the embedded engine reports these. Read them with `changedFilesByService`. */
-    readonly ChangedFiles?: readonly ChangedFile[];
     /** The programs and kernel features that are too old, each as one line with its remedy. */
     readonly UnmetRequirements?: readonly string[];
     /** Read it with `runcWarning`. */
@@ -123,13 +121,6 @@ export const POOL_TIMEOUT_MS = 10_000;
 
 /** Limits the size of a node's description. Further tasks have their leases, but the managers do not rely on them. */
 export const MAX_LEASE_GRANTS = 1_000;
-
-/** A single file of a project whose copy a running task has written to. The copy is not data, so nothing keeps the change. */
-export interface ChangedFile {
-  readonly ServiceID: string;
-  /** The absolute path in the container. The project chooses it, so it is untrusted. */
-  readonly Path: string;
-}
 
 /** This is more than the number of requirements that can be outdated. */
 export const MAX_UNMET_REQUIREMENTS = 16;

@@ -16,8 +16,8 @@ export const MAX_EXPOSED_PORTS = 100;
 /** The paths of the private files that the task's user must be able to read, one on each line. */
 export const PRIVATE_FILES_LABEL = 'ruche-private-files';
 /**
- * The paths of the single files that the project mounts without `:ro`, one on each line. The label is empty if all of them are
- * read-only, and missing in a service from version 0.5.
+ * The paths of the single files of which each task gets a writable copy, because they are in scratch space, one on each line.
+ * The label is empty if the service has only other files, and missing in a service from version 0.5.
  */
 export const WRITABLE_FILES_LABEL = 'ruche-writable-files';
 

@@ -47,6 +47,8 @@ export interface ProjectFileSet {
   readonly stack: string | undefined;
   /** The contents of the private files by path. The image has empty files in their place. */
   readonly privateFiles: ReadonlyMap<string, Uint8Array>;
+  /** The modes and the owners of those files. They apply if there is no image, as for a single file that is data. */
+  readonly attributes?: ReadonlyMap<string, Pick<PayloadFile, 'mode' | 'uid' | 'gid'>>;
 }
 
 /** @param read Returns the content of a secret. */
@@ -56,8 +58,9 @@ export function projectFileSets(
   read: (file: PayloadFile) => Uint8Array,
 ): ProjectFileSet[] {
   return projectDirectories(task).map((directory) => {
-    const secrets = [...privateFilesOf(task, directory.Volume)];
-    return { directory, stack, privateFiles: new Map(secrets.map(([path, file]) => [path, read(file)])) };
+    const attributes = privateFilesOf(task, directory.Volume);
+    const privateFiles = new Map(Array.from(attributes, ([path, file]) => [path, read(file)]));
+    return { directory, stack, privateFiles, attributes };
   });
 }
 

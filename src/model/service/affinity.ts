@@ -1,4 +1,5 @@
 import { STACK_LABEL } from '../access/grant.ts';
+import { checkLabels } from '../labels/check.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
 import type { AffinityTarget } from './affinity-label.ts';
 import type { ServiceSpec } from './service-spec.ts';
@@ -62,6 +63,23 @@ export function affinityScope(spec: ServiceSpec): string {
 export function affinityTargetNames(spec: ServiceSpec, rule: AffinityRule): readonly string[] {
   const stack = affinityScope(spec);
   return stack === '' ? [rule.service] : [`${stack}_${rule.service}`, rule.service];
+}
+
+/**
+ * Returns a spec whose tasks run only beside those of some services, given by their full names.
+ *
+ * @throws {RucheError} If its label would then name too many services.
+ */
+export function withCompanions(spec: ServiceSpec, names: readonly string[]): ServiceSpec {
+  const present = declaredRules(spec)
+    .filter(requiresSameNode)
+    .flatMap((rule) => affinityTargetNames(spec, rule));
+  const added = names.filter((name) => !present.includes(name));
+  if (added.length === 0) return spec;
+  const written = spec.Labels?.['ruche.placement.with'];
+  const label = { 'ruche.placement.with': (written === undefined ? added : [written, ...added]).join(',') };
+  checkLabels(label, 'service');
+  return { ...spec, Labels: { ...spec.Labels, ...label } };
 }
 
 /** Formats a rule as its label, such as `ruche.placement.with=db@zone`. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ContainerSpec } from './container-spec.ts';
-import { recognizeDatabase } from './database.ts';
+import { findDataDirectory, recognizeDatabase } from './database.ts';
 
 const official = (variable: string, server: string) => ({
   Env: ['PATH=/bin', variable],
@@ -39,4 +39,18 @@ test.each<[ContainerSpec, boolean]>([
 test('only the variables of the image count, and a label opts out', () => {
   expect(recognizeDatabase(withContainer({ Env: postgres.Env }), { Cmd: ['postgres'] })).toBeUndefined();
   expect(recognizeDatabase({ Labels: { 'ruche.database': 'off' } }, postgres)).toBeUndefined();
+});
+
+test.each<[ContainerSpec, string | undefined]>([
+  [{}, '/var/lib/postgresql/data'],
+  [{ Env: ['PGDATA=/data//pg/'] }, '/data/pg'],
+  [{ Env: ['PGDATA=/data'], Args: ['postgres', '-D', '/other'] }, '/other'],
+  [{ Args: ['psql'] }, undefined],
+])('with %j, the data of PostgreSQL is in %s', (container, directory) => {
+  expect(findDataDirectory(withContainer(container), postgres)).toBe(directory);
+});
+
+test('the data of MySQL is where its option says', () => {
+  const spec = withContainer({ Args: ['--datadir=/data'] });
+  expect(findDataDirectory(spec, official('MYSQL_MAJOR=8.4', 'mysqld'))).toBe('/data');
 });

@@ -1,5 +1,7 @@
 /** Recognizes the services that run a database server. The name of an image says too little, because teams build their own. */
 import { labelValue } from '../labels/lookup.ts';
+import type { Mount } from './container-spec.ts';
+import { mountAbove, normalPath } from './local-volumes.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 export type DatabaseName = 'PostgreSQL' | 'MariaDB' | 'MySQL';
@@ -22,13 +24,35 @@ interface Database {
   /** The official image declares one of these, and the images that are derived from it inherit that. */
   readonly variables: readonly string[];
   readonly servers: readonly string[];
+  /** Where the data is, unless the command or a variable says otherwise. */
+  readonly directory: string;
+  /** Matches the option of the server that names another directory, and captures that. */
+  readonly directoryOption: RegExp;
+  readonly directoryVariable?: string;
 }
 
+const MYSQL_DATA = { directory: '/var/lib/mysql', directoryOption: /\s--datadir[= ]["']?(\/[^\s"';]+)/ };
+
 const DATABASES: readonly Database[] = [
-  { name: 'PostgreSQL', variables: ['PG_MAJOR'], servers: ['postgres', 'postmaster'] },
-  { name: 'MariaDB', variables: ['MARIADB_VERSION'], servers: ['mariadbd', 'mariadbd-safe', 'mysqld', 'mysqld_safe'] },
-  { name: 'MySQL', variables: ['MYSQL_MAJOR'], servers: ['mysqld', 'mysqld_safe'] },
+  {
+    name: 'PostgreSQL',
+    variables: ['PG_MAJOR'],
+    servers: ['postgres', 'postmaster'],
+    directory: '/var/lib/postgresql/data',
+    directoryOption: /\s-D ?["']?(\/[^\s"';]+)/,
+    directoryVariable: 'PGDATA',
+  },
+  {
+    name: 'MariaDB',
+    variables: ['MARIADB_VERSION'],
+    servers: ['mariadbd', 'mariadbd-safe', 'mysqld', 'mysqld_safe'],
+    ...MYSQL_DATA,
+  },
+  { name: 'MySQL', variables: ['MYSQL_MAJOR'], servers: ['mysqld', 'mysqld_safe'], ...MYSQL_DATA },
 ];
+
+/** A deployment stores the result of `findDataDirectory` in this service label, because nothing else reads images. */
+export const DATABASE_DIRECTORY_LABEL = 'ruche.database.directory';
 
 /** The programs that only run the rest of their command. */
 const WRAPPERS = new Set(['bash', 'dumb-init', 'env', 'exec', 'nice', 'sh', 'tini']);
@@ -48,6 +72,25 @@ export function recognizeDatabase(spec: ServiceSpec, image: ImageProcess): Datab
     .join(' ')
     .split(/[;&|\n]/);
   return shellCommands.some((command) => startsServer(command, database)) ? database.name : undefined;
+}
+
+/** Returns the directory in which a recognized database keeps its data. */
+export function findDataDirectory(spec: ServiceSpec, image: ImageProcess): string | undefined {
+  const name = recognizeDatabase(spec, image);
+  const database = DATABASES.find((each) => each.name === name);
+  if (database === undefined) return undefined;
+  const [, option] = database.directoryOption.exec(effectiveCommand(spec, image).join(' ')) ?? [];
+  const prefix = `${database.directoryVariable}=`;
+  const environment = [...(image.Env ?? []), ...(spec.TaskTemplate?.ContainerSpec?.Env ?? [])];
+  const variable = environment.findLast((entry) => entry.startsWith(`${prefix}/`))?.slice(prefix.length);
+  return normalPath(option ?? variable ?? database.directory);
+}
+
+/** Returns the mount that has the data directory of a service, if a deployment has recognized a database there. */
+export function databaseMountOf(spec: ServiceSpec): Mount | undefined {
+  const directory = spec.Labels?.[DATABASE_DIRECTORY_LABEL];
+  if (directory === undefined || labelValue(spec, 'ruche.database') === 'off') return undefined;
+  return mountAbove(spec.TaskTemplate?.ContainerSpec?.Mounts ?? [], directory);
 }
 
 /** As in Docker, a service's own entrypoint also discards the command of the image. */
@@ -74,4 +117,11 @@ function startsServer(command: string, { servers }: Database): boolean {
 
 function isEntrypoint(program: string): boolean {
   return program.includes('entrypoint');
+}
+
+/** Reports whether a service runs RabbitMQ, which starts empty under another hostname unless its node has a fixed name. */
+export function filesDataByHostname(spec: ServiceSpec, image: ImageProcess): boolean {
+  const environment = [...(image.Env ?? []), ...(spec.TaskTemplate?.ContainerSpec?.Env ?? [])];
+  const hasFixedName = environment.some((entry) => /^RABBITMQ_NODENAME=.+@/.test(entry));
+  return !hasFixedName && environment.some((entry) => entry.startsWith('RABBITMQ_VERSION='));
 }

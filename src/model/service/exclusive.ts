@@ -1,6 +1,7 @@
 /** Services with the label `ruche.unreachable.action=stop`. See docs/decisions/69-task-leases.md. */
 import { modelError } from '../errors.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
+import { hasOneReplica, hasRequiredData, networkVolumeMounts } from './local-volumes.ts';
 import { drainPolicy, OVERLAP_LABEL, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
@@ -33,6 +34,22 @@ export function declinesLease(Labels: Labels | undefined): boolean {
 /** Reports whether a slot of the service must never have two running tasks, even during a partition. */
 export function isExclusive(Labels: Labels | undefined): boolean {
   return Labels?.['ruche.unreachable.action'] === 'stop';
+}
+
+/**
+ * Reports whether two tasks of a service must not write to a network volume at once. A service says that they may with
+ * a `start-first` order, and it chooses its own rules with the labels `ruche.unreachable.*`.
+ */
+export function expectsOneWriter(spec: ServiceSpec): boolean {
+  if (spec.TaskTemplate?.ContainerSpec?.Mounts === undefined) return false;
+  if (serviceModeKind(spec) !== 'replicated' || !hasOneReplica(spec)) return false;
+  const hasOwnRules = ['ruche.unreachable.action', 'ruche.unreachable.timeout'].some((label) => spec.Labels?.[label]);
+  return !hasOwnRules && [updatePolicy(spec), drainPolicy(spec)].every(({ order }) => order === 'stop-first');
+}
+
+/** Like `expectsOneWriter`, but only if the spec shows that a task can take its network volumes to another node. */
+export function declaresSoleWriter(spec: ServiceSpec): boolean {
+  return expectsOneWriter(spec) && networkVolumeMounts(spec).length > 0 && !hasRequiredData(spec);
 }
 
 /** Reports whether an exclusive service has agreed to two tasks in a slot during a start-first update. They keep their leases. */

@@ -5,8 +5,8 @@ import { isHostPath } from '../wording/index.ts';
 import type { Mount } from './container-spec.ts';
 import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 
-/** File system types of the `local` volume driver whose data is not stored on the node's disks. */
-const NON_LOCAL_TYPES: ReadonlySet<string> = new Set(['nfs', 'nfs4', 'cifs', 'smb3', 'ceph', 'glusterfs', 'tmpfs']);
+/** File system types of the `local` volume driver whose data is on another machine. */
+const NETWORK_TYPES: ReadonlySet<string> = new Set(['nfs', 'nfs4', 'cifs', 'smb3', 'ceph', 'glusterfs']);
 
 /** Matches a templated volume name that differs for every task, so that no replacement can reuse the volume. */
 const PER_TASK_NAME = /\{\{[^{}]*\.Task\.(ID|Name)\b/;
@@ -45,7 +45,27 @@ function isLocalVolume(mount: Mount): boolean {
 
 /** Reports whether a volume with this driver and these options has its own data on each node. */
 export function isNodeLocal(driver: string, options: Readonly<Record<string, string>>): boolean {
-  return driver === 'local' && !NON_LOCAL_TYPES.has(options.type ?? '') && !(options.o ?? '').split(',').includes('ro');
+  return !isNetworkStorage(driver, options) && options.type !== 'tmpfs' && !hasReadOnlyOption(options);
+}
+
+/** Reports whether other nodes can reach the data of a volume with this driver and these options. Any plugin counts. */
+export function isNetworkStorage(driver: string, options: Readonly<Record<string, string>>): boolean {
+  return driver !== 'local' || NETWORK_TYPES.has(options.type ?? '');
+}
+
+function hasReadOnlyOption({ o = '' }: Readonly<Record<string, string>>): boolean {
+  return o.split(',').includes('ro');
+}
+
+/** Returns the mounts through which a service writes data to a named volume that it declares as network storage. */
+export function networkVolumeMounts(spec: ServiceSpec): readonly Mount[] {
+  const isNetworkVolume = ({ Type, Source = '', ReadOnly, VolumeOptions }: Mount) => {
+    if (Type !== 'volume' || Source === '' || ReadOnly || PER_TASK_NAME.test(Source)) return false;
+    const { Name = '', Options = {} } = VolumeOptions?.DriverConfig ?? {};
+    return isNetworkStorage(Name || 'local', Options) && !hasReadOnlyOption(Options);
+  };
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? none;
+  return mounts.filter((mount) => isNetworkVolume(mount) && !isIgnoredMount(spec, mount));
 }
 
 /** Every node has its own version of these host paths, and of all paths below them. */
@@ -83,6 +103,20 @@ export function isWithinPath(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`);
 }
 
+const SCRATCH_PATHS = ['/tmp', '/run', '/var/run', '/var/cache', '/var/log'];
+
+/** Reports whether an anonymous volume at a path in a container is meant for temporary files. */
+export function isScratchPath(path: string): boolean {
+  return SCRATCH_PATHS.some((scratch) => isWithinPath(path, scratch));
+}
+
+/** Returns the innermost of the mounts whose target is a path or a directory above it. */
+export function mountAbove(mounts: readonly Mount[], path: string): Mount | undefined {
+  const targetOf = ({ Target = '' }: Mount) => normalPath(Target);
+  const above = mounts.filter((mount) => isWithinPath(path, targetOf(mount)));
+  return above.sort((a, b) => targetOf(b).length - targetOf(a).length)[0];
+}
+
 /** Reports whether two names of records have files in common: they are equal, or one is a host path below the other. */
 export function isOverlappingData(a: string, b: string): boolean {
   return isWithinPath(a, b) || isWithinPath(b, a);
@@ -102,15 +136,15 @@ export function isIgnoredMount(spec: ServiceSpec, { Source = '', Target = '' }: 
 }
 
 /**
- * Returns the mounts of a service that have volume records. With required affinity, they include host paths and read-only mounts. A task
- * follows the record of a read-only mount if there is one, but it neither creates nor claims it.
+ * Returns the mounts of a service that have volume records. If its labels require affinity, they include host paths and read-only
+ * mounts. A task follows the record of a read-only mount if there is one, but it neither creates nor claims it.
  */
 export function recordedMounts(spec: ServiceSpec): readonly Mount[] {
   const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts;
   if (mounts === undefined) return none;
   const isGlobal = (spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined;
   const isRecorded = (mount: Mount) =>
-    volumeAffinityOf(spec) === 'require'
+    declaredAffinityOf(spec) === 'require'
       ? isLocalVolume({ ...mount, ReadOnly: false }) || (!isGlobal && isDataPath(mount))
       : isLocalVolume(mount) && !isGlobal;
   return mounts.filter((mount) => isRecorded(mount) && !isIgnoredMount(spec, mount));
@@ -143,7 +177,29 @@ export function hasRequiredData(spec: ServiceSpec): boolean {
 
 /** Returns how strongly the service's tasks are tied to the nodes that have their local volumes. */
 export function volumeAffinityOf(spec: ServiceSpec): VolumeAffinity {
+  return declaredAffinityOf(spec) ?? (keepsOnlyCopy(spec) ? 'require' : 'prefer');
+}
+
+/**
+ * Returns the affinity that the labels of a service ask for. Without one, the service stays close to Swarm even if it
+ * requires its volumes by default: host paths and read-only mounts do not count, and it follows no other service.
+ */
+export function declaredAffinityOf(spec: ServiceSpec): VolumeAffinity | undefined {
   return rebuildsVolumes(spec) || hasSnapshots(spec) ? 'require' : labelValue(spec, 'ruche.volume.affinity');
+}
+
+/** Reports whether a service writes to a local volume, and has no other replica that could have the data too. */
+function keepsOnlyCopy(spec: ServiceSpec): boolean {
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? none;
+  return mounts.some((mount) => isLocalVolume(mount) && !isIgnoredMount(spec, mount)) && hasOneReplica(spec);
+}
+
+/** Reports whether a service or a job never has more than one replica. It may be scaled to zero. */
+export function hasOneReplica({ Mode = {}, Labels }: ServiceSpec): boolean {
+  const { Replicated, ReplicatedJob, Global, GlobalJob } = Mode;
+  if ((Global ?? GlobalJob) !== undefined || Labels?.['ruche.autoscale.max'] !== undefined) return false;
+  const replicas = Replicated?.Replicas ?? ReplicatedJob?.TotalCompletions ?? ReplicatedJob?.MaxConcurrent ?? 1;
+  return replicas <= 1;
 }
 
 /** Reports whether a service's volumes belong in the pool. See docs/design/snapshots.md. */

@@ -1,3 +1,4 @@
+import { findLabel } from '../labels/lookup.ts';
 import type { Mount } from './container-spec.ts';
 import { cleanPath } from './payload-files.ts';
 
@@ -70,6 +71,8 @@ function bindProblem({ Source: source = '', ReadOnly, BindOptions = {} }: Mount)
 
 function volumeProblem({ Source: source = '', VolumeOptions = {} }: Mount): string | undefined {
   const { DriverConfig: { Name: driver = 'local', Options = {} } = {}, Subpath: subpath } = VolumeOptions;
+  const misplaced = Object.keys(VolumeOptions.Labels ?? {}).find((label) => findLabel(label) !== undefined);
+  if (misplaced !== undefined) return `the label ${misplaced} has no effect on a volume; set it on the service`;
   if (source.startsWith('/')) return `the source ${source} is a path, not a volume name; use type=bind`;
   if (subpath !== undefined && source === '') return 'a subpath requires a named volume';
   if (subpath?.startsWith('/') || subpath?.split('/').includes('..'))

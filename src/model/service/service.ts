@@ -143,7 +143,7 @@ export function isJob(spec: ServiceSpec): boolean {
 
 /**
  * Starts the next iteration of a job whose spec was just accepted. Every accepted spec reruns a job, regardless of what
- * changed, unless it has a schedule. Other services are returned unchanged.
+ * changed, unless it has or removes a schedule. Other services are returned unchanged.
  *
  * @param before The service before the update, or `undefined` if it is new.
  */
@@ -156,6 +156,12 @@ export function withNextJobIteration(service: Service, before: Service | undefin
     return { ...service, JobStatus, Internal: { ...Internal, Cron } };
   }
   const Index = before?.JobStatus === undefined ? 0 : before.JobStatus.JobIteration.Index + 1;
+  // A user who removes a schedule wants fewer runs. The new iteration still stops the tasks of the last one.
+  if (state !== undefined)
+    return withSkippedRun(
+      { ...service, JobStatus: { ...before?.JobStatus, JobIteration: { Index } }, Internal },
+      'iteration',
+    );
   return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: now }, Internal };
 }
 

@@ -1,7 +1,10 @@
 import { httpRoutes } from '../ingress/routes.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
-import { affinityRules, affinityTargetNames, requiresSameNode } from './affinity.ts';
-import { dataMounts, dataNameOf, rebuildsVolumes } from './local-volumes.ts';
+import { type AffinityRule, affinityRules, affinityTargetNames, requiresSameNode, runsOnAnyNode } from './affinity.ts';
+import { databaseMountOf } from './database.ts';
+import { dataMounts, dataNameOf, hasOneReplica, networkVolumeMounts, rebuildsVolumes } from './local-volumes.ts';
+import { usesHostNetwork } from './policies.ts';
+import { hasFixedHostPort } from './ports.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 /**
@@ -15,6 +18,27 @@ export function unsharedData(spec: ServiceSpec): string[] {
     .filter((name) => !name.includes('{{'));
   if (names.length === 0 || expectsOwnCopies(spec) || staysOnOneNode(spec)) return [];
   return [...new Set(names)];
+}
+
+/** Reports whether a spec has a rule that spreads its replicas over the nodes, or a port that only one on each can have. */
+export function spreadsReplicas(spec: ServiceSpec): boolean {
+  const { Preferences = [], MaxReplicas } = spec.TaskTemplate?.Placement ?? {};
+  if (Preferences.length > 0 || MaxReplicas || runsOnAnyNode(spec)) return true;
+  const keepsApart = affinityRules(spec).some((rule) => rule.kind === 'apart' && namesItself(spec, rule));
+  return keepsApart || hasFixedHostPort(spec) || usesHostNetwork(spec);
+}
+
+/** Says why a spec is refused, if several servers of a recognized database would open one data directory. */
+export function describeSharedDatabase(spec: ServiceSpec): string | undefined {
+  const mount = databaseMountOf(spec);
+  if (mount?.Source === undefined || mount.ReadOnly || mount.Source.includes('{{')) return undefined;
+  if (spec.Mode?.Replicated === undefined || hasOneReplica(spec)) return undefined;
+  if (!staysOnOneNode(spec) && !networkVolumeMounts(spec).includes(mount)) return undefined;
+  return `several database servers would open ${mount.Target} at once, which corrupts the data; run one replica, or give each its own volume with {{.Task.Slot}} in the name; if it is no database, set the label ruche.database to "off"`;
+}
+
+function namesItself(spec: ServiceSpec, rule: AffinityRule): boolean {
+  return affinityTargetNames(spec, rule).includes(spec.Name ?? '');
 }
 
 function expectsOwnCopies(spec: ServiceSpec): boolean {
@@ -31,7 +55,5 @@ function expectsOwnCopies(spec: ServiceSpec): boolean {
 function staysOnOneNode(spec: ServiceSpec): boolean {
   const constraints = spec.TaskTemplate?.Placement?.Constraints ?? [];
   if (constraints.some((constraint) => /^\s*node\.(id|hostname)\s*==/i.test(constraint))) return true;
-  return affinityRules(spec)
-    .filter(requiresSameNode)
-    .some((rule) => affinityTargetNames(spec, rule).includes(spec.Name ?? ''));
+  return affinityRules(spec).some((rule) => requiresSameNode(rule) && namesItself(spec, rule));
 }

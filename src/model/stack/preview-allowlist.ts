@@ -10,6 +10,7 @@ import { VOLUME_CLAIM_LABEL } from '../access/volume-claims.ts';
 import { fieldsOf, type GoTypeInfo, goTypeInfo, isSet } from '../json/schema.ts';
 import { findLabel, type Labels } from '../labels/lookup.ts';
 import { DERIVED_CONTAINER_LABELS, WRITABLE_FILES_LABEL } from '../project/container-labels.ts';
+import { MOUNTED_FILES_LABEL, READ_ONLY_FILES_LABEL } from '../project/mounted-files.ts';
 import { type ServiceSpec, serviceSpecSchema } from '../service/service-spec.ts';
 import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
 
@@ -29,7 +30,7 @@ const labels = (text: string): string[] => words(text).map((name) => `ruche.${na
 export const previewLabels: Classification = {
   allowed: new Set([
     ...labels('api.role database dns.publish-unhealthy lb may-complete network.forwarding startup update.overlap'),
-    ...labels('backup.command backup.restore-command'),
+    ...labels('backup.command backup.dump-only backup.restore-command database.directory'),
     ...labels('container.cpuset-cpus container.cpuset-mems container.device-cgroup-rules container.devices'),
     ...labels('container.ipc container.memory-swappiness container.pid container.privileged'),
     ...labels('container.security-opt container.shm-size container.userns'),
@@ -74,6 +75,8 @@ const descriptiveLabels: ReadonlySet<string> = new Set([
   STACK_LABEL,
   'com.docker.stack.image',
   ...DERIVED_CONTAINER_LABELS,
+  MOUNTED_FILES_LABEL,
+  READ_ONLY_FILES_LABEL,
   WRITABLE_FILES_LABEL,
 ]);
 

@@ -1,16 +1,21 @@
 /** Decides which services of a stack can be protected together, and finds those that lack the protection of the others. */
 import { formatList, mergeOverlapping } from '../../base/index.ts';
+import { DUMP_ONLY_LABEL, isPlainVolume, mountsWithoutBackup } from '../backup/coverage.ts';
+import { labelValue } from '../labels/lookup.ts';
 import { OFF } from '../labels/rule.ts';
 import { isAutoscaled } from '../service/autoscale.ts';
+import type { Mount } from '../service/container-spec.ts';
 import {
   dataNameOf,
   hasBackupSchedule,
   hasSnapshots,
   hasStandby,
   localVolumeMounts,
+  networkVolumeMounts,
   potentialDataMounts,
   rebuildsVolumes,
   recordedMounts,
+  snapshotMounts,
   standbyObstacle,
 } from '../service/local-volumes.ts';
 import { desiredReplicas } from '../service/policies.ts';
@@ -70,6 +75,59 @@ function ownObstacle(spec: ServiceSpec): string | undefined {
   const maySpread = spec.Labels?.['ruche.placement.with'] === undefined;
   const hasReplicas = desiredReplicas(spec) > 1 || isAutoscaled(spec);
   return maySpread && hasReplicas ? 'has several replicas with their own data' : undefined;
+}
+
+/** Data that a key of `x-ruche` does not protect. */
+export interface UnprotectedData {
+  readonly spec: ServiceSpec;
+  /** A clause that names the data and the cause. */
+  readonly reason: string;
+  /** The line of a Compose file that accepts this. */
+  readonly line: string;
+}
+
+/** Finds the data of one stack that lacks the protection of some keys, although its service has not said `off`. */
+export function findUnprotectedData(specs: readonly ServiceSpec[], keys: readonly ProtectionKey[]): UnprotectedData[] {
+  const obstacles = findGroupObstacles(specs);
+  const groupKey = (['standby', 'snapshots'] as const).find((key) => keys.includes(key));
+  const isInGroup = groupKey === 'standby' ? hasStandby : hasSnapshots;
+  const grouped = new Set(specs.filter(isInGroup).flatMap(snapshotMounts).map(dataNameOf));
+  return specs.flatMap((spec) => {
+    const gaps: UnprotectedData[] = [];
+    // A service that replicates itself survives a node without a standby, and so does a network volume.
+    if (groupKey !== undefined && !declinesGroup(spec) && !rebuildsVolumes(spec)) {
+      const data = [...potentialDataMounts(spec), ...(keys.includes('snapshots') ? networkVolumeMounts(spec) : [])];
+      const omitted = data.filter((mount) => !grouped.has(dataNameOf(mount)));
+      gaps.push(...describeGap(spec, groupKey, omitted, obstacles.get(spec)));
+    }
+    if (keys.includes('backup') && !isTurnedOff(spec, 'backup'))
+      gaps.push(...describeGap(spec, 'backup', mountsWithoutBackup(spec), undefined));
+    return gaps;
+  });
+}
+
+function describeGap(
+  spec: ServiceSpec,
+  key: ProtectionKey,
+  omitted: readonly Mount[],
+  obstacle: string | undefined,
+): UnprotectedData[] {
+  if (omitted.length === 0) return [];
+  const uncopyable = omitted.filter((mount) => !isPlainVolume(spec, mount));
+  const named = uncopyable.length > 0 ? uncopyable : omitted;
+  const data = formatList(named.map((mount) => `${dataNameOf(mount)} (at ${mount.Target})`));
+  const cause =
+    uncopyable.length > 0 || obstacle === undefined
+      ? 'only plain named volumes can be copied'
+      : `the service ${obstacle}`;
+  const hasDump = key === 'backup' && spec.Labels?.['ruche.backup.command'] !== undefined;
+  const alternative = hasDump ? `; if the dump has that data, set the label ${DUMP_ONLY_LABEL} to "true"` : '';
+  const reason = `"${key}" under x-ruche does not protect ${data}, because ${cause}${alternative}`;
+  // With `off`, the other volumes of the service would lose their protection too.
+  const hasOtherData = uncopyable.length > 0 && potentialDataMounts(spec).some((mount) => isPlainVolume(spec, mount));
+  const ignored = [...(labelValue(spec, 'ruche.volume.ignore') ?? []), ...uncopyable.map(({ Target }) => Target)];
+  const label = hasOtherData ? `ruche.volume.ignore: "${ignored.join(',')}"` : `${protectionLabels[key]}: "${OFF}"`;
+  return [{ spec, reason, line: `deploy: {labels: {${label}}}` }];
 }
 
 /** The kinds of protection, with the strongest first. A standby includes snapshots. */

@@ -64,6 +64,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   FileConflicts: stringEnum('string', ...conflictResolutions),
   /** Creates a missing volume even if a node that may have it does not respond. By default, the request fails. */
   AllowsEmptyVolumes: bool(),
+  /** Takes no snapshots before the release. By default, it stops if one of them fails. */
+  SkipsSnapshots: bool(),
   /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
   UnversionedVolumes: list(string()),
   /** The absolute paths inside the project that become new volumes. The plan reports the nodes that have files there. */

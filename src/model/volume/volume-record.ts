@@ -118,6 +118,8 @@ export interface VolumeRecord extends Meta {
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   /** The data is in the node's pool, according to the last operation or check. */
   readonly IsPooled?: true | undefined;
+  /** Its node has reported that the volume is network storage, although the services only name it. */
+  readonly IsShared?: true | undefined;
   readonly Standby?: StandbyAssignment | undefined;
   /** What the node has reported at its last check. */
   readonly Problem?: VolumeProblem | undefined;
@@ -161,6 +163,8 @@ export interface VolumeCheck {
    */
   readonly generation?: number;
   readonly isPooled?: true;
+  /** The volume is network storage, so its data is not on the node. */
+  readonly isShared?: true;
   /** The node cannot read the volume's mark, so it knows nothing about the data. It starts no task with that volume. */
   readonly isUnreadable?: true;
 }

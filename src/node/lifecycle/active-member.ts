@@ -270,6 +270,7 @@ export class ActiveMember {
           });
         },
         projectMounts: context.projectMounts,
+        anonymousVolumes: context.anonymousVolumes,
         checkVolume: active.#volumeCheck(),
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),

@@ -13,8 +13,6 @@ import {
   MAX_BUSY_TASKS,
   MAX_CAVEAT_PATH,
   MAX_CDI_NAMES,
-  MAX_CHANGED_FILES,
-  MAX_CHANGED_PATH,
   MAX_COMPARED_PORTS,
   MAX_CONDITION_MESSAGE,
   MAX_FAILING,
@@ -250,8 +248,6 @@ const proxyReport = object(
   },
 );
 
-const changedFile = object({ ServiceID: identifier(), Path: { ...displayLine, maxLength: MAX_CHANGED_PATH } });
-
 const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
   object(
     {},
@@ -285,7 +281,6 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       UnmappedServices: list(identifier(), MAX_UNMAPPED_SERVICES),
       ServicesAwaitingUserNamespace: list(identifier(), MAX_UNMAPPED_SERVICES),
       ServicesSharingQuotas: list(identifier(), MAX_UNMAPPED_SERVICES),
-      ChangedFiles: list(changedFile, MAX_CHANGED_FILES),
       UnmetRequirements: list(conditionMessage, MAX_UNMET_REQUIREMENTS),
       Runc: object({ Version: matching('a version', RUNC_VERSION_PATTERN), Engine: oneOf('embedded', 'docker') }),
     },

@@ -1,15 +1,15 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
 import type { Problem } from '../../contract/index.ts';
-import { affinityViolations, conditionsAgainst } from '../../control/index.ts';
+import { affinityViolations, conditionsAgainst, isSoleWriter, isTiedToData } from '../../control/index.ts';
 import { crashesAmong } from '../../control/replicas/state/index.ts';
 import { findUnfencedTasks, isKnownToRun, isLive, newestOf } from '../../control/replicas/tasks/index.ts';
 import {
   clockOffsetMs,
   closedPortProblem,
   describeConditions,
+  describeReadOnlyFiles,
   errorReasonOf,
   fixConditions,
-  hasRequiredData,
   hasTasks,
   type ImagePin,
   isHealthReason,
@@ -198,8 +198,13 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
   if (node === undefined) return { Reason: 'node', Message: "the task's node was removed" };
   const cause: Cause = { Reason: 'node', Message: `node ${nameOf('node', node)} went down` };
   const service = view.get('service', task.ServiceID);
-  const waitsForData = isLive(task) && service !== undefined && hasRequiredData(service.Spec);
-  if (!waitsForData) return cause;
+  if (!isLive(task) || service === undefined) return cause;
+  if (isSoleWriter(view, service))
+    return withHint(
+      cause,
+      'The task may still write to its network volume, so it waits for that node. If the machine is off, run "ruche node rm --force".',
+    );
+  if (!isTiedToData(view, service)) return cause;
   return withHint(cause, 'The task waits for that node, which has its data, even if other nodes have capacity.');
 }
 
@@ -215,6 +220,8 @@ function causeOfNotRunning(view: View, task: Task, now: Instant): Cause {
   if (waitCause !== undefined) return waitCause;
   if (reason === 'allocation-pending') return { Reason: 'network', Message: Err };
   if (State === 'pending') return { Reason: 'placement', Message: Err };
+  const files = describeReadOnlyFiles(view.get('service', task.ServiceID)?.Spec ?? {});
+  if (files !== undefined && ['crash', 'health'].includes(errorCause.Reason)) return withHint(errorCause, files);
   return errorCause;
 }
 

@@ -198,7 +198,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
         const damaged = await Array.fromAsync(restic.findDamaged(access, 'all', signal));
         return { missingBackups, damage: { Reason, Snapshots: damaged.slice(0, MAX_DAMAGED_SNAPSHOTS) } };
       } catch (error) {
-        // With a damaged index, for example, no snapshot can be examined until a repair has rebuilt it.
+        // The check has proven the damage. With a damaged index or a truncated file, no snapshot can be examined until a repair has rebuilt it.
         signal.throwIfAborted();
         return { missingBackups, damage: { Reason: `${Reason}; ${storedError(error)}`, Snapshots: [] } };
       }

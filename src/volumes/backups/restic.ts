@@ -25,6 +25,7 @@ import {
 } from '../../os/index.ts';
 import { volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
+import { classifyReadErrors } from './read-errors.ts';
 import { findExpired, type RetentionOptions } from './retention.ts';
 import {
   backupOptions,
@@ -42,14 +43,13 @@ const LIST_TIMEOUT_MS = 5 * 60_000;
 const INTERRUPT_GRACE_MS = 5_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_REASON_CHARACTERS = 500;
+/** This is enough for the errors about thousands of files. */
+const MAX_ERROR_CHARACTERS = 4_000_000;
 const COMMAND_NOT_FOUND = 127;
 /** A pack has up to about 16 MiB, so a daily check reads at most 4 GiB, or what it takes to read everything in a month. */
 const PACKS_PER_CHECK = 256;
 const MAX_SHARES = 30;
 const FAILED_CHECK = /repository contains errors|LoadIndex returned errors|repository is damaged/;
-/** Matches restic's errors about damaged data. A network error must never match, because a repair deletes such snapshots. */
-const UNREADABLE_DATA =
-  /(?:cannot dump file|loading tree).*?(ciphertext verification failed|nonce is invalid|invalid hash|wrong data returned|not found in repository|no such file|does not exist)/;
 /** Matches restic's error about a conflicting lock, and captures the hostname of its holder. */
 const LOCKED = /already locked (?:exclusively )?by PID \d+ on (\S*) by /;
 /** Matches the warning that restic prints when append-only storage refuses to delete a file. */
@@ -74,6 +74,13 @@ interface Invocation extends AsyncDisposable {
   readonly command: [file: string, args: string[]];
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
+}
+
+interface RunOptions {
+  /** The standard input. */
+  readonly content?: AsyncIterable<Uint8Array> | undefined;
+  /** Gets the error output so far, whenever there is more. If it throws, the command is stopped. */
+  readonly onErrors?: (stderr: string) => void;
 }
 
 /** Set once restic has met its requirement, so that each command needs only one process. */
@@ -227,8 +234,11 @@ export class Restic {
     await using invocation = await this.#prepare(access, ['dump', '--no-lock', '--quiet', ...options, '--', ID, Path]);
     const { command, cwd, env } = invocation;
     const status = yield* streamProgram(command, { cwd, env, signal });
-    const [, reason] = UNREADABLE_DATA.exec(status.stderr) ?? [];
-    if (status.code !== 0 && reason !== undefined) throw volumeDataError('restic-damaged', { id: ID, reason });
+    if (status.code !== 0) {
+      this.#requireDownloads(status.stderr);
+      const reason = classifyReadErrors(status.stderr).evidence;
+      if (reason !== undefined) throw volumeDataError('restic-damaged', { id: ID, reason });
+    }
     this.#checkExit('dump', status);
   }
 
@@ -237,6 +247,7 @@ export class Restic {
    *
    * @param round Selects a share of a large repository. Consecutive rounds cover all of it.
    * @returns restic's description of the damage, or `undefined` if there is none.
+   * @throws {RucheError} `restic-unreadable` if a download has failed, because the result is then unknown.
    */
   async check(access: RepositoryAccess, round: number | 'all', signal: AbortSignal): Promise<string | undefined> {
     await this.#removeStaleLocks(access, signal);
@@ -245,13 +256,27 @@ export class Restic {
       const packs = await this.#run(access, ['list', 'packs', '--no-lock', '--quiet'], signal, LIST_TIMEOUT_MS);
       selection = `--read-data-subset=${shareOf(round, packs.trim().split('\n').length)}`;
     }
+    let stderr = '';
+    const onErrors = (text: string) => {
+      stderr = text;
+    };
     try {
-      await this.#run(access, ['check', '--quiet', selection], signal, 0);
+      await this.#runUntilAborted(access, ['check', '--quiet', selection], signal, { onErrors });
       return undefined;
     } catch (error) {
-      if (error instanceof RucheError && FAILED_CHECK.test(error.message)) return sanitizeLine(error.message);
-      throw error;
+      if (!(error instanceof RucheError) || !FAILED_CHECK.test(error.message)) throw error;
+      this.#requireDownloads(stderr);
+      if (classifyReadErrors(stderr).evidence === undefined) throw error;
+      return sanitizeLine(error.message);
     }
+  }
+
+  /** @throws {RucheError} `restic-unreadable` if restic has reported a download that failed for another reason than damage. */
+  #requireDownloads(stderr: string): void {
+    const { failedDownload } = classifyReadErrors(stderr);
+    if (failedDownload === undefined) return;
+    const reason = sanitizeLine(withoutLogins(failedDownload).slice(0, MAX_REASON_CHARACTERS));
+    throw volumeDataError('restic-unreadable', { node: this.#options.nodeName(), reason });
   }
 
   /** Reads Ruche's snapshots, or those with the given IDs, and yields the damaged ones. */
@@ -277,11 +302,15 @@ export class Restic {
    * Rebuilds the index, deletes the snapshots among `ids` that still cannot be read, and prunes all unused data. Until
    * the damaged data is gone, deduplication makes new snapshots refer to it. No backup may be running.
    *
-   * @throws {RucheError} `restic-append-only`
+   * @throws {RucheError} `restic-append-only`, or `restic-unreadable` before anything is deleted.
    */
   async repair(access: RepositoryAccess, ids: readonly string[], signal: AbortSignal): Promise<void> {
     await this.#removeStaleLocks(access, signal);
-    await this.#run(access, ['rebuild-index', '--quiet', '--no-cache', '--read-all-packs'], signal, 0);
+    // restic leaves a file that it cannot download out of the new index, and still succeeds. Its snapshots would then
+    // count as damaged, so the first such error stops it.
+    await this.#runUntilAborted(access, ['rebuild-index', '--quiet', '--no-cache', '--read-all-packs'], signal, {
+      onErrors: (stderr) => this.#requireDownloads(stderr),
+    });
     const damaged = await Array.fromAsync(this.findDamaged(access, ids, signal), ({ ID }) => ID);
     await this.#forget(access, damaged, signal);
     await this.#run(access, ['prune', '--quiet', '--max-unused=0'], signal, 0);
@@ -345,10 +374,10 @@ export class Restic {
     timeoutMs: number,
     content?: AsyncIterable<Uint8Array>,
   ): Promise<string> {
-    if (timeoutMs === 0) return this.#runUntilAborted(access, args, signal, content);
+    if (timeoutMs === 0) return this.#runUntilAborted(access, args, signal, { content });
     const what = () => this.#error(args[0] ?? '', `${access.Location} has not responded in time`);
     return withTimeoutSignal(this.#options.clock, { timeoutMs, what, signal }, (inner) =>
-      this.#runUntilAborted(access, args, inner, content),
+      this.#runUntilAborted(access, args, inner, { content }),
     );
   }
 
@@ -356,7 +385,7 @@ export class Restic {
     access: RepositoryAccess,
     args: readonly string[],
     signal: AbortSignal,
-    content: AsyncIterable<Uint8Array> | undefined,
+    { content, onErrors }: RunOptions,
   ): Promise<string> {
     const { clock } = this.#options;
     await using invocation = await this.#prepare(access, args);
@@ -386,6 +415,17 @@ export class Restic {
       recentErrors = recentErrors.slice(-MAX_REASON_CHARACTERS) + chunk;
       if (REFUSED_DELETION.test(recentErrors)) failure.abort(volumeDataError('restic-append-only'));
     });
+    let errors = '';
+    if (onErrors !== undefined)
+      child.stderr?.on('data', (chunk: string) => {
+        if (errors.length > MAX_ERROR_CHARACTERS) return;
+        errors += chunk;
+        try {
+          onErrors(errors);
+        } catch (error) {
+          failure.abort(error);
+        }
+      });
     const abandoned = Promise.withResolvers<undefined>();
     let cancelKill: () => void = () => undefined;
     const interrupt = () => {

@@ -196,6 +196,14 @@ export class NodeCopies {
     if (!(await this.trashVolume(name, isKnown, signal))) await this.#options.volumes.deleteVolume(name);
   }
 
+  /** Moves a volume to the trash that has just got the data of an anonymous one. */
+  async trashAnonymous(name: string, signal: AbortSignal): Promise<void> {
+    const { trash, newId, wall, log } = this.#options;
+    const id = newId();
+    await trash.add(name, { id, at: wall(), isAnonymous: true }, signal);
+    if (trash.find(id) !== undefined) log.info({ volume: name, id }, 'moved an anonymous volume to the trash');
+  }
+
   /** Moves a superseded volume to the trash, unless it has been put back into use since it got this mark. */
   async trashSuperseded(mark: VolumeMark, signal: AbortSignal): Promise<void> {
     const { trash, newId, wall } = this.#options;
@@ -325,7 +333,9 @@ export class NodeCopies {
   /** Deletes the oldest volume in the trash that is outside the pool. Returns false if there is none to delete. */
   freeDiskSpace(): Promise<boolean> {
     const now = this.#options.wall();
-    const candidates = this.#deletableForSpace('disk').filter(({ time }) => now - time >= MIN_TRASH_MS);
+    const deletable = this.#deletableForSpace('disk');
+    const anonymous = deletable.filter(({ id }) => this.#options.trash.find(id)?.Trash.IsAnonymous);
+    const candidates = anonymous.length > 0 ? anonymous : deletable.filter(({ time }) => now - time >= MIN_TRASH_MS);
     return this.#deleteForSpace(orderTrash(candidates).slice(0, 1));
   }
 

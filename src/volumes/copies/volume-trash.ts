@@ -43,6 +43,7 @@ interface NewEntry {
   readonly id: string;
   /** The current wall time in milliseconds. */
   readonly at: number;
+  readonly isAnonymous?: true;
 }
 
 /** Says where a swap keeps the data that it replaces. */
@@ -196,7 +197,7 @@ export class VolumeTrash {
     name: string,
     Name: string,
     found: FoundVolume,
-    { id, at }: NewEntry,
+    { id, at, isAnonymous }: NewEntry,
     details: Pick<TrashEntry, 'IsReplaced' | 'HeldBy'>,
   ): Promise<TrashedVolume> {
     const original = await this.#marks.markOf(name, never);
@@ -215,6 +216,7 @@ export class VolumeTrash {
         At: at,
         IsPending: true,
         ...details,
+        ...(isAnonymous && { IsAnonymous: true }),
         ...(found.stack !== undefined && { Stack: found.stack }),
         ...(isPooled && { IsPooled: true }),
         ...(isPooled && original?.IsSuperseded && { HasLostWrites: true }),

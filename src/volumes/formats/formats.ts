@@ -33,6 +33,7 @@ const trashEntry = object<TrashEntry>({
   Start: Optional(trashStart),
   IsPooled: flag,
   HasLostWrites: flag,
+  IsAnonymous: flag,
   IsReplaced: flag,
   HeldBy: Optional(text),
   IsPending: flag,

@@ -57,6 +57,8 @@ export interface TrashEntry {
   readonly IsPooled?: true;
   /** The volume was that of a former primary, so it has the writes that a failover has lost. */
   readonly HasLostWrites?: true;
+  /** The data is from an anonymous volume, which Swarm would have deleted. It is the first to go when space is short. */
+  readonly IsAnonymous?: true;
   /** An operation has put other data in its place, on this node or on another. */
   readonly IsReplaced?: true;
   /**

@@ -387,7 +387,7 @@ export async function adoptAnonymous(
 ): Promise<boolean> {
   const container = await engines.volumes.findContainer(containerId);
   const { Name = '' } = container?.Mounts.find(({ Destination = '' }) => normalPath(Destination) === path) ?? {};
-  if (!/^[0-9a-f]{64}$/.test(Name)) return false;
+  if (!isAnonymousName(Name)) return false;
   const source = await requireDirectory(engines, { Name, Labels: {} }, signal);
   const existing = await findDirectory(engines, volume, signal);
   if (existing !== undefined && (await hasData(existing))) {
@@ -401,6 +401,11 @@ export async function adoptAnonymous(
   await moveData(engines.pool, source, existing ?? (await createVolume(engines, volume, signal)));
   await mkdir(source);
   return true;
+}
+
+/** Reports whether an engine has chosen the name of a volume. */
+export function isAnonymousName(name: string): boolean {
+  return /^[0-9a-f]{64}$/.test(name);
 }
 
 /** Creates a volume unless it exists, and returns its directory. */

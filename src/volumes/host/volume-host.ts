@@ -14,6 +14,7 @@ import {
   type CopyReview,
   type ExpectedVolume,
   isHostPath,
+  isNetworkStorage,
   isNodeLocal,
   STACK_LABEL,
   taskIdOf,
@@ -290,7 +291,13 @@ export class VolumeHost {
     // One unreadable mark must not fail the checks of the node's other volumes.
     const result = await this.marks.check(expectedVolume, signal).catch(skipRefusedMark);
     const check = result ?? { isUnreadable: true };
-    return directory !== undefined && (await isPooled(directory)) ? { ...check, isPooled: true } : check;
+    if (directory !== undefined && (await isPooled(directory))) return { ...check, isPooled: true };
+    return (await this.#isNetworkStorage(expectedVolume.Name, signal)) ? { ...check, isShared: true } : check;
+  }
+
+  async #isNetworkStorage(name: string, signal: AbortSignal): Promise<boolean> {
+    const volume = VOLUME_NAME.test(name) ? await this.#engines.engine.findVolume(name, signal) : undefined;
+    return volume !== undefined && isNetworkStorage(volume.driver, volume.options);
   }
 
   #dataPath(name: string): string | undefined {

@@ -36,7 +36,8 @@ export async function openFileSet(
 ): Promise<OpenFileSet> {
   const { directory, stack, privateFiles } = files;
   const version = versionOf(files);
-  if (directory.Image === undefined) return { version, entries: [], layers: [], read: () => archiveOf([], []) };
+  if (directory.Image === undefined)
+    return { version, entries: listSingleFiles(files), layers: [], read: () => archiveOf(privateFiles.values(), []) };
   const source = await openImage(directory.Image, signal);
   const { layers } = await readContents(source, parseDigest(directory.Image, 'the image ID'), signal);
   const invalid = () => refused(`the image ${directory.Image} does not have files of the stack ${stack}`);
@@ -59,6 +60,18 @@ export async function openFileSet(
     );
   };
   return { version, entries, layers: layers.map(({ digest }) => digest), read };
+}
+
+/** Lists the files of a directory that consists only of secrets and configs. A file of root belongs to the task's user. */
+function listSingleFiles({ privateFiles, attributes }: ProjectFileSet): ProjectEntry[] {
+  const files = [...privateFiles].flatMap(([path, bytes]): ProjectEntry[] => {
+    const file = attributes?.get(path);
+    if (file === undefined || path.includes('/')) return [];
+    const { mode, uid, gid } = file;
+    const content = { content: hash('sha256', bytes), sizeBytes: bytes.length };
+    return [{ path, kind: 'file', mode, ...content, ...(uid !== 0 && { owner: { uid, gid } }) }];
+  });
+  return files.length === 0 ? [] : [{ path: '', kind: 'directory', mode: 0o755, content: '', sizeBytes: 0 }, ...files];
 }
 
 /**

@@ -285,6 +285,7 @@ const volumeCheck = Type.Object({
   problem: Type.Optional(Type.Enum(volumeProblems)),
   generation: Type.Optional(Type.Integer({ minimum: 1, maximum: 2 ** 31 })),
   isPooled: Type.Optional(Type.Literal(true)),
+  isShared: Type.Optional(Type.Literal(true)),
   isUnreadable: Type.Optional(Type.Literal(true)),
 });
 

@@ -55,7 +55,7 @@ describe('complete backups', { ...requiresRestic, ...requiresBtrfs, timeout: 300
   });
 
   test('a service with a dump and two volumes has the files of both', async () => {
-    expect(await deploy('two', {}, ['db:/db', 'uploads:/uploads'])).toContain('the dump may not cover all');
+    expect(await deploy('two', {}, ['db:/db', 'uploads:/uploads'])).toContain('dump-only=true if the dump has all');
     await inTask('two_app', 'echo rows > /db/table; echo photo > /uploads/file');
     await ruche('backup now two_app');
     await inTask('two_app', 'rm /db/table /uploads/file');

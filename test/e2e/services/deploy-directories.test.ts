@@ -165,28 +165,31 @@ describe.each([
     await expect.poll(pauses).toContain(`${stack}_web`);
   });
 
-  test('an entrypoint can change a single file without ":ro", and finds the files that Docker adds', async () => {
+  test('a write to a single file is kept or fails, and a task finds the files that Docker adds', async () => {
     const name = `${stack}-files`;
-    write(`${name}/settings`, 'a\n');
-    write(`${name}/key`, 'b\n', 0o600);
-    write(`${name}/empty`, '');
-    write(`${name}/large`, Buffer.alloc(2 * 1024 ** 2));
-    write(`${name}/app.db`, 'rows');
-    const mounts = ['settings', 'key', 'empty', 'large'].map((file) => `./${file}:/own/${file}`);
-    const fixed = ['./settings:/fixed/settings:ro', './large:/fixed/large:ro', './app.db:/fixed/app.db'];
-    const server = service(host, [...mounts, ...fixed], { user: '0' });
-    expect(await exitsWith(0, deployStack(name, { server }))).toContain('data in a single file would be lost');
+    const files = ['settings', 'key', 'empty', 'large'];
+    for (const directory of ['own', 'fixed']) {
+      write(`${name}/${directory}/settings`, 'a\n');
+      write(`${name}/${directory}/key`, 'b\n', 0o600);
+      write(`${name}/${directory}/empty`, '');
+      write(`${name}/${directory}/large`, Buffer.alloc(2 * 1024 ** 2));
+    }
+    write(`${name}/app.db`, 'rows\n');
+    const mounts = files.flatMap((file) => [`./own/${file}:/own/${file}`, `./fixed/${file}:/fixed/${file}`]);
+    const server = service(host, ['./state:/own', ...mounts, './app.db:/app.db:rw'], { user: '0' });
+    await exitsWith(0, deployStack(name, { server }));
 
     const shell = (script: string) => inside(host, `${name}_server`, script);
+    expect(await shell('cat /own/settings /own/key /app.db; stat -c %s /own/large')).toBe('a b rows 2097152');
+    // The entrypoints of Redis, MongoDB and RabbitMQ do this to their data directories.
     expect(await shell('chown -R 999:998 /own; chmod 640 /own/*; stat -c %u:%g:%a /own/* | uniq')).toBe('999:998:640');
-    expect(await shell('echo c >> /own/settings; cat /own/settings /fixed/settings')).toBe('a c a');
-    expect(await shell('stat -c %u /fixed/* | uniq; chown 999 /fixed/* 2>&1 | grep -c Read-only')).toBe('0 3');
+    expect(await shell('tee /fixed/* < /dev/null 2>&1 | grep -c Read-only')).toBe('4');
     expect(await shell('stat -c %s:%a /.dockerenv; readlink /etc/mtab')).toBe('0:755 /proc/mounts');
 
-    await shell('for file in /own/*; do echo changed > $file; done');
+    await shell('for file in /own/* /app.db; do echo changed > $file; done');
     await exitsWith(0, deployStack(name, { server: { ...server, environment: { RELEASE: '2' } } }));
-    expect(await shell('grep -l changed /own/* | wc -l')).toBe('0');
-    await exitsWith(0, ruche(`stack rm ${name} --yes`));
+    expect(await shell('grep -l changed /own/* /app.db | wc -l')).toBe('5');
+    await exitsWith(0, ruche(`stack rm ${name} --volumes --yes`));
   });
 
   test('a link in a volume cannot lead a mount to the host', async () => {

@@ -167,6 +167,20 @@ for (const [engine, node, options] of [
       await ruche(`stack rm ${stack} --volumes --yes`);
     });
 
+    test('the anonymous volume of a service from the docker CLI goes to the trash with its task', async () => {
+      const service = `${engine}-anonymous`;
+      const options = `--constraint node.hostname==${node} --mount dst=/data --mount dst=/tmp --stop-signal KILL`;
+      await docker(`service create -d --no-resolve-image --name ${service} ${options} busybox sleep 1d`);
+      await runningTask(service);
+      await inside(service, 'echo order | tee /data/orders > /tmp/scratch');
+      await docker(`service rm ${service}`);
+      const trashed = async () => (await ruche('volume ls --trash')).split('\n').filter((row) => row.includes(service));
+      await expect.poll(trashed, { timeout: WAIT_MS }).toEqual([expect.stringContaining(`${service}.anonymous.data `)]);
+      await ruche(`restore ${service}.anonymous.data --from-trash --yes`);
+      const mount = `-v ${service}.anonymous.data:/data`;
+      expect(await dockerOn(node)(`run --rm --network none ${mount} busybox cat /data/orders`)).toContain('order');
+    });
+
     test('a host path is created, and is found again on its node', async () => {
       const [stack, path] = [`${engine}-path`, `/srv/${engine}`];
       const keys = { volumes: [`${path}:/data`] };
@@ -209,7 +223,9 @@ for (const [engine, node, options] of [
       // The engine still lists a volume whose directory was deleted.
       const mountPoint = await dockerOn(node)(`volume inspect -f {{.Mountpoint}} ${volume}`);
       expect(mountPoint).toContain(`/${volume}/_data`);
-      await labOk(['exec', '--lab', swarm.lab.name, node, 'rm', '-r', mountPoint.replace('/_data', '')]);
+      // The task can create its log again between the deletion of that file and of the directory.
+      const removal = `rm -r ${mountPoint.replace('/_data', '')}`;
+      await labOk(['exec', '--lab', swarm.lab.name, node, 'sh', '-c', `${removal} || ${removal} || ${removal}`]);
       await docker(`service update -d --force ${engine}_db`);
       await waitForStatus('is not the one that had the data');
       await ruche(`volume reset ${volume} --yes`);

@@ -4,6 +4,9 @@ import type { ServiceSpec, UpdateConfig } from '../../../src/model/index.ts';
 export const seconds = (count: number) => count * 1e9;
 
 /** Returns the spec of a replicated service with the image `web:1`. */
+/** Gives the replicas of a deployed service their own copies of a volume. No node has that label, so it places nothing. */
+export const SPREAD = { Preferences: [{ Spread: { SpreadDescriptor: 'node.labels.none' } }] };
+
 export function web(replicas: number, overrides: Partial<ServiceSpec> = {}): ServiceSpec {
   return {
     Name: 'web',

@@ -12,6 +12,8 @@ import {
   targetOf,
 } from '../../../control/index.ts';
 import {
+  filesDataByHostname,
+  findDataDirectory,
   imageReferenceOf,
   isMutableReference,
   pinnedReference,
@@ -99,7 +101,13 @@ export async function readImageVolumes(
       // A stack that has never been deployed has no volumes from earlier builds.
       const mayBeHidden = built.has(Name) && Pin?.Source === 'cluster' && view.get('stack', stackId(stack));
       const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : [];
-      paths.set(Name, { volumes, withChangedFiles, database: recognizeDatabase(Spec, settings) });
+      paths.set(Name, {
+        volumes,
+        withChangedFiles,
+        database: recognizeDatabase(Spec, settings),
+        dataDirectory: findDataDirectory(Spec, settings),
+        filesDataByHostname: filesDataByHostname(Spec, settings) || undefined,
+      });
     } catch (error) {
       signal.throwIfAborted();
       warn(describeResolutionFailure(error));

@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
+import { SPREAD } from '../../../../test/support/control/specs.ts';
 import { job, type RequestedService, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import {
   type BackupSnapshot,
@@ -300,7 +301,8 @@ test('takes a volume from the service that saves its files, although a newer dum
 });
 
 test.each(['files', 'dump'] as const)('never puts the %s of two replicas into one volume', (kind) => {
-  const world = new RecoveryWorld([stateful('db', ['data'], { Mode: { Replicated: { Replicas: 2 } } })]);
+  const replicas = { Mode: { Replicated: { Replicas: 2 } }, TaskTemplate: { Placement: SPREAD } };
+  const world = new RecoveryWorld([stateful('db', ['data'], replicas)]);
   world.save('db', kind, 'data');
   world.restoreOn(1);
   world.work();

@@ -1,5 +1,6 @@
 import {
   archivedMounts,
+  hasInheritedDump,
   isJob,
   labelValue,
   type Mount,
@@ -41,10 +42,11 @@ interface BackupPlan {
 }
 
 /** Returns the mounts whose files the backups of a service save, given the services with which it shares volumes. */
-export function findArchivedMounts(view: View, { ID, Spec }: Service): readonly Mount[] {
+export function findArchivedMounts(view: View, service: Service): readonly Mount[] {
+  const { ID, Spec } = service;
   const writers = [...view.find('volumeRecord', 'service', ID)].flatMap((record) => writersOfRecord(view, record));
   const others = writers.filter((writer) => writer.ID !== ID).map((writer) => writer.Spec);
-  return archivedMounts(Spec, others);
+  return archivedMounts(Spec, others, hasInheritedDump(view, service));
 }
 
 /**

@@ -279,7 +279,10 @@ describe('the status', () => {
     setRepository('/backups');
     record(job, '', { kind: 'failed', error: new Error('unreachable'), failures: 1 });
     expect(problems()).toContainEqual(expect.stringContaining('ruche backup verify --repair'));
-    apply(verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } }));
+    const repair = () => verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } });
+    expect(repair).toThrow('a repair needs a check that has read the repository');
+    record(job, '', { kind: 'succeeded', result: { damage: { Reason: 'broken', Snapshots: [] } } });
+    apply(repair());
     expect(() => verificationUpdate(world.view, { ID: 'w' })).toThrow('already being verified');
     record(job, '', { kind: 'succeeded', result: {} });
     expect(problems()).toEqual([expect.stringContaining('its snapshot was damaged')]);
@@ -291,6 +294,7 @@ describe('the status', () => {
     const { world, apply, record, save, problems } = begin();
     const job = maintenanceJob({ maintain: noIo, verify: noIo });
     save(1);
+    record(job, '', { kind: 'succeeded', result: { damage: { Reason: 'broken', Snapshots: [] } } });
     apply(verificationUpdate(world.view, { ID: 'v', Repair: { Snapshots: ['abc'] } }));
     record(job, '', { kind: 'failed', error: new Error('the repository is append-only'), failures: 1 });
     expect(problems()).toContainEqual(expect.stringContaining('its snapshot was damaged'));
@@ -407,6 +411,7 @@ describe('the exclusive lock of a former leader', () => {
 });
 
 describe('the plan of a backup', () => {
+  const DATABASE = { 'ruche.database.directory': '/data' };
   const volumesOf = ({ world, ID }: ReturnType<typeof start>) =>
     planBackup(world.view, world.service(ID), false).targets.flatMap(({ volumes }) => volumes.map(({ Name }) => Name));
 
@@ -418,13 +423,14 @@ describe('the plan of a backup', () => {
   const uploads = { Type: 'volume', Source: 'uploads', Target: '/uploads' } as const;
   const device = { DriverConfig: { Name: 'local', Options: { o: 'bind', type: 'none', device: '/srv' } } };
   test.each<[string, Record<string, string>, Mount[], string[]]>([
-    ['one volume', {}, [], []],
+    ['one volume', {}, [], ['data']],
+    ['the data directory of a database', DATABASE, [], []],
     ['snapshots', { 'ruche.volume.snapshots': '24h' }, [], ['data']],
     ['a second volume', {}, [uploads], ['data', 'uploads']],
     ['an ignored volume', { 'ruche.volume.ignore': '/uploads' }, [uploads], ['data', 'uploads']],
     ['a host path', {}, [{ Type: 'bind', Source: '/srv/db', Target: '/db' }], ['data']],
     ['a volume that cannot be copied', {}, [{ ...uploads, VolumeOptions: device }], ['data']],
-    ['a read-only volume', {}, [{ ...uploads, ReadOnly: true }], []],
+    ['a read-only volume', DATABASE, [{ ...uploads, ReadOnly: true }], []],
     ['replicas that rebuild their volumes', { 'ruche.volume.rebuild': 'true' }, [uploads], []],
   ])('beside the dump of a service with %s, has the files that it must', (_case, labels, mounts, expected) => {
     const Mounts: Mount[] = [{ Type: 'volume', Source: 'data', Target: '/data' }, ...mounts];
@@ -435,7 +441,7 @@ describe('the plan of a backup', () => {
   });
 
   test('has the files beside a dump if another service with backups writes to the same volume', () => {
-    const context = start(database({ 'ruche.backup.command': 'dump' }));
+    const context = start(database({ 'ruche.backup.command': 'dump', ...DATABASE }));
     expect(volumesOf(context)).toEqual([]);
     context.world.createService(database({ 'ruche.backup.schedule': '@daily' }, 1, 'data', 'app'));
     context.world.run(10);
@@ -467,12 +473,12 @@ describe('the plan of a backup', () => {
       Status: { ...task.Status, ContainerStatus: { ContainerID: 'c' as ContainerId, PID: 1, ExitCode: 0 } },
     };
     apply({ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] });
-    const labels = { 'ruche.backup.command': 'dump' };
+    const labels = { 'ruche.backup.command': 'dump', ...DATABASE };
     world.updateService(ID, () => database(labels));
     expect(planBackup(world.view, world.service(ID), false).targets).toMatchObject([{ dump: { command: 'dump' } }]);
     world.updateService(ID, () => database(labels, 1, 'other'));
     expect(planBackup(world.view, world.service(ID), false).targets).toMatchObject([{ dump: { command: 'dump' } }]);
-    world.updateService(ID, () => database({ 'ruche.backup.command': 'new' }, 1, 'other'));
+    world.updateService(ID, () => database({ ...labels, 'ruche.backup.command': 'new' }, 1, 'other'));
     expect(planBackup(world.view, world.service(ID), false).errors).toEqual([expect.stringContaining('earlier spec')]);
   });
 });

@@ -23,6 +23,11 @@ export const backupError = defineErrors({
     kind: 'conflict',
     message: ({ service }: { service: string }) => `no requested backup of ${service} is in progress`,
   },
+  'backup-repair-refused': {
+    kind: 'conflict',
+    message: () =>
+      'a repair needs a check that has read the repository and has found damage; run: ruche backup verify --repair',
+  },
   'backup-verification-busy': {
     kind: 'conflict',
     message: () => 'the repository is already being verified; wait for that, or run: ruche backup verify --cancel',

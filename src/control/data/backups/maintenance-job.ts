@@ -100,7 +100,7 @@ function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, n
 /**
  * Returns the transaction that asks the leader to verify the repository, or that cancels the pending request if `request` is undefined.
  *
- * @throws {RucheError} `backup-repository-missing` or `backup-verification-busy`
+ * @throws {RucheError} `backup-repository-missing`, `backup-verification-busy` or `backup-repair-refused`
  */
 export function verificationUpdate(view: View, request: VerificationRequest | undefined): Transaction {
   requireNoRehearsal(view);
@@ -108,6 +108,9 @@ export function verificationUpdate(view: View, request: VerificationRequest | un
   const { Verification: pending, ...kept } = repository.Internal;
   if (pending !== undefined && request !== undefined && pending.ID !== request.ID)
     throw backupError('backup-verification-busy');
+  const isDamageProven = kept.Damage !== undefined && kept.Maintenance?.Error === undefined;
+  if (request?.Repair !== undefined && pending === undefined && !isDamageProven)
+    throw backupError('backup-repair-refused');
   return putIfUnchanged('backupRepository', {
     ...repository,
     Internal: { ...kept, ...(request && { Verification: request }) },

@@ -11,6 +11,7 @@
 import { assert, formatShellArgument, type Instant } from '../../../base/index.ts';
 import {
   copyHolderOf,
+  isExclusive,
   isJob,
   type Node,
   nameOf,
@@ -160,7 +161,7 @@ function findRecordOfReplica(view: View, service: Service, slot: number | undefi
 function describeUnstoppedTask(view: View, { nodeId }: FailoverGroup, now: Instant): string | undefined {
   const primary = view.get('node', nodeId);
   if (primary?.Status.State !== 'down') return undefined;
-  const writer = findUnstoppedWriter(view, primary, now);
+  const writer = findUnstoppedWriter(view, primary, now, ({ Spec }) => isExclusive(Spec.Labels));
   if (writer === undefined || writer.stoppedBy !== undefined) return undefined;
   const host = nameOf('node', primary);
   return `tasks may still run on ${host}, so their successors wait until its daemon is back, or until you switch it off and run "ruche node rm --force ${host}"`;

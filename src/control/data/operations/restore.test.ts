@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
-import { toReplicas, web } from '../../../../test/support/control/specs.ts';
+import { SPREAD, toReplicas, web } from '../../../../test/support/control/specs.ts';
 import { job, service } from '../../../../test/support/control/stack-world.ts';
 import { type Node, nameOf, oldCopiesOf } from '../../../model/index.ts';
 import { dependentServices } from '../../cluster/recovery/index.ts';
@@ -12,6 +12,7 @@ function stateful(key: string, Source: string, { Replicas = 1, ReadOnly = false,
   return service(key, 'db:1', {
     Labels: { 'ruche.volume.affinity': 'require', 'ruche.backup.restore-command': 'load', ...labels },
     Mode: { Replicated: { Replicas } },
+    TaskTemplate: { Placement: SPREAD },
     container: { Mounts: [{ Type: 'volume', Source, Target: '/data', ReadOnly }] },
   });
 }

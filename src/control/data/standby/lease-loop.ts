@@ -1,6 +1,6 @@
 /**
- * Grants and revokes the leases that a failover depends on. A task with a lease is killed by its node when the managers
- * have not renewed that lease for 20 seconds. See docs/design/standby.md.
+ * Grants and revokes the leases that a failover depends on, whether to a standby or with a network volume. A task with a
+ * lease is killed by its node when the managers have not renewed that lease for 20 seconds. See docs/design/standby.md.
  *
  * A group is a set of services that must run on one node, with their volumes there. Store time is the clock that the
  * managers share through Raft, in milliseconds.
@@ -9,6 +9,7 @@ import type { Instant } from '../../../base/index.ts';
 import {
   declinesLease,
   equalCanonical,
+  expectsOneWriter,
   hasStandby,
   isExclusive,
   isJob,
@@ -18,10 +19,11 @@ import {
   newId,
   POOL_TIMEOUT_MS,
   type ServiceId,
+  type ServiceSpec,
   type Task,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { hasLease, isLive, replaceTask } from '../../replicas/tasks/index.ts';
+import { hasLease, isLive, isSoleWriter, replaceTask } from '../../replicas/tasks/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
@@ -39,22 +41,29 @@ export function leaseLoop(): Loop {
   const keys = new Worklist<string>('leases');
   /** The nodes that had a standby group, a lease or a dead pool when they were last examined. */
   const tracked = new Set<string>();
-  /** The services with a standby that have changed since the last pass. Their tasks can be older than their labels. */
+  /** The services that may need leases and have changed since the last pass. Their tasks can be older than their labels. */
   const changedServices = new Set<ServiceId>();
+  /** The services for which `isSoleWriter` has held. A new task of theirs needs a lease. */
+  const soleWriters = new Set<ServiceId>();
+  const isWatched = ({ NodeID, ServiceID }: Task) => tracked.has(NodeID ?? '') || soleWriters.has(ServiceID);
   const loop = keyedLoop({
     name: 'leases',
     keys,
     *start(view) {
       tracked.clear();
+      soleWriters.clear();
       yield* eachInSteps(view.list('node'), (node) => needsDecision(node) && keys.mark(node.ID));
       yield* eachInSteps(view.list('volumeRecord'), ({ NodeID, Standby }) => Standby && keys.mark(NodeID));
-      yield* eachInSteps(view.list('service'), ({ ID, Spec }) => hasStandby(Spec) && changedServices.add(ID));
+      yield* eachInSteps(view.list('service'), ({ ID, Spec }) => mayNeedLeases(Spec) && changedServices.add(ID));
     },
     mark({ table, id, after }) {
       if (table === 'node' && after !== undefined && needsDecision(after)) keys.mark(id);
       if (table === 'volumeRecord' && after?.Standby !== undefined) keys.mark(after.NodeID);
-      if (table === 'service' && after !== undefined && hasStandby(after.Spec)) changedServices.add(after.ID);
-      if (table === 'task' && after?.NodeID !== undefined && tracked.has(after.NodeID)) keys.mark(after.NodeID);
+      if (table === 'volumeRecord' && after?.IsShared)
+        for (const { ServiceID } of after.Claims) changedServices.add(ServiceID);
+      if (table === 'service' && after !== undefined && mayNeedLeases(after.Spec)) changedServices.add(after.ID);
+      else if (table === 'service') soleWriters.delete(id as ServiceId);
+      if (table === 'task' && after?.NodeID !== undefined && isWatched(after)) keys.mark(after.NodeID);
     },
     decide(view, id, context) {
       const decision = decide(view, id, context);
@@ -66,17 +75,30 @@ export function leaseLoop(): Loop {
   return {
     ...loop,
     reconcile(view, context) {
-      const tasks = [...changedServices].flatMap((id) => [...view.tasksOfService(id)]);
-      for (const { NodeID } of tasks) if (NodeID !== undefined) keys.mark(NodeID);
+      for (const id of changedServices) {
+        const service = view.get('service', id);
+        if (service !== undefined && isSoleWriter(view, service)) soleWriters.add(id);
+        else if (!hasStandby(service?.Spec ?? {})) continue;
+        for (const { NodeID } of view.tasksOfService(id)) if (NodeID !== undefined) keys.mark(NodeID);
+      }
       changedServices.clear();
       return loop.reconcile(view, context);
     },
     dependsOn({ table, after }) {
-      if (table === 'task') return tracked.has(after?.NodeID ?? '');
-      if (table === 'service') return after !== undefined && hasStandby(after.Spec);
+      if (table === 'task') return after !== undefined && isWatched(after);
+      if (table === 'service') return after !== undefined && mayNeedLeases(after.Spec);
       return table === 'node' || table === 'volumeRecord';
     },
   };
+}
+
+function mayNeedLeases(spec: ServiceSpec): boolean {
+  return hasStandby(spec) || expectsOneWriter(spec);
+}
+
+function isOfSoleWriter(view: View, { ServiceID }: Task): boolean {
+  const service = view.get('service', ServiceID);
+  return service !== undefined && isSoleWriter(view, service);
 }
 
 function needsDecision(node: Node): boolean {
@@ -94,7 +116,11 @@ function decide(view: View, id: string, context: LoopContext): Decision {
   if (node === undefined) return settled;
   const groups = standbyGroupsOn(view, node.ID);
   const tasks = [...view.tasksOfNode(node.ID)].filter(({ Status }) => !isTerminal(Status.State));
-  const needsUpdates = (task: Task) => hasLease(view, task) || task.Internal.HasStandby || predatesStandby(view, task);
+  const needsUpdates = (task: Task) =>
+    hasLease(view, task) ||
+    (task.Internal.HasStandby ?? task.Internal.LeaseGrant) ||
+    predatesStandby(view, task) ||
+    isOfSoleWriter(view, task);
   if (groups.length === 0 && !isInvolved(node) && !tasks.some(needsUpdates)) return settled;
   const recheckAt = context.now + RECHECK_MS;
   if (node.Status.State === 'down') return { transactions: observeDownNode(node, context.now), recheckAt };
@@ -150,7 +176,8 @@ function updateGrants(
   tasks: readonly Task[],
   { random }: LoopContext,
 ): Transaction[] {
-  const leasedGroups = hasManagersForLeases(view) ? groups.filter((group) => !declinesFailover(group)) : [];
+  const hasManagers = hasManagersForLeases(view);
+  const leasedGroups = hasManagers ? groups.filter((group) => !declinesFailover(group)) : [];
   const services = leasedGroups.flatMap((group) => group.services);
   // A one-off task uses the volumes of a group without being a member.
   const jobTasks = leasedGroups.flatMap(({ records }) => jobTasksOfRecords(view, records));
@@ -166,7 +193,7 @@ function updateGrants(
     const { LeaseGrant, ...Internal } = task.Internal;
     const hasLabel = isExclusive(view.template(task.ServiceID, Internal.SpecVersion)?.ServiceLabels);
     const hasGainedLabel = isOlderThanStandby && isExclusive(view.get('service', task.ServiceID)?.Spec.Labels);
-    const needsGrant = !hasLabel && (hasGainedLabel || isInGroup(task));
+    const needsGrant = !hasLabel && (hasGainedLabel || isInGroup(task) || (hasManagers && isOfSoleWriter(view, task)));
     if (needsGrant && LeaseGrant === undefined)
       return replaceTask(task, { ...task, Internal: { ...Internal, LeaseGrant: newId(random) } });
     // A stopping task keeps its lease, because its group may have moved on already, and be waiting for it.

@@ -1,6 +1,15 @@
 import type { Instant } from '../../../base/index.ts';
-import { type Node, type NodeId, type Service, type Task, unreachableTimeoutMs } from '../../../model/index.ts';
+import {
+  labelValue,
+  type Node,
+  type NodeId,
+  ORPHAN_TIMEOUT_MS,
+  type Service,
+  type Task,
+  unreachableTimeoutMs,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { hasLease, isSoleWriter, isTiedToData } from '../tasks/index.ts';
 
 /** Tracks the nodes that are down. Long-down nodes are kept apart, so that detecting a mass failure skips them. */
 export class DownNodes {
@@ -54,7 +63,14 @@ export function evictionTime(view: View, service: Service, node: Node, task: Tas
   const { DownSince: since } = node.Internal;
   if (node.Status.State !== 'down' || since === undefined || node.Spec.Availability === 'drain') return 0;
   if (task.Status.State !== 'running') return 0;
-  return Math.max(evictionPauseEnd(view, since), since + unreachableTimeoutMs(service.Spec));
+  return Math.max(evictionPauseEnd(view, since), since + toleratedAbsenceMs(view, service, task));
+}
+
+function toleratedAbsenceMs(view: View, service: Service, task: Task): number {
+  // Without a lease, the replacement could not start before the node is back, so the task may as well stay.
+  if (isSoleWriter(view, service)) return hasLease(view, task) ? 0 : ORPHAN_TIMEOUT_MS;
+  if (isTiedToData(view, service)) return unreachableTimeoutMs(service.Spec);
+  return labelValue(service.Spec, 'ruche.unreachable.timeout');
 }
 
 /** Returns the end of the eviction pause that covers a node that went down at `since`, or 0 if none does. */

@@ -1,6 +1,5 @@
 import {
   endedOnItsOwn,
-  hasRequiredData,
   isAwaitedReplacement,
   isJob,
   isTerminal,
@@ -30,12 +29,14 @@ import {
   findCompletion,
   findUnfencedTasks,
   hasStaleVolume,
+  isAssigned,
   isBesideMove,
   isInCurrentIteration,
   isKnownSilent,
   isKnownToRun,
   isLive,
   isMigrating,
+  isTiedToData,
   keptCompletion,
   letsRequestsWait,
   mayRunGlobal,
@@ -90,13 +91,13 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
   const isDown = node?.Status.State === 'down';
   const evictAt = node === undefined ? 0 : evictionTime(view, service, node, task);
   if (context.now < evictAt) return { transactions: [], recheckAt: evictAt };
-  if (!isDown && canMigrateStartFirst(service, task, node)) return drainStartFirst(view, service, task, context);
+  if (!isDown && canMigrateStartFirst(view, service, task, node)) return drainStartFirst(view, service, task, context);
   const preparing = isDraining ? awaitDrainPreparation(view, service, task, context.now) : undefined;
   if (preparing !== undefined) return preparing;
   const decision = decideReplacement(view, service, task, context);
   if (!isDown || isTerminated) return decision;
   const hasBudget = maxUnavailable(service.Spec) !== undefined;
-  if (!(hasBudget || isMigrating(task) || canMigrateStartFirst(service, task, node))) return decision;
+  if (!(hasBudget || isMigrating(task) || canMigrateStartFirst(view, service, task, node))) return decision;
   // If the node returns before this commits, it still runs the task, which must then wait for its budget or its replacement.
   const transactions = decision.transactions.map((transaction) =>
     withPrecondition(transaction, unchanged('node', node)),
@@ -159,9 +160,23 @@ export function decideReplacement(view: View, service: Service, task: Task, cont
     return { transactions: [], recheckAt: delayedUntil };
   const isExcused = isExcusedExit(view, service, task);
   const hasResult = keptCompletion(view, service, tasksInSlot(view, service.ID, slotRefOf(task))) !== undefined;
-  if (hasResult || hasSuccessor(view, task) || !(isExcused || shouldRestart(view, service, task)))
+  if (
+    hasResult ||
+    hasSuccessor(view, task) ||
+    wouldRunTwice(view, service, task) ||
+    !(isExcused || shouldRestart(view, service, task))
+  )
     return { transactions: stopTask(task, 'shutdown') };
   return { transactions: [replace(view, service, task, { node, isExcused }, context)] };
+}
+
+/**
+ * Reports whether replacing a task would repeat a scheduled run whose outcome is unknown. The command may even continue
+ * on a node that is only cut off, so only a restart policy allows that.
+ */
+function wouldRunTwice(view: View, service: Service, task: Task): boolean {
+  if (service.Internal.Cron === undefined || taskSpec(view, service, task).RestartPolicy !== undefined) return false;
+  return !endedOnItsOwn(task) && isAssigned(task) && task.DesiredState !== 'ready';
 }
 
 /** Reports whether a task's failure uses up none of its limited restart attempts, because a dependency was not up. */
@@ -206,7 +221,7 @@ function replace(
 /** Requests do not wait for a task that can only start when its node is active again. */
 function isPlannedDeparture(view: View, service: Service, task: Task): boolean {
   if (!letsRequestsWait(view, service) || !(isKnownToRun(view, task) || isAwaitedReplacement(task))) return false;
-  return !hasRequiredData(service.Spec) || isBesideMove(view, service);
+  return !isTiedToData(view, service) || isBesideMove(view, service);
 }
 
 /**

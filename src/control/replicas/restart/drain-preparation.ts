@@ -1,12 +1,13 @@
 /** A task that stops first stays on its drained node until another node has what its replacement needs. */
 import type { Instant } from '../../../base/index.ts';
-import { drainPolicy, hasRequiredData, type Service, type Task } from '../../../model/index.ts';
+import { drainPolicy, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Decision } from '../../runtime/worklist.ts';
 import {
   currentPreparation,
   isBesideMove,
   isReplicated,
+  isTiedToData,
   prepareReplacement,
   replaceTask,
   shouldRestart,
@@ -37,7 +38,7 @@ export function awaitDrainPreparation(view: View, service: Service, task: Task, 
 
 /** A move has prepared its target already, and a host that shuts down does not wait for a download. */
 function canWait(view: View, service: Service, task: Task): boolean {
-  if (!isReplicated(service) || hasRequiredData(service.Spec) || isBesideMove(view, service)) return false;
+  if (!isReplicated(service) || isTiedToData(view, service) || isBesideMove(view, service)) return false;
   if (view.get('node', task.NodeID ?? '')?.Description?.Internal?.IsShuttingDown) return false;
   return !hasSuccessor(view, task) && shouldRestart(view, service, task);
 }

@@ -1,5 +1,6 @@
 import type { Instant } from '../../../base/index.ts';
 import {
+  expectsOneWriter,
   isTerminal,
   maxUnavailable,
   type Node,
@@ -232,6 +233,7 @@ function abandonPreStop(view: View, id: TaskId, context: LoopContext): Decision 
 
 function isTimeoutShortened(before: Service | undefined, after: Service | undefined): boolean {
   if (before === undefined || after === undefined || before.Spec === after.Spec) return false;
+  if (expectsOneWriter(before.Spec) && !expectsOneWriter(after.Spec)) return true;
   return unreachableTimeoutMs(after.Spec) < unreachableTimeoutMs(before.Spec);
 }
 

@@ -6,6 +6,7 @@ import type { Instant } from '../../../base/index.ts';
 import {
   allowsOverlap,
   COMMIT_ALLOWANCE_MS,
+  declaresSoleWriter,
   FENCING_DELAY_MS,
   isExclusive,
   isTerminal,
@@ -14,6 +15,7 @@ import {
   type Task,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { isSoleWriter } from './network-volumes.ts';
 import { isAssigned, isLive } from './slot.ts';
 
 /** An earlier task that keeps an exclusive task from starting. */
@@ -23,12 +25,17 @@ export interface UnfencedTask {
   readonly stoppedBy?: Instant;
 }
 
+/** Reports whether a slot of a service must never have two running tasks, because of its label or its network volumes. */
+export function isFenced(view: View, service: Service): boolean {
+  return isExclusive(service.Spec.Labels) || isSoleWriter(view, service);
+}
+
 /**
- * Returns the earlier tasks of a slot that have not been reported as stopped, if the service is exclusive. A task that is
+ * Returns the earlier tasks of a slot that have not been reported as stopped, if the service is fenced. A task that is
  * itself waiting to start does not count, and neither does the old task of a start-first update.
  */
 export function findUnfencedTasks(view: View, service: Service, task: Task): UnfencedTask[] {
-  if (!isExclusive(service.Spec.Labels)) return [];
+  if (!isFenced(view, service)) return [];
   const mayOverlap = (other: Task) => other.ID === task.ID || (allowsOverlap(service.Spec) && isLive(other));
   return [...view.tasksOfSlot(service.ID, task.Slot)].flatMap((other) =>
     mayOverlap(other) ? [] : (obstacleOf(view, other) ?? []),
@@ -39,24 +46,25 @@ export function findUnfencedTasks(view: View, service: Service, task: Task): Unf
  * Reports whether only its node may declare that a task has exited. A terminal state lets the next task of an exclusive slot start, or
  * a failover proceed, so a control loop must request a shutdown instead of writing such a state.
  */
-export function needsStopReport(service: Service, task: Task): boolean {
-  const isFenced = isExclusive(service.Spec.Labels) || task.Internal.LeaseGrant !== undefined;
-  return isFenced && mayHaveStarted(task);
+export function needsStopReport({ Spec }: Service, task: Task): boolean {
+  const isAwaited = isExclusive(Spec.Labels) || declaresSoleWriter(Spec) || task.Internal.LeaseGrant !== undefined;
+  return isAwaited && mayHaveStarted(task);
 }
 
 function mayHaveStarted(task: Task): boolean {
   return isAssigned(task) && !isTerminal(task.Status.State) && task.DesiredState !== 'ready';
 }
 
-/** Returns a task of an exclusive service that may still run on a node, with its service. Scans the tasks of the node. */
+/** Returns a task of a fenced service that may still run on a node, with its service. Scans the tasks of the node. */
 export function findUnstoppedWriter(
   view: View,
   node: Node,
   now: Instant,
+  isRelevant: (service: Service) => boolean = () => true,
 ): (UnfencedTask & { readonly service: Service }) | undefined {
   for (const task of view.tasksOfNode(node.ID)) {
     const service = view.get('service', task.ServiceID);
-    if (service === undefined || !isExclusive(service.Spec.Labels)) continue;
+    if (service === undefined || !isFenced(view, service) || !isRelevant(service)) continue;
     const obstacle = obstacleOf(view, task);
     if (obstacle !== undefined && now < (obstacle.stoppedBy ?? Number.POSITIVE_INFINITY))
       return { ...obstacle, service };

@@ -23,6 +23,7 @@ export {
 } from './fencing.ts';
 export { describeLostTask, hasStaleVolume } from './lost.ts';
 export { canMigrateStartFirst, isMigrating, migratesOnlyIfListening } from './migration.ts';
+export { isSoleWriter, isTiedToData } from './network-volumes.ts';
 export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, isEligibleForGlobal, mayRunGlobal, placementChanged } from './placement.ts';
 export { awaitsPreStop } from './pre-stop.ts';

@@ -1,13 +1,14 @@
 import {
   drainPolicy,
   hasFixedHostPort,
-  hasRequiredData,
   labelValue,
   type Node,
   overlapsOnlyIfListening,
   type Service,
   type Task,
 } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { isTiedToData } from './network-volumes.ts';
 import { constraintsOf } from './placement.ts';
 import { isReplicated } from './service.ts';
 import { isLive, slotRefOf } from './slot.ts';
@@ -24,11 +25,11 @@ export function isMigrating(task: Task): boolean {
  * A fixed host port pins a service, because the replacement might not find the port free on any other node until the
  * old task stops. A local volume pins it only if the service requires volume affinity.
  */
-export function canMigrateStartFirst(service: Service, task: Task, node: Node | undefined): boolean {
+export function canMigrateStartFirst(view: View, service: Service, task: Task, node: Node | undefined): boolean {
   if (node?.Spec.Availability !== 'drain') return false;
   if (!isReplicated(service) || slotRefOf(task).kind !== 'slot') return false;
   if (task.DesiredState !== 'running' || task.Status.State !== 'running') return false;
-  return drainPolicy(service.Spec).order === 'start-first' && !isPinned(service);
+  return drainPolicy(service.Spec).order === 'start-first' && !isTiedToData(view, service) && !isPinned(service);
 }
 
 /** Reports whether a drain must first find out if a task listens on a port. */
@@ -37,7 +38,6 @@ export function migratesOnlyIfListening({ Spec }: Service, task: Task): boolean 
 }
 
 function isPinned({ Spec }: Service): boolean {
-  if (hasRequiredData(Spec)) return true;
   const namesNode = constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && identifiesNode(key));
   return namesNode || hasFixedHostPort(Spec);
 }

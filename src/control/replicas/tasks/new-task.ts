@@ -1,6 +1,7 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   type DesiredState,
+  declaresSoleWriter,
   isExclusive,
   isJob,
   type Node,
@@ -77,8 +78,9 @@ export function createTask(
   context: LoopContext,
 ): Extract<Change, { kind: 'put'; table: 'task' }> {
   const timestamp = timestampOf(context);
-  // Only the restart loop starts an exclusive task, whichever loop has created it.
-  const startDelay = requestedDelay ?? (isExclusive(service.Spec.Labels) ? { startAt: context.now } : undefined);
+  // Only the restart loop starts a fenced task, whichever loop has created it.
+  const isFenced = isExclusive(service.Spec.Labels) || declaresSoleWriter(service.Spec);
+  const startDelay = requestedDelay ?? (isFenced ? { startAt: context.now } : undefined);
   // Only its client starts a one-off task, so no replacement can run the command a second time.
   const waits = startDelay !== undefined || service.Internal.Run !== undefined;
   const desired: DesiredState = waits ? 'ready' : desiredStateAfterStart(service);

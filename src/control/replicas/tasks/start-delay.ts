@@ -13,6 +13,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { longestDrainMs } from './drain-limit.ts';
 import { fencedAt } from './fencing.ts';
+import { isSoleWriter } from './network-volumes.ts';
 import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
 
@@ -52,7 +53,12 @@ export function mayStillRun(view: View, task: Task | undefined): boolean {
  */
 export function startDelayFor(view: View, task: Task, now: Instant, delayMs: number): StartDelay | undefined {
   const predecessor = predecessorOf(view, task);
-  if (predecessor === undefined) return delayMs > 0 ? { startAt: now + delayMs } : undefined;
+  if (predecessor === undefined) {
+    const service = view.get('service', task.ServiceID);
+    // The restart loop looks for unfenced tasks only before it starts a delayed one.
+    const waits = delayMs > 0 || (service !== undefined && isSoleWriter(view, service));
+    return waits ? { startAt: now + delayMs } : undefined;
+  }
   return {
     startAt: now + delayMs,
     startAfter: predecessor.ID,

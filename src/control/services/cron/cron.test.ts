@@ -4,7 +4,6 @@ import { describe, expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { acceptServiceSpec, type ServiceMode, type ServiceSpec } from '../../../model/index.ts';
 import { isLive } from '../../replicas/tasks/index.ts';
-import { serviceRollback } from '../writes/index.ts';
 import { MAX_ACTIVE_RUNS, manualRun, requireSchedule, runCancellation } from './runs.ts';
 
 const MINUTE = 60;
@@ -71,11 +70,23 @@ test('a job runs at its times, and not when it is created, updated or rolled bac
   expect(world.entries - entries).toBeLessThan(10);
 });
 
-test('a rollback to a spec without a schedule warns that the job runs now', () => {
-  const world = new CronWorld({});
-  world.updateService(world.id, () => specOf({ schedule: '@daily' }));
-  const { warnings } = serviceRollback(world.view, world.service(world.id), world.clock.now());
-  expect(warnings).toContainEqual(expect.objectContaining({ code: 'job-unscheduled' }));
+test('removing a schedule does not run the job, but its next update does', () => {
+  const world = new CronWorld({ schedule: '@daily' });
+  world.updateService(world.id, () => specOf({}));
+  world.run(MINUTE);
+  expect(world.tasks(world.id)).toEqual([]);
+  world.updateService(world.id, () => specOf({}, 'job:2'));
+  world.run(MINUTE);
+  expect(world.tasks(world.id)).toMatchObject([{ Status: { State: 'complete' } }]);
+});
+
+test('a deployment that removes a schedule does not run the job, and neither does its repetition', () => {
+  const world = new StackWorld();
+  world.deploy([job('report', 'job:1', { Labels: { 'ruche.cron.schedule': '@daily' } })]);
+  expect(world.start([job('report', 'job:1')]).changes).toMatchObject([{ action: 'update', startsTasks: false }]);
+  expect(world.finish().State).toBe('succeeded');
+  world.deploy([job('report', 'job:1')]);
+  expect(world.taskIds('report')).toEqual([]);
 });
 
 test.each([
@@ -83,13 +94,6 @@ test.each([
   ['5/10 * * * *', 'Use wildcard'],
 ])('the error for the schedule %s gives its reason', (schedule, reason) => {
   expect(() => specOf({ schedule })).toThrow(reason);
-});
-
-test('a stack rollback to a job without a schedule does not announce a run', () => {
-  const world = new StackWorld();
-  world.deploy([job('report', 'job:1')]);
-  world.deploy([job('report', 'job:1', { Labels: { 'ruche.cron.schedule': '@daily' } })]);
-  expect(world.startRollback().warnings).toEqual([]);
 });
 
 test('an update neither stops nor repeats an active run', () => {
@@ -122,6 +126,22 @@ test('overlapping runs are limited, and a retry stays in its own run', () => {
   expect(world.running(world.id).map(({ JobIteration }) => JobIteration?.Index)).toEqual([
     1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
   ]);
+});
+
+test.each([
+  ['loseNode', undefined, 'failed'],
+  ['removeNode', undefined, 'failed'],
+  ['loseNode', { Condition: 'on-failure' }, 'succeeded'],
+] as const)('after %s, a run with the restart policy %j has %s', (action, RestartPolicy, result) => {
+  const world = new CronWorld({ schedule: '@hourly' }, 'long:1');
+  if (RestartPolicy !== undefined)
+    world.updateService(world.id, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, RestartPolicy } }));
+  world.run(HOUR + 10);
+  world[action](world.assignedTask(world.id).NodeID);
+  world.run(10 * MINUTE);
+  expect(world.results).toEqual([result]);
+  world.run(HOUR);
+  expect(world.results).toEqual([result, 'succeeded']);
 });
 
 test('a run fails after three attempts, even if the cluster keeps no history', () => {
@@ -194,12 +214,12 @@ test('a suspended job can be run manually, and it does not catch up when it is r
   ]);
 });
 
-test('a job that loses its schedule runs like any other', () => {
+test('a job that loses its schedule keeps no state of it', () => {
   const world = new CronWorld(everyMinute);
   world.run(90);
   world.updateService(world.id, () => specOf({}));
   world.run(10 * MINUTE);
-  expect([world.service(world.id).Internal.Cron, world.tasks(world.id).length]).toEqual([undefined, 2]);
+  expect([world.service(world.id).Internal.Cron, world.tasks(world.id).length]).toEqual([undefined, 1]);
 });
 
 test('a deployment neither runs a scheduled job nor waits for it', () => {

@@ -1,5 +1,6 @@
 import {
   describeVolumes,
+  expectsOneWriter,
   hasRequiredData,
   isExclusive,
   type NodeId,
@@ -69,8 +70,10 @@ export function* captureService(view: View, id: ServiceId): Generator<undefined,
     const runsOn = isKnownToRun(view, task) ? task.NodeID : undefined;
     const other = replicas.get(key);
     if (other !== undefined && !takesPrecedence({ task, runsOn }, other)) return;
-    const hasData = runsOn !== undefined && hasUsedLocalVolumes(view, task);
-    const records = hasData ? recordsOfSlot(view, key).filter(({ NodeID }) => NodeID === runsOn) : [];
+    const usesVolumes = runsOn !== undefined && hasUsedLocalVolumes(view, task);
+    const used = usesVolumes ? recordsOfSlot(view, key).filter(({ NodeID }) => NodeID === runsOn) : [];
+    const records = used.filter(({ IsShared }) => !IsShared);
+    const hasData = usesVolumes && (records.length > 0 || used.length === 0);
     replicas.set(key, {
       task,
       runsOn,
@@ -144,6 +147,8 @@ function countRunning({ replicas }: ServiceState): number {
 }
 
 function pendingReason({ Spec }: Service, { Status }: Task, data: VolumeLocation | undefined): string {
+  if (Status.State === 'running' && data === undefined && expectsOneWriter(Spec))
+    return 'it waits for its node, because nothing else keeps it from writing to its network volume';
   if (Status.State === 'running' && hasRequiredData(Spec))
     return `waiting for ${data?.Hostname ?? 'its node'}, which has the data${data ? ` in ${describeVolumes(data.Volumes)}` : ''}`;
   if (Status.State === 'running') return 'ruche.unreachable.timeout makes it wait for its node';

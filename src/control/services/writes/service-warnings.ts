@@ -2,8 +2,10 @@ import { formatBytes, formatList } from '../../../base/index.ts';
 import {
   archivedMounts,
   classifyContainerLabels,
-  countDataPlaces,
+  DUMP_ONLY_LABEL,
+  dataMounts,
   dataNameOf,
+  declaredAffinityOf,
   describeVolumes,
   desiredReplicas,
   hasBackupSchedule,
@@ -16,6 +18,7 @@ import {
   isPredefinedNetwork,
   labelsKeepTasks,
   limits,
+  mountsWithoutBackup,
   potentialDataMounts,
   recordedMounts,
   reservations,
@@ -26,6 +29,7 @@ import {
   targetsWithoutBackup,
   taskNetworks,
   taskSpecOf,
+  unsharedData,
   updatePolicy,
   volumeAffinityOf,
   writtenDataNames,
@@ -92,15 +96,19 @@ export function manualUpdateWarnings(before: ServiceSpec, after: ServiceSpec): r
   const names = hasRequiredData(before) ? potentialDataMounts(after).map(dataNameOf) : [];
   if (names.length === 0) return [];
   const warnings: string[] = [];
-  if (after.Labels?.['ruche.volume.affinity'] === undefined)
+  const unrequired = names.filter(
+    (name) => !hasRequiredData(after) || !dataMounts(after).map(dataNameOf).includes(name),
+  );
+  if (declaredAffinityOf(before) !== undefined && declaredAffinityOf(after) === undefined && unrequired.length > 0)
     warnings.push(
-      `without the label ruche.volume.affinity=require, a task can move away from the data in ${describeVolumes(names)}: add the label, or use "ruche deploy"`,
+      `without the label ruche.volume.affinity=require, a task can move away from the data in ${describeVolumes(unrequired)}: add the label, or use "ruche deploy"`,
     );
   const common = names.filter((name) => !name.includes('{{'));
   const isOnePerNode = after.TaskTemplate?.Placement?.MaxReplicas === 1;
+  const split = unsharedData(after).length > 0 ? 'each node has its own copy, and ' : '';
   if (desiredReplicas(before) === 1 && desiredReplicas(after) > 1 && common.length > 0 && !isOnePerNode)
     warnings.push(
-      `each node has its own copy of ${describeVolumes(common)}, and replicas on one node write to the same files, which can corrupt a database`,
+      `${describeVolumes(common)}: ${split}replicas on one node write to the same files, which can corrupt a database`,
     );
   return warnings;
 }
@@ -159,14 +167,18 @@ function restoreWarnings({ Labels = {} }: ServiceSpec): readonly string[] {
   return ['ruche.backup.restore-command can report success after an error: add "-v ON_ERROR_STOP=1" to psql'];
 }
 
-/** Names the writable mounts that a scheduled copy of the files leaves out. */
-function backupWarnings({ Labels = {}, TaskTemplate }: ServiceSpec): readonly string[] {
-  if (!hasBackupSchedule({ Labels }) || Labels['ruche.backup.command'] !== undefined) return [];
-  const omitted = targetsWithoutBackup(TaskTemplate);
+/** Names the writable mounts that scheduled backups leave out. */
+function backupWarnings(spec: ServiceSpec): readonly string[] {
+  if (!hasBackupSchedule(spec)) return [];
+  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
+  const omitted = hasDump
+    ? mountsWithoutBackup(spec).map(({ Target = '' }) => Target)
+    : targetsWithoutBackup(spec.TaskTemplate);
   if (omitted.length === 0) return [];
-  return [
-    `backups do not include ${formatList(omitted)}, because they copy only named local volumes: use ruche.backup.command for other data`,
-  ];
+  const advice = hasDump
+    ? `if the dump has that data, add the label ${DUMP_ONLY_LABEL}=true`
+    : 'use ruche.backup.command for other data';
+  return [`backups do not include ${formatList(omitted)}, because they copy only named local volumes: ${advice}`];
 }
 
 /** Announces that scheduled backups pause the tasks for as long as they read a volume without snapshots. */
@@ -178,11 +190,12 @@ function pauseWarnings(spec: ServiceSpec): readonly string[] {
   const pause = `each backup pauses the tasks while it copies ${formatList(plain.map(({ Target = '' }) => Target))}`;
   if (hasSnapshots(spec)) return [`${pause}, because ruche.volume.ignore excludes that from the snapshots`];
   const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
-  const reason = hasDump ? ', because the dump may not cover all of the data' : '';
-  if (spec.Mode?.Global === undefined)
-    return [`${pause}${reason}: to avoid that, add the label ruche.volume.snapshots=24h`];
-  const canUseDump = !hasDump && countDataPlaces(spec) === 1;
-  return [canUseDump ? `${pause}: to avoid that, add the label ruche.backup.command` : `${pause}${reason}`];
+  const dumpOnly = `the label ${DUMP_ONLY_LABEL}=true`;
+  const remedies = [
+    ...(spec.Mode?.Global === undefined ? ['add the label ruche.volume.snapshots=24h'] : []),
+    ...(hasDump ? [`add ${dumpOnly} if the dump has all of the data`] : []),
+  ];
+  return [`${pause}: to avoid that, ${remedies.join(', or ') || `add ruche.backup.command and ${dumpOnly}`}`];
 }
 
 /** Names the data that the snapshots of a service leave out. */

@@ -10,7 +10,6 @@ import {
   findUnsupportedField,
   hasHttpRoutes,
   isEquivalentSpec,
-  isScheduled,
   newId,
   type Permissions,
   type PullCredentials,
@@ -57,6 +56,7 @@ import { requestedReplicas } from '../autoscale/index.ts';
 import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { markClaims } from './claims.ts';
 import { driverWarnings } from './driver-warnings.ts';
+import { keepProtection, keptProtectionWarnings, shareWithAddedReplicas } from './manual-update.ts';
 import { findNetworkExact } from './network.ts';
 import { checkPreviewExists, checkPreviewIsolation, previewPortWarnings } from './preview-isolation.ts';
 import { checkRouteGuards } from './route-guards.ts';
@@ -96,7 +96,6 @@ export interface ServiceRequest extends KnownImage {
   readonly routeOwners?: RouteOwners | undefined;
 }
 
-const UNSCHEDULED_WARNING = 'the job no longer has a schedule, so it runs now, as a job does after every update';
 const SITES_KEPT_WARNING =
   'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
 const ROTATION_KEPT_WARNING =
@@ -162,8 +161,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
         acceptContainerLabels(markClaims(validated, request.permissions, service.Spec), service.Spec),
         service.Spec,
       );
-  const withData = request.isAccepted ? accepted : keepImplicitVolumes(view, accepted, service.Spec);
-  if (withData !== accepted) checkDataLabels(withData);
+  const withData = request.isAccepted ? accepted : keepData(view, service, accepted);
   const resolved = resolveSpec(view, withData, service.ID, request);
   const spec = request.isAccepted ? resolved : keepDeclaredLocations(view, service, resolved);
   const image = chooseImage(service, spec, request, context.random);
@@ -177,7 +175,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
     ...changeWarnings(view, service, spec, 'update'),
     image: imageWarnings(spec, image, request),
     autoscaled: scaling?.warnings ?? [],
-    'volume-kept': keptVolumeWarnings(accepted, spec),
+    'volume-kept': [...keptVolumeWarnings(accepted, spec), ...keptProtectionWarnings(accepted, spec)],
     'data-at-risk': request.isAccepted ? [] : manualUpdateWarnings(service.Spec, spec),
     'update-waits': request.isAccepted ? [] : disconnectionWarnings(view, service, spec),
     'volume-nodes-kept': spec === resolved ? [] : [SITES_KEPT_WARNING],
@@ -187,6 +185,13 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   if (Internal.Canary === undefined || stable === undefined) return { id: service.ID, name, transaction, warnings };
   const preconditions = [...transaction.preconditions, ...checkStableSpec(view, stable, spec)];
   return { id: service.ID, name, transaction: { ...transaction, preconditions }, warnings };
+}
+
+/** Returns the spec that an update without a plan gets, so that it loses neither the data nor its protection. */
+function keepData(view: View, service: Service, requested: ServiceSpec): ServiceSpec {
+  const kept = keepProtection(keepImplicitVolumes(view, requested, service.Spec), service.Spec);
+  if (kept !== requested) checkDataLabels(kept);
+  return shareWithAddedReplicas(view, service, kept);
 }
 
 /** Throws unless tasks of `stable` can still be created beside a canary. Returns the preconditions that keep it so. */
@@ -279,7 +284,6 @@ function changeWarnings(
     spec: updateWarnings(before, after, kind),
     'label-ignored': ignoredLabelWarnings(after),
     ...clusterWarnings(view, service.ID, after, before),
-    'job-unscheduled': isScheduled(before) && !isScheduled(after) ? [UNSCHEDULED_WARNING] : [],
   };
 }
 

@@ -190,7 +190,7 @@ function recordForeignCheck(
 function recordCheck(
   writes: RecordWrites,
   record: VolumeRecord,
-  { problem, generation = 0, isPooled }: VolumeCheck,
+  { problem, generation = 0, isPooled, isShared }: VolumeCheck,
 ): void {
   if (isDispensable(record) && problem === 'missing') {
     if (tasksOfRecord(writes.view, record).length === 0) writes.remove(record);
@@ -201,6 +201,6 @@ function recordCheck(
   } else if (record.State !== 'new') {
     const State = problem === undefined ? 'marked' : record.State;
     const Generation = Math.max(record.Generation, Math.min(generation, MAX_ADOPTED_GENERATION));
-    writes.update(record, { State, Problem: problem, Generation, IsPooled: isPooled });
+    writes.update(record, { State, Problem: problem, Generation, IsPooled: isPooled, IsShared: isShared });
   }
 }

@@ -40,6 +40,7 @@ import {
   isInRecovery,
   isOfGlobalService,
   RecordWrites,
+  requiresData,
   slotOfClaim,
 } from './records.ts';
 
@@ -107,7 +108,7 @@ export function updateRecordClaims(
   if (Origin !== undefined) writes.update(record, { Origin });
   // `IsRequired` protects the data from being forgotten or pruned. Any service can set it, but only a service of the
   // volume's own stack can clear it.
-  if (users.some((spec) => volumeAffinityOf(spec) === 'require')) writes.update(record, { IsRequired: true });
+  if (users.some((spec) => requiresData(spec, record))) writes.update(record, { IsRequired: true });
   else if (users.some(({ Labels }) => Labels?.[STACK_LABEL] === record.Stack))
     writes.update(record, { IsRequired: false });
 }

@@ -108,6 +108,7 @@ export {
   replicasWithVolumes,
   volumeMountsOn,
 } from './replicas.ts';
+export { canShareData, sharesDataWhenScaled, withSharedData } from './sharing.ts';
 export { canSnapshot, isBeingReplaced, type TakeSnapshots, writersOfRecord } from './snapshots.ts';
 export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';
 export {

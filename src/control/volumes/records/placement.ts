@@ -6,6 +6,7 @@
 import { compareText, formatShellArgument } from '../../../base/index.ts';
 import {
   claimKey,
+  declaredAffinityOf,
   type ExpectedVolume,
   expectedVolumeOf,
   hasSnapshots,
@@ -48,6 +49,7 @@ import {
   placeOf,
   RecordWrites,
   recordsOfSlot,
+  requiresData,
   tasksOfRecord,
 } from './records.ts';
 import { isPooledByStack } from './storage.ts';
@@ -79,7 +81,7 @@ export function locateData(view: View, query: DataQuery): DataPlacement {
     // A volume's name can be a template that depends on the node, which cannot be expanded for a removed node.
     return node === undefined || query.mountsOn(node).some(({ name }) => name === Name);
   };
-  const own = recordsOfSlot(view, query.key).filter(isMounted);
+  const own = recordsOfSlot(view, query.key).filter((record) => isMounted(record) && attracts(query.spec, record));
   const unclaimed = query.mountsOn(undefined).filter(({ name }) => !own.some(({ Name }) => Name === name));
   const copies = unclaimed.map((mount) => availableCopies(view, query, mount)).filter((list) => list.length > 0);
   const missingOn = (nodeId: NodeId) =>
@@ -92,6 +94,11 @@ export function locateData(view: View, query: DataQuery): DataPlacement {
   const elsewhere = own.find(({ NodeID }) => NodeID !== first.NodeID) ?? missingOn(first.NodeID);
   const isSplit = elsewhere !== undefined && volumeAffinityOf(query.spec) === 'require';
   return isSplit ? { kind: 'split', records, elsewhere } : { kind: 'node', records };
+}
+
+/** Every node can reach network storage, so only a label ties a task to the node on which it has used that. */
+function attracts(spec: ServiceSpec, { IsShared }: VolumeRecord): boolean {
+  return !IsShared || declaredAffinityOf(spec) !== undefined;
 }
 
 /** Finds the data that the next task of a slot would require. A service that is yet to be created has no ID. */
@@ -124,9 +131,9 @@ function hasUsedCopy(view: View, nodeId: NodeId, name: string): boolean {
 function availableCopies(view: View, query: DataQuery, mount: ExpandedMount): VolumeRecord[] {
   const { spec, key } = query;
   const { serviceId } = parseSlotKey(key);
-  const isRequired = volumeAffinityOf(spec) === 'require';
+  const isRequired = declaredAffinityOf(spec) === 'require';
   return copiesOf(view, mount).filter((record) => {
-    if (isLeftBehind(record) || isForeign(record, mount)) return false;
+    if (isLeftBehind(record) || isForeign(record, mount) || !attracts(spec, record)) return false;
     const isActiveSibling = (claim: VolumeClaim) =>
       claim.ServiceID === serviceId &&
       claimKey(record, claim) !== key &&
@@ -233,7 +240,6 @@ export function claimVolumes(
   const writes = new RecordWrites(view, context);
   const key = slotKeyOf(task);
   const spec = effectiveSpec(view, task);
-  const IsRequired = volumeAffinityOf(spec) === 'require';
   const isRebuilt =
     rebuildsVolumes(spec) && recordsOfSlot(view, key).some(({ NodeID }) => view.get('node', NodeID) === undefined);
   const AwaitsDump = rebuildsVolumes(spec) && isAwaitingDump(view, task);
@@ -245,6 +251,7 @@ export function claimVolumes(
   for (const mount of mountsOfTask(view, task, node)) {
     const existing = findVolumeRecord(view, node.ID, mount.name);
     if (existing === undefined ? !mount.isWritable : isForeign(existing, mount)) continue;
+    const IsRequired = requiresData(spec, existing);
     if (existing !== undefined) preconditions.push(unchanged('volumeRecord', existing));
     // An earlier task got this record but never ran. The user may have deleted its volume since, and the node would
     // report that as missing data under the old ID, so the record is replaced.

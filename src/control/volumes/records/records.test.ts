@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { only } from '../../../../test/support/control/drain-scenario.ts';
-import { toReplicas } from '../../../../test/support/control/specs.ts';
+import { SPREAD, toReplicas } from '../../../../test/support/control/specs.ts';
 import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import {
   type Mount,
@@ -39,7 +39,7 @@ function stateful(
     container: { Mounts },
     Labels: { 'ruche.volume.affinity': affinity, ...labels },
     Mode: { Replicated: { Replicas } },
-    TaskTemplate: { Placement: { Constraints: on === '' ? [] : [`node.hostname==${on}`] } },
+    TaskTemplate: { Placement: { ...SPREAD, Constraints: on === '' ? [] : [`node.hostname==${on}`] } },
   });
 }
 

@@ -7,6 +7,7 @@ import { assert, compareText } from '../../../base/index.ts';
 import {
   claimKey,
   copyHolderOf,
+  declaredAffinityOf,
   describeVolumes,
   equalCanonical,
   formerHoldersAfter,
@@ -16,11 +17,13 @@ import {
   type NodeId,
   nameOf,
   newId,
+  type ServiceSpec,
   type Task,
   type VolumeClaim,
   type VolumeLocation,
   type VolumeRecord,
   type VolumeRelease,
+  volumeAffinityOf,
   volumeRecordName,
 } from '../../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../../store/index.ts';
@@ -92,6 +95,11 @@ export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
 /** Reports whether a record's data is still on the worker whose report has led to its adoption. No data follows it there. */
 export function isOnClaimingNode({ NodeID, ClaimedBy }: VolumeRecord): boolean {
   return ClaimedBy === NodeID;
+}
+
+/** Reports whether the tasks of a service must never start without the data of a record, which may not exist yet. */
+export function requiresData(spec: ServiceSpec, record: VolumeRecord | undefined): boolean {
+  return (record?.IsShared ? declaredAffinityOf(spec) : volumeAffinityOf(spec)) === 'require';
 }
 
 /** Reports whether the cluster may forget a record without a user, once its volume or its node is gone. */
@@ -169,6 +177,7 @@ export class RecordWrites {
       Released,
       Problem,
       IsPooled,
+      IsShared,
       Standby,
       Branches,
       NewerOn,
@@ -182,6 +191,7 @@ export class RecordWrites {
       ...(Released && { Released }),
       ...(Problem && { Problem }),
       ...(IsPooled && { IsPooled }),
+      ...(IsShared && { IsShared }),
       ...(Standby && { Standby }),
       ...(Branches && { Branches }),
       ...(NewerOn?.length && { NewerOn }),
@@ -224,12 +234,14 @@ export class RecordWrites {
 
   /**
    * Confirms that a slot has its data in these records, which are on one node, and releases its data on other nodes.
+   * Nothing is left behind in network storage.
    */
   settle(key: SlotKey, records: readonly VolumeRecord[], reason: VolumeRelease['Reason'] = 'left-behind'): void {
     const [first] = records;
     if (first === undefined) return;
     for (const other of recordsOfSlot(this.view, key))
-      if (other.NodeID !== first.NodeID && !isInRecovery(this.view, other)) this.release(other, key, reason);
+      if (other.NodeID !== first.NodeID && !isInRecovery(this.view, other))
+        this.release(other, key, other.IsShared ? 'surplus' : reason);
     for (const record of records) this.claim(record, key, 'confirmed');
   }
 

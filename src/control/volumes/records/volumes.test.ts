@@ -18,9 +18,9 @@ const data: Mount = { Type: 'volume', Source: 'data', Target: '/data' };
 const mounting = (mount: Mount, task: TaskSpec = {}) => ({
   TaskTemplate: { ...task, ContainerSpec: { Image: 'db:1', Mounts: [mount] } },
 });
-const db = (overrides: Partial<ServiceSpec> = {}, task: TaskSpec = {}) =>
-  web(1, { Name: 'db', ...mounting(data, task), ...overrides });
 const affinity = (value: string) => ({ Labels: { 'ruche.volume.affinity': value } });
+const db = (overrides: Partial<ServiceSpec> = {}, task: TaskSpec = {}) =>
+  web(1, { Name: 'db', ...mounting(data, task), ...affinity('prefer'), ...overrides });
 const forceUpdate = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
   TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: Number(spec.TaskTemplate?.ForceUpdate ?? 0) + 1 },
@@ -224,6 +224,37 @@ describe('volume records', () => {
     });
   });
 
+  describe('without a label', () => {
+    test.each(['loseNode', 'removeNode'] as const)('one replica never starts empty after %s', (action) => {
+      const s = scenario(db({ Labels: {} }));
+      s.world[action](s.home);
+      s.world.run(3_600);
+      expect(s.world.running(s.ID).filter(({ NodeID }) => NodeID !== s.home)).toEqual([]);
+    });
+
+    test('one replica waits for its drained node, and resumes there', () => {
+      const s = scenario(db({ Labels: {} }));
+      s.world.setAvailability(s.home, 'drain');
+      s.world.run(300);
+      expect(s.world.running(s.ID)).toEqual([]);
+      s.world.setAvailability(s.home, 'active');
+      s.world.run(10);
+      expectAtHome(s);
+    });
+
+    test.each([
+      ['a bind mount', 1, { Type: 'bind', Source: '/srv', Target: '/data' }],
+      ['a read-only volume', 1, { ...data, ReadOnly: true }],
+      ['two replicas', 2, data],
+    ] as const)('a service with %s moves, as in Swarm', (_name, replicas, mount) => {
+      const s = scenario(web(replicas, mounting(mount)));
+      s.world.loseNode(s.home);
+      s.world.run(70);
+      const states = s.world.live(s.ID).map(({ NodeID, Status }) => (NodeID === s.home ? 'lost' : Status.State));
+      expect(new Set(states)).toEqual(new Set(['running']));
+    });
+  });
+
   describe('when the node is down', () => {
     test('waits for it, and starts the replacement only after the old task has stopped', () => {
       const s = scenario();
@@ -328,12 +359,12 @@ describe('volume records', () => {
     test.each([
       ...causes,
       ['node is down', (s) => s.world.loseNode(s.home)] satisfies (typeof causes)[number],
-    ])('with require, waits if %s, until the label is removed', (reason, cause) => {
+    ])('with require, waits if %s, until the label says prefer', (reason, cause) => {
       const s = scenario(db(affinity('require')));
       cause(s);
       s.world.run(2 * 24 * 3600);
       expect(errorOf(s.current())).toContain(`waiting for host1, which has the data in volume data (${reason}; `);
-      s.world.updateService(s.ID, (spec) => ({ ...spec, Labels: {} }));
+      s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
       s.world.run(10);
       expectMoved(s, reason);
     });
@@ -342,7 +373,7 @@ describe('volume records', () => {
       const s = scenario(db(affinity('require'), { Placement: { MaxReplicas: 1 } }), 2);
       s.world.setAvailability(s.home, 'drain');
       s.world.run(10);
-      s.world.updateService(s.ID, (spec) => ({ ...spec, Labels: {} }));
+      s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
       s.world.run(10);
       expectMoved(s, 'drain');
       s.world.updateService(s.ID, toReplicas(2));

@@ -5,7 +5,6 @@ import {
   runcReport,
   SERVICE_ID_LABEL,
 } from '../../../model/index.ts';
-import { findChangedFiles } from '../containers/changed-files.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import type { HostInfo } from './host-info.ts';
@@ -43,7 +42,6 @@ export async function describeNode(
 ): Promise<NodeDescription> {
   const { host, containers, userNamespaceObstacle } = context;
   const volumeDrivers = await context.volumes.drivers();
-  const ChangedFiles = await findChangedFiles(context);
   const ServicesSharingQuotas = host.capabilities.has('CAP_SYS_RESOURCE') ? [] : servicesWithUlimits(containers.all());
   const Runc = runcReport(host.runcVersion, 'embedded');
   return {
@@ -63,7 +61,6 @@ export async function describeNode(
       ...(Runc && { Runc }),
       ...describeUserNamespaces(containers.all(), userNamespaceObstacle),
       ...(ServicesSharingQuotas.length > 0 && { ServicesSharingQuotas }),
-      ...(ChangedFiles.length > 0 && { ChangedFiles }),
     },
   };
 }

@@ -84,6 +84,16 @@ test("removes credentials from a plugin's error", async () => {
   expect(volumes.list(new Map())).toEqual([]);
 });
 
+test.each([
+  ['fake', { Volume: { Name: 'data' } }],
+  [undefined, { Err: 'not found' }],
+])('a volume that a container only names gets the driver %s if the plugin responds with %j', async (driver, Get) => {
+  responses.Get = Get;
+  const claimed = await volumes.claim({ name: 'data', labels: {}, options: {} }, '1'.repeat(64) as ContainerId);
+  expect(claimed.driver).toBe(driver);
+  expect(calls).not.toContain('Create');
+});
+
 test('does not substitute a local volume with the same name', async () => {
   await volumes.create({ ...definition, driver: '', options: {} });
   await expect(claim('1')).rejects.toThrow('already exists with the driver local');

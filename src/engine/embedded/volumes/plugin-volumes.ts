@@ -57,16 +57,17 @@ export class PluginVolumes {
     return creation;
   }
 
+  async exists(driver: string, Name: string): Promise<boolean> {
+    const { Err, Volume } = await this.#plugins.call(driver, 'Get', { Name });
+    return Err === '' && Boolean(Volume);
+  }
+
   async #create(volume: PluginVolume): Promise<void> {
     const { driver, name: Name, options: Opts } = volume;
-    const exists = async () => {
-      const { Err, Volume } = await this.#plugins.call(driver, 'Get', { Name });
-      return Err === '' && Boolean(Volume);
-    };
-    if (await exists()) return;
+    if (await this.exists(driver, Name)) return;
     const { Err } = await this.#plugins.call(driver, 'Create', { Name, Opts });
     // Another node may have created the volume at the same time.
-    if (Err !== '' && !(await exists())) throw pluginError('create', volume, Err);
+    if (Err !== '' && !(await this.exists(driver, Name))) throw pluginError('create', volume, Err);
   }
 
   /** Mounts the volume at `source`. The caller must call `unmount` afterward, even if this fails. */

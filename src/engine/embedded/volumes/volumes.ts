@@ -36,7 +36,7 @@ export interface VolumesOptions {
 /** A container's request for a volume. Without a name, the volume is anonymous and is removed with the container. */
 export interface RequestedVolume {
   readonly name?: string;
-  /** Without a driver, an existing volume may have any driver, and a new one is local. */
+  /** Without a driver, an existing volume may have any driver, and one that no plugin has is local. */
   readonly driver?: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly options: Readonly<Record<string, string>>;
@@ -119,9 +119,20 @@ export class Volumes implements LocalVolumes {
     const name = claim.name ?? this.#newName();
     const labels = isNamed ? claim.labels : { ...claim.labels, [ANONYMOUS_LABEL]: '' };
     const definition = { name, labels, options: claim.options, ...(!isNamed && { owner: container }) };
-    const { driver } = await this.#ensure(definition, claim.driver, container);
+    const { driver } = await this.#ensure(definition, claim.driver || (await this.#findPlugin(claim)), container);
     if (driver === undefined) return { name, path: this.#store.path(name) };
     return { name, path: this.#pluginVolumes.source(name, container), driver };
+  }
+
+  /**
+   * Returns the plugin that has a volume which a container only names and this host does not know, as Docker does. The
+   * container would otherwise get an empty local volume.
+   */
+  async #findPlugin({ name, labels, options }: RequestedVolume): Promise<string | undefined> {
+    const isDeclared = Object.keys({ ...labels, ...options }).length > 0;
+    if (name === undefined || isDeclared || this.#store.find(name) !== undefined) return undefined;
+    for (const driver of await this.#plugins.list()) if (await this.#pluginVolumes.exists(driver, name)) return driver;
+    return undefined;
   }
 
   async #ensure(requested: VolumeDefinition, driverName = '', container?: ContainerId): Promise<VolumeRecord> {

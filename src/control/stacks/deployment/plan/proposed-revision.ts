@@ -49,6 +49,8 @@ export interface ProposedRevision {
   readonly derivedNodes?: ReadonlySet<string>;
   /** The names of the services that run a recognized database. */
   readonly databases?: ReadonlySet<string>;
+  /** Whether the user has asked for a release without snapshots. */
+  readonly skipsSnapshots?: boolean | undefined;
 }
 
 /** The move of a service with its volumes, between two hostnames. */

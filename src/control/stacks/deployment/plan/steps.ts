@@ -2,7 +2,6 @@
  * Lists the steps that plan a deployment. A group is a set of services that must run on one node, with their volumes
  * there.
  */
-import { withChangedFileWarnings } from './checkout/changed-files.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
 import { withIpv6Choice } from './effects/ipv6-clients.ts';
@@ -13,10 +12,18 @@ import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
 import { withDefaultOverlap, withWrittenOrders } from './specs/update-order.ts';
+import { withDatabaseDirectories, withHostnameQuestions } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
 import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
 import { nameImplicitVolumes } from './volumes/implicit-volumes.ts';
-import { protectionNeeds, withDataMoves, withProtectionLabels, withProtectionWarnings } from './volumes/protection.ts';
+import {
+  protectionNeeds,
+  withDataMoves,
+  withDumpChoice,
+  withProtectionLabels,
+  withProtectionWarnings,
+} from './volumes/protection.ts';
+import { withSharedReplicas } from './volumes/shared-replicas.ts';
 import { withStandbyAdvice, withStandbyGroups } from './volumes/standby-groups.ts';
 
 /** One step from a request to a revision. It returns the revision with its own changes and findings, and has no side effects. */
@@ -37,11 +44,23 @@ export interface PlanStep {
 export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
   {
+    name: 'record-databases',
+    run: (proposed, _request, { volumes }) => withDatabaseDirectories(proposed, volumes?.images),
+  },
+  {
+    name: 'share-data-of-replicas',
+    run: (proposed, _request, { volumes }) => withSharedReplicas(proposed, volumes?.inventory.volumes),
+  },
+  {
     name: 'apply-protection',
     run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted),
   },
   { name: 'resolve-names', run: resolveObjects },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
+  {
+    name: 'check-hostnames',
+    run: (proposed, _request, { volumes }) => withHostnameQuestions(proposed, volumes?.images),
+  },
   {
     name: 'check-hidden-files',
     run: (proposed, _request, { volumes }) => withHiddenFileWarnings(proposed, volumes?.images),
@@ -56,12 +75,13 @@ export const PLAN_STEPS: readonly PlanStep[] = [
     run: (proposed, request, { volumes }) => withWrittenOrders(proposed, request, volumes?.images),
   },
   { name: 'check-protection', run: (proposed, { sent }) => withProtectionWarnings(proposed, sent.Protection) },
+  { name: 'check-dumps', run: withDumpChoice },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'limit-default-overlap', run: withDefaultOverlap },
   { name: 'find-databases', run: findDatabases },
+  { name: 'skip-snapshots', run: (proposed, { sent }) => ({ ...proposed, skipsSnapshots: sent.SkipsSnapshots }) },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
-  { name: 'check-changed-files', run: withChangedFileWarnings },
   { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },
 ];
 

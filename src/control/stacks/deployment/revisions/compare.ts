@@ -173,7 +173,8 @@ function compareService(
       haveSameContainers(live.Spec, spec) &&
       labelsKeepTasks(live.Spec.Labels, spec.Labels) &&
       hasPin(live, desired);
-    return { ...subject, action: 'update', startsTasks: mayStart && !keepsTasks };
+    // The removal of a schedule runs no job either.
+    return { ...subject, action: 'update', startsTasks: mayStart && !keepsTasks && !isScheduled(live.Spec) };
   }
   if (isPaused(live)) return { ...subject, action: 'update', startsTasks: true, reason: 'its last update is paused' };
   // Writing a job would run it, so a job gets new credentials only with its next run.

@@ -134,6 +134,16 @@ test.each([
   expect(world.restored).toEqual(restored);
 });
 
+test('a release stops before it changes a service if its snapshot fails, unless it skips the snapshot', () => {
+  const world = new DataWorld();
+  world.failingJob = snapshotJob;
+  const tasks = world.taskIds('db');
+  const { State, Failure } = world.deploy([db('db:2')]);
+  expect([State, world.taskIds('db')]).toEqual(['rolled-back', tasks]);
+  expect(Failure?.Message).toMatch(/the disk is full.*--no-snapshot/);
+  expect(world.deploy([db('db:2')], { SkipsSnapshots: true }).State).toBe('succeeded');
+});
+
 test('a task that becomes ready after the decision to roll back keeps its data', () => {
   const world = new DataWorld();
   world.start([db('slow:1')]);
@@ -228,14 +238,10 @@ test('the plans say that a group has too many volumes for a rollback of its data
   expect(() => planDataRollback(world.view, 'shop', snapshot)).toThrow('at most 32 volumes');
 });
 
-test('a release without its snapshots continues, says so, and is not undone with older ones', () => {
+test('a release without snapshots is not undone with older ones', () => {
   const world = new DataWorld();
   world.deploy([db('missing:1')]);
-  world.failingJob = snapshotJob;
-  expect(world.deploy([db('db:2')])).toMatchObject({
-    State: 'succeeded',
-    Notes: [expect.stringContaining('disk is full')],
-  });
+  expect(world.deploy([db('db:2')], { SkipsSnapshots: true }).State).toBe('succeeded');
   expect(() => world.startDataRollback()).toThrow('revision 3 has no snapshot');
 });
 

@@ -5,6 +5,7 @@ import {
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
+  describeReadOnlyFiles,
   describeVolumes,
   desiredReplicas,
   hasFeatureLevel,
@@ -52,7 +53,8 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const members = adviseMembers(view, failed);
   const isAboutMembers =
     members !== undefined && (failure.Service === undefined || members.names.includes(failure.Service));
-  const stack = isAboutMembers ? withNote(failed, members.message) : failed;
+  const hints = [...(isAboutMembers ? [members.message] : []), ...adviseOnFiles(view, failure)];
+  const stack = hints.reduce(withNote, failed);
   const { RollbackTo, State, Origin } = latestRecord(stack);
   const { Name } = stack.Spec;
   if (Origin === 'rollback')
@@ -108,6 +110,10 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const advice = [...describeRemainingData(stack, Data, Rollback.length > 0), ...describeLeftovers(stack)];
   const advised = advice.reduce(withNote, noted);
   return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
+}
+
+function adviseOnFiles(view: View, { Service: name = '' }: DeploymentFailure): string[] {
+  return view.byName('service', name).flatMap(({ Spec }) => describeReadOnlyFiles(Spec) ?? []);
 }
 
 /** Only a rotation has something to undo. Its rollback covers the services that it has written. */

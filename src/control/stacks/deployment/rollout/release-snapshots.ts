@@ -31,7 +31,7 @@ import {
 } from '../../../volumes/records/index.ts';
 import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { recordsWrittenBy } from '../revisions/stack-volumes.ts';
-import { withNote } from './fail-deployment.ts';
+import { failDeployment } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
 import { findDisturbance, isPreReleaseSnapshotDue, snapshotRequest, unusable } from './pre-release-snapshots.ts';
 import { withDeployment } from './progress.ts';
@@ -121,7 +121,10 @@ interface SnapshotInput {
   readonly isBetweenTasks: boolean;
 }
 
-/** Takes the requested snapshots of each stack in turn. A failure does not stop the release, which may be the fix for it. */
+/**
+ * Takes the requested snapshots of each stack in turn. If one fails before the release has written a service, the release
+ * stops, because nothing could undo what it does to the data.
+ */
 export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput, string[]> {
   return {
     name: 'release-snapshots',
@@ -155,7 +158,10 @@ export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput
         outcome.kind === 'succeeded'
           ? { ...request, State: 'taken', At: now, IDs: outcome.result }
           : unusable(request, storedLogLine(messageOf(outcome.error)));
-      return putIfUnchanged('stack', withSnapshot(stack, request, result));
+      const updated = withSnapshot(stack, request, result);
+      if (result.State !== 'unusable' || awaitedSnapshot(stack) === undefined) return putIfUnchanged('stack', updated);
+      const Message = `the snapshot of ${describeVolumes(volumesOfSnapshot(result))} failed, so no service was changed: ${result.Reason}; to deploy without a snapshot, add --no-snapshot`;
+      return putIfUnchanged('stack', failDeployment(view, updated, { Message }, now));
     },
   };
 }
@@ -167,8 +173,7 @@ function withSnapshot(stack: StoredStack, request: ReleaseSnapshot, result: Rele
     return withDeployment(stack, { Checkpoints: updated });
   }
   const { Snapshots = [] } = latestRecord(stack);
-  const updated = withLatestRecord(stack, { Snapshots: Snapshots.map((each) => (each === request ? result : each)) });
-  return result.State === 'unusable' ? withNote(updated, describeSnapshot(result)) : updated;
+  return withLatestRecord(stack, { Snapshots: Snapshots.map((each) => (each === request ? result : each)) });
 }
 
 /**

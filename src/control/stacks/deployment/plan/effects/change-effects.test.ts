@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { SPREAD } from '../../../../../../test/support/control/specs.ts';
 import { type RequestedService, StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
 import { type Mount, type ServiceSpec, STACK_LABEL } from '../../../../../model/index.ts';
 import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effects.ts';
@@ -6,7 +7,7 @@ import { dataAtRisk, dataLeftBehind, describePlannedData } from './change-effect
 const Labels = { 'ruche.volume.affinity': 'require' };
 const volume: Mount = { Type: 'volume', Source: 'shop_data', Target: '/data' };
 const hostPath: Mount = { Type: 'bind', Source: '/srv/db', Target: '/data' };
-const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } }, TaskTemplate: { Placement: SPREAD } });
 const db = (key: string, mount: Mount, spec: ServiceSpec = {}) =>
   service(key, 'db:1', { container: { Mounts: [mount] }, Labels, ...spec });
 

@@ -125,14 +125,12 @@ export function decideSubmission(
 
   checkRevision(proposed, changes, volumeSteps);
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, inputs);
-  // Drop the warning that a job which loses its schedule will run now, because a rollback runs no job.
-  const relevant = writeWarnings.filter(({ code }) => origin !== 'rollback' || code !== 'job-unscheduled');
   const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, inputs);
   const findings: Finding[] = [
     ...common,
     ...gaps,
     ...outageWarnings(view, name, changes, baselines),
-    ...relevant.map(withNamedSubject),
+    ...writeWarnings.map(withNamedSubject),
   ];
   if (origin === 'rollback')
     findings.push(

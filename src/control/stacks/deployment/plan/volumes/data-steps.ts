@@ -2,7 +2,7 @@
 
 import { type Deployment, hasSnapshots, type RevisionRecord } from '../../../../../model/index.ts';
 import { matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
-import { planPreReleaseSnapshots } from '../../rollout/pre-release-snapshots.ts';
+import { planPreReleaseSnapshots, unusable } from '../../rollout/pre-release-snapshots.ts';
 import { describeOmittedVolumes, describeSnapshot, planSnapshots } from '../../rollout/release-snapshots.ts';
 import { plannedConversions } from '../../rollout/volume-conversions.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
@@ -10,7 +10,7 @@ import type { Fallback } from '../rollback/fallback.ts';
 
 /** Returns the fields with which a deployment takes or restores snapshots, and the related lines of its plan. */
 export function planData(
-  { view, stack, origin, restores, databases }: ProposedRevision,
+  { view, stack, origin, restores, databases, skipsSnapshots }: ProposedRevision,
   fallback: Fallback | undefined,
   changes: readonly ServiceChange[],
 ): {
@@ -28,6 +28,11 @@ export function planData(
   // left does not belong to that revision.
   const runsFallback = fallback.number === undefined || matchesRevision(view, stack, fallback.content);
   const Snapshots = runsFallback ? planSnapshots(view, stack) : [];
+  if (skipsSnapshots && Snapshots.length > 0) {
+    // Without these entries, `rollback --data` would restore the older snapshots of a release that has failed before.
+    const skipped = Snapshots.map((snapshot) => unusable(snapshot, 'the release has --no-snapshot'));
+    return { record: { Snapshots: skipped }, deployment: {}, notes: skipped.map(describeSnapshot) };
+  }
   const omissions = runsFallback ? describeOmittedVolumes(view, stack, Snapshots) : [];
   const { preReleaseSnapshots, notes } = planPreReleaseSnapshots(view, changes, Snapshots, databases);
   return {

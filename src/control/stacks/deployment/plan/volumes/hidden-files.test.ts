@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
+import { Labels, StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
 import type { Mount } from '../../../../../model/index.ts';
 
-const named: Mount = { Type: 'volume', Source: 'shop_static', Target: '/static/' };
+const named: Mount = { Type: 'volume', Source: 'shop_static', Target: '/static/', VolumeOptions: { Labels } };
 const anonymous: Mount = { Type: 'volume', Target: '/static' };
 
 /** Releases an image with other files in `/static`, and returns the questions about them. */
@@ -24,6 +24,6 @@ test.each([
 });
 
 test('does not warn about a new volume, or one that never gets files from the image', () => {
-  const withoutCopy = { ...named, VolumeOptions: { NoCopy: true } };
+  const withoutCopy = { ...named, VolumeOptions: { Labels, NoCopy: true } };
   expect([release([], [named]), release([], [anonymous]), release([withoutCopy], [withoutCopy])]).toEqual([[], [], []]);
 });

@@ -3,7 +3,6 @@
  * effect by giving them names, after which they are volumes like any other.
  */
 
-import { formatList } from '../../../../../base/index.ts';
 import {
   checkDataLabels,
   type DatabaseName,
@@ -12,7 +11,7 @@ import {
   IMPLICIT_VOLUME_LABEL,
   isAutoscaled,
   isJob,
-  isWithinPath,
+  isScratchPath,
   type Mount,
   type NodeId,
   type Service,
@@ -41,8 +40,8 @@ import {
 import { about } from '../../revisions/errors.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type AcceptedRequest, keepsService } from '../request/accept-request.ts';
+import { keepWrittenFiles } from './written-files.ts';
 
-const SCRATCH_PATHS = ['/tmp', '/run', '/var/run', '/var/cache', '/var/log'];
 const MAX_PATH_CHARACTERS_IN_NAME = 100;
 
 /** What a manager has read from the image of a service. The paths are normalized. */
@@ -52,6 +51,9 @@ export interface ImagePaths {
   readonly withChangedFiles: readonly string[];
   /** The database whose server the service starts. */
   readonly database?: DatabaseName | undefined;
+  /** Where that database keeps its data. */
+  readonly dataDirectory?: string | undefined;
+  readonly filesDataByHostname?: true | undefined;
 }
 
 /** A task that may have data in an anonymous volume, which now gets a name. */
@@ -69,7 +71,7 @@ export interface ImplicitVolumes {
 }
 
 /**
- * Adds a named mount for each anonymous volume that counts as data.
+ * Adds a named mount for each anonymous volume and each single file that counts as data.
  *
  * @param images By service name. A service whose image could not be read has no entry, and keeps the volumes that it
  *   has.
@@ -80,10 +82,11 @@ export function nameImplicitVolumes(
   images: ReadonlyMap<string, ImagePaths>,
 ): ImplicitVolumes {
   const namer = new Namer(view, request, images);
-  const services = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
+  const named = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
+  const { services, questions } = keepWrittenFiles(view, { ...request, services: named }, images);
   for (const { Spec } of services) about(`service ${Spec.Name}`, () => checkDataLabels(Spec));
   const { anonymous, findings } = namer;
-  return { services, anonymous, findings };
+  return { services, anonymous, findings: [...findings, ...questions] };
 }
 
 interface KnownVolume extends VolumeOrigin {
@@ -131,8 +134,6 @@ class Namer {
       const Source = this.#findVolume(spec, path) ?? this.#createVolume(spec, path);
       return Source === undefined ? [] : this.#mount(spec, Source, path);
     });
-    if (mounts.length > 0 && hasSeveralReplicas(spec))
-      this.#report('warning', `${name}: each node has its own copy of the data in ${formatList(mounts.map(targetOf))}`);
     this.#checkCoveredPaths(spec);
     return withImplicitMounts(spec, mounts);
   }
@@ -264,7 +265,7 @@ class Namer {
 }
 
 function scratchReason(spec: ServiceSpec, path: string): string | undefined {
-  if (SCRATCH_PATHS.some((scratch) => isWithinPath(path, scratch))) return 'that path is for temporary files';
+  if (isScratchPath(path)) return 'that path is for temporary files';
   if (serviceModeKind(spec) !== 'replicated') return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
   if (hasSeveralReplicas(spec)) return 'the service can have several replicas';
   if (volumeAffinityOf(spec) === 'none') return 'the service has ruche.volume.affinity=none';

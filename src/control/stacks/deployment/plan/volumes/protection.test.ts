@@ -3,7 +3,10 @@ import { stackOf } from '../../../../../../test/support/compose-model.ts';
 import { OperationWorld } from '../../../../../../test/support/control/operation-world.ts';
 import { stackRequestOf } from '../../../../../compose/index.ts';
 import { protectionLabels, type StackRequest } from '../../../../../model/index.ts';
+import { findInheritedAccess } from '../../../../cluster/feature-level/inherited-access.ts';
+import { findArchivedMounts } from '../../../../data/backups/backup-plan.ts';
 import { runToCompletion } from '../../../../runtime/steps.ts';
+import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import { unrestrictedCaller } from '../inputs.ts';
 import { planDeployment } from '../plan-deployment.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
@@ -68,7 +71,7 @@ test('a job gets backups only for data that no other service saves', () => {
 });
 
 test('backups alone form no group', () => {
-  expect(plan({ app, db }, { backup: '@daily', standby: 'off' })).toMatchObject({
+  expect(plan({ app, db }, { backup: '@daily', snapshots: 'off' })).toMatchObject({
     labels: { app: '- - @daily', db: '- - @daily' },
     groups: { app: undefined, db: undefined },
   });
@@ -90,22 +93,46 @@ test('a service cannot opt out if it must fail over with another', () => {
   expect(() => plan({ app, worker }, ALL)).toThrow('must run beside shop_worker, which has it set to off');
 });
 
+const OFF = { 'ruche.volume.standby': 'off' };
+
 test.each([
-  ['is global', service(['cache:/cache'], { mode: 'global' })],
-  ['has several replicas with their own data', service(['cache:/cache'], { replicas: 2 })],
-  ['has data in a host path at /srv', service(['cache:/cache', '/srv/files:/srv'])],
-])('a service that %s stays outside, and the plan says what protects it', (reason, other) => {
-  const { labels, groups, warnings } = plan({ app, db, other }, ALL);
-  expect(labels.other).toBe('- - @daily');
-  expect(groups.app).toBe('app,db');
-  const expected = `shop_other has no standby, unlike shop_app, shop_db; it has only scheduled backups; it ${reason}`;
-  expect(warnings).toContainEqual(expect.stringContaining(expected));
+  ['shop_cache (at /cache), because the service is global', ['cache:/cache'], { mode: 'global' }],
+  [
+    'shop_cache (at /cache), because the service has several replicas with their own data',
+    ['cache:/cache'],
+    { replicas: 2, placement: { max_replicas_per_node: 1 } },
+  ],
+  ['/srv/files (at /srv), because only plain named volumes can be copied', ['/srv/files:/srv'], {}],
+])('refuses to leave out %s, until the service says off', (reason, volumes, deploy) => {
+  const protection = { standby: '10s' };
+  const refused = () => plan({ app, db, other: service(volumes, deploy) }, protection);
+  expect(refused).toThrow(`"standby" under x-ruche does not protect ${reason}`);
+  expect(refused).toThrow('ruche.volume.standby: "off"');
+  const { labels, groups } = plan({ app, db, other: service(volumes, { ...deploy, labels: OFF }) }, protection);
+  expect([labels.other, groups.app]).toEqual(['off - -', 'app,db']);
 });
 
-test('a service that shares a volume with such a service stays outside too', () => {
-  const { labels, warnings } = plan({ app, db, reader: service(['files:/files:ro'], { mode: 'global' }) }, ALL);
-  expect(labels).toMatchObject({ app: '- - @daily', db: '10s 48h @daily' });
-  expect(warnings).toContainEqual(expect.stringContaining('it shares a volume with shop_reader, which is global'));
+test('a service with a host path keeps the protection of its volumes if it ignores that path', () => {
+  const volumes = ['cache:/cache', '/srv/files:/srv'];
+  expect(() => plan({ other: service(volumes) }, ALL)).toThrow('ruche.volume.ignore: "/srv"');
+  expect(plan({ other: labeled(volumes, { 'ruche.volume.ignore': '/srv' }) }, ALL).labels.other).toBe('10s 48h @daily');
+});
+
+test('refuses a host path under backups alone, unless a dump covers it', () => {
+  const dumping = (labels = {}) => labeled(['/srv/db:/data'], { 'ruche.backup.command': 'dump', ...labels });
+  expect(() => plan({ db: dumping() }, { backup: '@daily' })).toThrow('does not protect /srv/db (at /data)');
+  expect(plan({ db: dumping({ 'ruche.backup.dump-only': 'true' }) }, { backup: '@daily' }).labels.db).toBe(
+    '- - @daily',
+  );
+});
+
+test('refuses a service that shares a volume with one that cannot be protected', () => {
+  const reader = service(['files:/files:ro'], { mode: 'global' });
+  expect(() => plan({ app, db, reader }, ALL)).toThrow('shares a volume with shop_reader, which is global');
+});
+
+test('replicas that share their volume are protected', () => {
+  expect(plan({ app: service(['files:/files'], { replicas: 2 }), db }, ALL).labels.app).toBe('10s 48h @daily');
 });
 
 test('a service that replicates itself gets only the backup', () => {
@@ -123,11 +150,6 @@ test('a placement that excludes the others keeps a service apart, with its own s
   expect(warnings).toEqual([
     expect.stringMatching(/one instant, but shop_app is not kept with shop_db .*its own placement/),
   ]);
-});
-
-test('warns if no service can be protected', () => {
-  const { warnings } = plan({ db: service(['/srv/db:/data']) }, { standby: '10s' });
-  expect(warnings).toContainEqual(expect.stringMatching(/^x-ruche gives shop_db no standby.* a host path at \/data/));
 });
 
 test('asks before a protection ends, unless the label is off', () => {
@@ -160,12 +182,12 @@ test('asks before a group is split, unless the label accepts that', () => {
   expect(plan({ app, db: service(['data:/data'], { placement, labels }) }, protection).questions).toEqual([]);
 });
 
-test('warns that backups alone show different instants, unless snapshots are off', () => {
+test('refuses backups that show different instants, unless snapshots are off', () => {
   const warningsOf = (services: object, protection = {}) =>
     plan(services, { backup: '@daily', ...protection }).warnings;
-  expect(warningsOf({ app, db })).toEqual([
-    expect.stringMatching(/^the backups of shop_app, shop_db show different instants.*"snapshots: 24h"/),
-  ]);
+  expect(() => warningsOf({ app, db })).toThrow(
+    /the backups of shop_app, shop_db would show different.*"snapshots: 24h"/,
+  );
   expect(warningsOf({ app, db }, { snapshots: '24h' })).toEqual([]);
   expect(warningsOf({ app, db }, { snapshots: 'off' })).toEqual([]);
   expect(warningsOf({ app, worker: app })).toEqual([]);
@@ -183,7 +205,9 @@ test('without x-ruche, the plan names services whose labels protect them separat
 test('a partial deployment considers the services that it leaves out', () => {
   const { Services = [], ...rest } = requestOf({ app, worker: service(['files:/files', '/srv/a:/a']) });
   expect(world.deploy(Services, rest).State).toBe('succeeded');
-  expect(plan({ app }, ALL, { Partial: true, Unselected: ['shop_worker'] }).labels.app).toBe('- - @daily');
+  expect(() => plan({ app }, ALL, { Partial: true, Unselected: ['shop_worker'] })).toThrow(
+    'shares a volume with shop_worker',
+  );
 });
 
 test('services with the same constraints form a group', () => {
@@ -262,4 +286,34 @@ test('rejects x-ruche in a service, and invalid values from other clients', () =
   expect(() => requestOf({ app: { ...app, 'x-ruche': ALL } })).toThrow('belongs at the top of the file');
   const sent = { ...requestOf({ app }), Protection: { Standby: '1ms' } };
   expect(() => runToCompletion(acceptStackRequest('shop', sent))).toThrow('a duration from 1s to 1h');
+});
+
+test.each([
+  [{ 'x-Ruche': ALL }, 'did you mean "x-ruche"?'],
+  [{ 'x-rouche': ALL }, 'did you mean "x-ruche"?'],
+  [{ volumes: { files: { 'x-ruche': ALL } } }, 'belongs at the top of the file'],
+  [{ volumes: { files: { labels: { 'ruche.backup.schedule': '@daily' } } } }, 'has no effect here'],
+  [{ services: { app: { ...app, deploy: { 'x-ruche': ALL } } } }, 'belongs at the top of the file'],
+  [
+    { services: { app: { ...app, labels: { 'Ruche.volume.standby': '10s' } } } },
+    'did you mean "ruche.volume.standby"?',
+  ],
+  [{ services: { app: { ...app, labels: { ruche_volume_standby: '10s' } } } }, 'did you mean "ruche.volume.standby"?'],
+])('rejects protection that would be ignored: %j', (keys, message) => {
+  const file = JSON.stringify({ services: { app }, volumes: { files: {} }, ...keys });
+  expect(() => stackOf({ files: { 'compose.yaml': file } })).toThrow(message);
+});
+
+test('a service whose backups lack its files since version 0.6 must choose', () => {
+  const dumping = (labels = {}) => ({ db: labeled(['data:/data'], { 'ruche.backup.command': 'dump', ...labels }) });
+  const { Services = [], ...rest } = requestOf(dumping());
+  world.deploy(Services, rest);
+  expect(() => plan(dumping())).not.toThrow();
+
+  const cluster = world.view.cluster() ?? expect.unreachable();
+  const InheritedAccess = findInheritedAccess(world.view);
+  world.commit(putIfUnchanged('cluster', { ...cluster, Internal: { ...cluster.Internal, InheritedAccess } }));
+  expect(findArchivedMounts(world.view, world.named('db'))).toEqual([]);
+  expect(() => plan({ ...dumping(), app })).toThrow('its backups have only its dump');
+  for (const value of ['true', 'false']) expect(() => plan(dumping({ 'ruche.backup.dump-only': value }))).not.toThrow();
 });

@@ -6,11 +6,14 @@ import {
   canBackUp,
   dataNameOf,
   declinesGroup,
+  describeDumpChoice,
   describeLostProtection,
   describeProtectionGaps,
   findGroupObstacles,
+  findUnprotectedData,
   hasBackupSchedule,
   hasFeatureLevel,
+  hasInheritedDump,
   hasSnapshots,
   hasStandby,
   isJob,
@@ -27,7 +30,7 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { describeSeparateGroups, findProtectedGroups, findProtectedSpecs } from '../../../../placement/groups/index.ts';
 import { StagedView } from '../../../../runtime/staged-view.ts';
-import { type Finding, finding, warning } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, refusal, warning } from '../../../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import { hostnameOfData, isOnClaimingNode } from '../../../../volumes/records/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
@@ -70,10 +73,7 @@ export function withProtectionLabels(
     const added = Object.fromEntries(values.filter(([, value]) => isSet(value)));
     return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
   });
-  const labeled = { ...proposed, content: { ...proposed.content, Services } };
-  // Otherwise, `withProtectionWarnings` names the services that lack what the others have.
-  const hasNoMember = requiresGroup(protection) && ![...specsOf(labeled), ...others].some(hasSnapshots);
-  return hasNoMember ? withFindings(labeled, warnAboutObstacles(obstacles)) : labeled;
+  return { ...proposed, content: { ...proposed.content, Services } };
 }
 
 /** Returns the names of the volumes whose files the backups of `x-ruche` save through a service that is not a job. */
@@ -82,18 +82,6 @@ function volumesSavedByServices(specs: readonly ServiceSpec[]): Set<string> {
     (spec) => !isJob(spec) && !hasDump(spec) && spec.Labels?.[protectionLabels.backup] !== OFF,
   );
   return new Set(saving.flatMap(potentialDataMounts).map(dataNameOf));
-}
-
-function warnAboutObstacles(obstacles: ReadonlyMap<ServiceSpec, string>): Finding[] {
-  return [...obstacles]
-    .filter(([spec]) => potentialDataMounts(spec).length > 0 && !declinesGroup(spec) && !rebuildsVolumes(spec))
-    .map(([spec, obstacle]) =>
-      warning(
-        'half-protected',
-        nameOfSpec(spec),
-        `x-ruche gives ${spec.Name} no standby and no snapshots, because it ${obstacle}`,
-      ),
-    );
 }
 
 /** Lists the services whose protection ends, as when a file has lost its `x-ruche`, or a rollback returns to the time before it. */
@@ -211,7 +199,10 @@ function findClaimingHosts(view: View, records: readonly VolumeRecord[]): Set<st
   return new Set(claimed.map((record) => hostnameOfData(view, record)));
 }
 
-/** Names the services that lack the protection of the others. It must run after all steps that add such labels. */
+/**
+ * Refuses data that `x-ruche` cannot protect, and names the other services that lack the protection of the rest. It must
+ * run after all steps that add such labels.
+ */
 export function withProtectionWarnings(
   proposed: ProposedRevision,
   protection: StackProtection | undefined,
@@ -230,27 +221,47 @@ export function withProtectionWarnings(
     ),
   );
   // If `x-ruche` requires one group, the placement step has already reported why there are several.
-  const separation = requiresGroup(protection)
-    ? []
-    : [describeSeparateGroups(findProtectedGroups(specs)), describeSeparateBackups(specs, protection)];
-  const separate = separation.flatMap((message) =>
-    message === undefined ? [] : warning('half-protected', proposed.stack, message),
-  );
-  return withFindings(proposed, [...gaps, ...separate, ...notes]);
+  const separation = requiresGroup(protection) ? undefined : describeSeparateGroups(findProtectedGroups(specs));
+  const separate = separation === undefined ? [] : [warning('half-protected', proposed.stack, separation)];
+  const refusals = [...refuseUnprotectedData(proposed, protection), ...refuseSeparateBackups(proposed, protection)];
+  return withFindings(proposed, [...refusals, ...gaps, ...separate, ...notes]);
 }
 
-/** Returns a warning if `x-ruche` enables only backups. Without snapshots, those of several services show different instants. */
-function describeSeparateBackups(
-  specs: readonly ServiceSpec[],
-  protection: StackProtection | undefined,
-): string | undefined {
+function refuseUnprotectedData(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
+  const values = { standby: protection?.Standby, snapshots: protection?.Snapshots, backup: protection?.Backup };
+  const keys = (['standby', 'snapshots', 'backup'] as const).filter((key) => isSet(values[key]));
+  if (keys.length === 0) return [];
+  return findUnprotectedData(specsOf(proposed), keys)
+    .filter(({ spec }) => !proposed.kept?.has(nameOfSpec(spec)))
+    .map(({ spec, reason, line }) => refusal('half-protected', nameOfSpec(spec), reason, line));
+}
+
+/** Refuses a service from before version 0.7 whose backups lack its files, until its file says whether they should. */
+export function withDumpChoice(proposed: ProposedRevision): ProposedRevision {
+  const { view, stack, kept } = proposed;
+  if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
+  const liveServices = servicesOfStack(view, stack);
+  const { reason, line } = describeDumpChoice();
+  const refusals = specsOf(proposed).flatMap((Spec) => {
+    const name = nameOfSpec(Spec);
+    const live = liveServices.get(name);
+    const isUndecided = live !== undefined && !kept?.has(name) && hasInheritedDump(view, { ...live, Spec });
+    return isUndecided ? refusal('half-protected', name, reason, line) : [];
+  });
+  return withFindings(proposed, refusals);
+}
+
+/** Without snapshots, the backups of several services show different instants. */
+function refuseSeparateBackups(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
   // The explicit value `off` accepts this.
-  if (!isSet(protection?.Backup) || protection.Snapshots === OFF) return undefined;
+  if (!isSet(protection?.Backup) || protection.Snapshots === OFF || requiresGroup(protection)) return [];
+  const specs = specsOf(proposed);
   const saved = specs.filter((spec) => hasBackupSchedule(spec) && !declinesGroup(spec));
   const obstacles = findGroupObstacles(specs);
   const members = saved.filter((spec) => !obstacles.has(spec) && archivedMounts(spec).length > 0);
   const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
-  if (dataSets.size < 2 || members.every(hasSnapshots)) return undefined;
+  if (dataSets.size < 2 || members.every(hasSnapshots)) return [];
   const names = formatList(members.map(nameOfSpec).sort());
-  return `the backups of ${names} show different instants, so they may disagree after a restore; for one instant, add "snapshots: 24h" under x-ruche; to accept this, add "snapshots: off"`;
+  const reason = `the backups of ${names} would show different instants, so they may disagree after a restore; for one instant, add "snapshots: 24h" under x-ruche`;
+  return [refusal('half-protected', proposed.stack, reason, '"snapshots: off" under x-ruche')];
 }

@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { ComposeWorld, POSTGRES } from '../../../../../../test/support/control/compose-world.ts';
+
+const { dataDirectory } = POSTGRES;
+
+test('a database keeps its recorded directory while its image cannot be read', () => {
+  const world = new ComposeWorld({ db: POSTGRES });
+  const db = { volumes: [`data:${dataDirectory}`] };
+  world.up({ db });
+  world.volumeInputs = undefined;
+  world.up({ db });
+  expect(world.named('db').Spec.Labels?.['ruche.database.directory']).toBe(dataDirectory);
+});
+
+test.each([
+  { mode: 'global' },
+  { replicas: 2 },
+  { labels: { 'ruche.volume.affinity': 'none' } },
+])('a database with %j is refused an anonymous volume, unless a label accepts that', (deploy) => {
+  const world = new ComposeWorld({ db: POSTGRES });
+  expect(() => world.up({ db: { deploy } })).toThrow(`ruche.volume.ignore: ${dataDirectory}`);
+  world.up({ db: { deploy: { ...deploy, labels: { ...deploy.labels, 'ruche.volume.ignore': dataDirectory } } } });
+});
+
+test.each([
+  [undefined, 1],
+  ['mq', 0],
+])('a broker with the hostname %s gets %i questions before it adopts data', (hostname, count) => {
+  const world = new ComposeWorld({ mq: { filesDataByHostname: true } });
+  const [{ ID: NodeID } = expect.unreachable()] = world.view.list('node');
+  const inventory = { volumes: [{ NodeID, Name: 'shop_data', Stack: 'shop' }], unreachable: [] };
+  world.volumeInputs = { ...(world.volumeInputs ?? expect.unreachable()), inventory };
+  const { questions } = world.up({ mq: { hostname, volumes: ['data:/var/lib/rabbitmq'] } });
+  expect(questions.filter((message) => message.includes('gets a new hostname'))).toHaveLength(count);
+});

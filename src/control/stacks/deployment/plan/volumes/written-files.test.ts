@@ -1,0 +1,62 @@
+import { expect, test } from 'vitest';
+import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
+import { service } from '../../../../../../test/support/control/stack-world.ts';
+import { describeReadOnlyFiles, MOUNTED_FILES_LABEL, WRITABLE_FILES_LABEL } from '../../../../../model/index.ts';
+
+const files = { 'users.json': '[]', 'empty.json': '' };
+
+/** Returns what happens when a task writes to a path. */
+function treatmentOf(world: ComposeWorld, key: string, path: string): string {
+  const { Mounts = [], Labels = {} } = world.containerOf(key);
+  if (Labels[WRITABLE_FILES_LABEL]?.split('\n').includes(path)) return 'copy';
+  return Mounts.some(({ Target, ReadOnly }) => Target === path && !ReadOnly) ? 'data' : 'read-only';
+}
+
+test.each(
+  Object.keys(files).flatMap((file) => [
+    ['read-only', file, '/app/file', []],
+    ['data', file, '/app/file:rw', []],
+    ['data', file, '/data/file', ['data:/data']],
+    ['data', file, '/image-volume/file', []],
+    ['read-only', file, '/data/file:ro', ['data:/data']],
+    ['read-only', file, '/data/file', ['data:/data:ro']],
+    ['copy', file, '/var/cache/app/file', []],
+  ]),
+)('a write is %s if %s is mounted at %s beside %j', (treatment, file, target, others) => {
+  const world = new ComposeWorld({ app: { volumes: ['/image-volume', '/var/cache/app'] } });
+  const app = { volumes: [`./${file}:${target}`, ...others] };
+  world.up({ app }, { files });
+  expect(treatmentOf(world, 'app', String(target).replace(/:.*/, ''))).toBe(treatment);
+  expect(world.named('app').Spec.Labels).not.toHaveProperty([MOUNTED_FILES_LABEL]);
+
+  const tasks = world.taskIds('app');
+  expect(world.up({ app }, { files }).questions).toEqual([]);
+  expect(world.taskIds('app')).toEqual(tasks);
+});
+
+test('a service that reads a file runs beside the one that writes to it, and mounts the same volume', () => {
+  const world = new ComposeWorld();
+  const services = { app: { volumes: ['./users.json:/a:rw'] }, reader: { volumes: ['./users.json:/b:ro'] } };
+  world.up(services, { files });
+  const [{ Source } = expect.unreachable()] = world.containerOf('app').Mounts ?? [];
+  expect(world.containerOf('reader').Mounts).toMatchObject([{ Source, ReadOnly: true }]);
+  expect(world.nodesOf('reader')).toEqual(world.nodesOf('app'));
+});
+
+test('the advice for a failed task names only the files without ":ro"', () => {
+  const world = new ComposeWorld();
+  world.up({ app: { volumes: ['./users.json:/a', './empty.json:/b:ro'] } }, { files });
+  expect(describeReadOnlyFiles(world.named('app').Spec)).toMatch(/^If the task must write to \/a, add ":rw"/);
+});
+
+test('asks once before the writable copies of version 0.6 are discarded', () => {
+  const world = new ComposeWorld();
+  world.deploy([service('app', 'app:1', { container: { Labels: { [WRITABLE_FILES_LABEL]: '/a' } } })]);
+  const up = () => world.up({ app: { volumes: ['./users.json:/a'] } }, { files }).questions;
+  expect([up(), up()]).toEqual([[expect.stringContaining('/a becomes read-only')], []]);
+});
+
+test.each(['{', '[{"Target":"/a"}]'])('rejects the list of files %s', (list) => {
+  const app = service('app', 'app:1', { Labels: { [MOUNTED_FILES_LABEL]: list } });
+  expect(() => new ComposeWorld().start([app])).toThrow(`the label ${MOUNTED_FILES_LABEL} is not valid`);
+});

@@ -1,0 +1,67 @@
+import { expect } from 'vitest';
+import { stackRequestOf } from '../../../src/compose/index.ts';
+import { serviceUpdate } from '../../../src/control/services/writes/index.ts';
+import type { ImagePaths } from '../../../src/control/stacks/deployment/plan/volumes/implicit-volumes.ts';
+import type { ServiceSpec } from '../../../src/model/index.ts';
+import { stackOf } from '../compose-model.ts';
+import { OperationWorld } from './operation-world.ts';
+
+export const POSTGRES = {
+  volumes: ['/var/lib/postgresql/data'],
+  database: 'PostgreSQL',
+  dataDirectory: '/var/lib/postgresql/data',
+} as const;
+
+interface ProjectOptions {
+  /** Further files of the project, by path. */
+  readonly files?: Record<string, string>;
+  /** Further keys of the Compose file. */
+  readonly top?: object;
+}
+
+/** A cluster that deploys the stack `shop` from a Compose file, which declares the volumes `data` and `files`. */
+export class ComposeWorld extends OperationWorld {
+  /** @param images What the images of some services contain, by their keys. */
+  constructor(images: Record<string, Partial<ImagePaths>> = {}) {
+    super();
+    const entries = Object.entries(images).map(
+      ([key, image]) => [`shop_${key}`, { volumes: [], withChangedFiles: [], ...image }] as const,
+    );
+    this.volumeInputs = { images: new Map(entries), anonymous: [], inventory: { volumes: [], unreachable: [] } };
+  }
+
+  /** Deploys services, which need no image and no restart policy, and returns the messages of the plan. */
+  up(services: Record<string, object>, { files, top }: ProjectOptions = {}) {
+    const entries = Object.entries(services).map(([key, rest]) => [
+      key,
+      { image: 'app:1', restart: 'always', ...rest },
+    ]);
+    const file = JSON.stringify({ services: Object.fromEntries(entries), volumes: { data: {}, files: {} }, ...top });
+    const { Services = [], ...rest } = stackRequestOf(stackOf({ files: { ...files, 'compose.yaml': file } }));
+    const { questions, notes } = this.start(Services, rest);
+    expect(this.finish().State).toBe('succeeded');
+    return {
+      questions: questions.map(({ message }) => message),
+      notes: notes.map(({ message }) => message).join('\n'),
+    };
+  }
+
+  /** Updates a service through the Docker API, and returns the warnings. */
+  updateByHand(key: string, change: (spec: ServiceSpec) => ServiceSpec): string[] {
+    const service = this.named(key);
+    const request = { spec: change(service.Spec), credentials: undefined, permissions: undefined };
+    const { transaction, warnings } = serviceUpdate(this.view, service, request, this.context);
+    this.apply([transaction]);
+    this.run(30);
+    return warnings.map(({ message }) => message);
+  }
+
+  /** Returns the nodes on which a service runs. */
+  nodesOf(key: string) {
+    return [...new Set(this.running(this.named(key).ID).map(({ NodeID }) => NodeID))];
+  }
+
+  containerOf(key: string) {
+    return this.named(key).Spec.TaskTemplate?.ContainerSpec ?? expect.unreachable();
+  }
+}
