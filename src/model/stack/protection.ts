@@ -77,7 +77,7 @@ function ownObstacle(spec: ServiceSpec): string | undefined {
   return maySpread && hasReplicas ? 'has several replicas with their own data' : undefined;
 }
 
-/** Data that a key of `x-ruche` does not protect. */
+/** Data that a key of `x-ruche` or a label of its service does not protect. */
 export interface UnprotectedData {
   readonly spec: ServiceSpec;
   /** A clause that names the data and the cause. */
@@ -86,33 +86,47 @@ export interface UnprotectedData {
   readonly line: string;
 }
 
-/** Finds the data of one stack that lacks the protection of some keys, although its service has not said `off`. */
-export function findUnprotectedData(specs: readonly ServiceSpec[], keys: readonly ProtectionKey[]): UnprotectedData[] {
+/**
+ * Finds the data of one stack that lacks a protection which the file asks for, although its service has not said `off`.
+ *
+ * @param stackKeys The keys of `x-ruche`. Each service's own labels count too.
+ */
+export function findUnprotectedData(
+  specs: readonly ServiceSpec[],
+  stackKeys: readonly ProtectionKey[],
+): UnprotectedData[] {
   const obstacles = findGroupObstacles(specs);
-  const groupKey = (['standby', 'snapshots'] as const).find((key) => keys.includes(key));
-  const isInGroup = groupKey === 'standby' ? hasStandby : hasSnapshots;
-  const grouped = new Set(specs.filter(isInGroup).flatMap(snapshotMounts).map(dataNameOf));
+  const namesOf = (members: readonly ServiceSpec[]) => new Set(members.flatMap(snapshotMounts).map(dataNameOf));
+  const covered = { standby: namesOf(specs.filter(hasStandby)), snapshots: namesOf(specs.filter(hasSnapshots)) };
   return specs.flatMap((spec) => {
+    const isAsked = (key: ProtectionKey) =>
+      !isTurnedOff(spec, key) && (stackKeys.includes(key) || spec.Labels?.[protectionLabels[key]] !== undefined);
+    const gapOf = (key: ProtectionKey, omitted: readonly Mount[], obstacle?: string) => {
+      const source = stackKeys.includes(key) ? `"${key}" under x-ruche` : `the label ${protectionLabels[key]}`;
+      return omitted.length === 0 ? [] : [describeGap(spec, { key, source, omitted, obstacle })];
+    };
     const gaps: UnprotectedData[] = [];
+    const groupKey = (['standby', 'snapshots'] as const).find(isAsked);
     // A service that replicates itself survives a node without a standby, and so does a network volume.
     if (groupKey !== undefined && !declinesGroup(spec) && !rebuildsVolumes(spec)) {
-      const data = [...potentialDataMounts(spec), ...(keys.includes('snapshots') ? networkVolumeMounts(spec) : [])];
-      const omitted = data.filter((mount) => !grouped.has(dataNameOf(mount)));
-      gaps.push(...describeGap(spec, groupKey, omitted, obstacles.get(spec)));
+      const data = [...potentialDataMounts(spec), ...(isAsked('snapshots') ? networkVolumeMounts(spec) : [])];
+      const omitted = data.filter((mount) => !covered[groupKey].has(dataNameOf(mount)));
+      gaps.push(...gapOf(groupKey, omitted, obstacles.get(spec)));
     }
-    if (keys.includes('backup') && !isTurnedOff(spec, 'backup'))
-      gaps.push(...describeGap(spec, 'backup', mountsWithoutBackup(spec), undefined));
+    if (isAsked('backup')) gaps.push(...gapOf('backup', mountsWithoutBackup(spec)));
     return gaps;
   });
 }
 
-function describeGap(
-  spec: ServiceSpec,
-  key: ProtectionKey,
-  omitted: readonly Mount[],
-  obstacle: string | undefined,
-): UnprotectedData[] {
-  if (omitted.length === 0) return [];
+interface Gap {
+  readonly key: ProtectionKey;
+  /** Names the part of the file that asks for the protection. */
+  readonly source: string;
+  readonly omitted: readonly Mount[];
+  readonly obstacle: string | undefined;
+}
+
+function describeGap(spec: ServiceSpec, { key, source, omitted, obstacle }: Gap): UnprotectedData {
   const uncopyable = omitted.filter((mount) => !isPlainVolume(spec, mount));
   const named = uncopyable.length > 0 ? uncopyable : omitted;
   const data = formatList(named.map((mount) => `${dataNameOf(mount)} (at ${mount.Target})`));
@@ -122,12 +136,16 @@ function describeGap(
       : `the service ${obstacle}`;
   const hasDump = key === 'backup' && spec.Labels?.['ruche.backup.command'] !== undefined;
   const alternative = hasDump ? `; if the dump has that data, set the label ${DUMP_ONLY_LABEL} to "true"` : '';
-  const reason = `"${key}" under x-ruche does not protect ${data}, because ${cause}${alternative}`;
+  const reason = `${source} does not protect ${data}, because ${cause}${alternative}`;
   // With `off`, the other volumes of the service would lose their protection too.
   const hasOtherData = uncopyable.length > 0 && potentialDataMounts(spec).some((mount) => isPlainVolume(spec, mount));
+  if (!hasOtherData) return { spec, reason, line: `deploy: {labels: {${protectionLabels[key]}: "${OFF}"}}` };
   const ignored = [...(labelValue(spec, 'ruche.volume.ignore') ?? []), ...uncopyable.map(({ Target }) => Target)];
-  const label = hasOtherData ? `ruche.volume.ignore: "${ignored.join(',')}"` : `${protectionLabels[key]}: "${OFF}"`;
-  return [{ spec, reason, line: `deploy: {labels: {${label}}}` }];
+  return {
+    spec,
+    reason: `${reason}; a path that you ignore is not copied in a move or a failover either`,
+    line: `deploy: {labels: {ruche.volume.ignore: "${ignored.join(',')}"}}`,
+  };
 }
 
 /** The kinds of protection, with the strongest first. A standby includes snapshots. */

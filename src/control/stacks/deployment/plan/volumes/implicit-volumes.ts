@@ -83,10 +83,10 @@ export function nameImplicitVolumes(
 ): ImplicitVolumes {
   const namer = new Namer(view, request, images);
   const named = request.services.map((service) => ({ ...service, Spec: namer.complete(service.Spec) }));
-  const { services, questions } = keepWrittenFiles(view, { ...request, services: named }, images);
+  const { services, findings: aboutFiles } = keepWrittenFiles(view, { ...request, services: named }, images);
   for (const { Spec } of services) about(`service ${Spec.Name}`, () => checkDataLabels(Spec));
   const { anonymous, findings } = namer;
-  return { services, anonymous, findings: [...findings, ...questions] };
+  return { services, anonymous, findings: [...findings, ...aboutFiles] };
 }
 
 interface KnownVolume extends VolumeOrigin {

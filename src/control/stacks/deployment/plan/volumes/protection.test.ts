@@ -126,6 +126,17 @@ test('refuses a host path under backups alone, unless a dump covers it', () => {
   );
 });
 
+test.each([
+  ['ruche.backup.schedule', '@daily'],
+  ['ruche.volume.snapshots', '24h'],
+])('the label %s is refused beside a host path, until that is ignored', (label, value) => {
+  const volumes = ['data:/data', '/srv/db:/db'];
+  expect(() => plan({ db: labeled(volumes, { [label]: value }) })).toThrow(
+    new RegExp(`the label ${label} does not protect /srv/db.*ruche.volume.ignore: "/db"`),
+  );
+  expect(plan({ db: labeled(volumes, { [label]: value, 'ruche.volume.ignore': '/db' }) }).labels.db).toContain(value);
+});
+
 test('refuses a service that shares a volume with one that cannot be protected', () => {
   const reader = service(['files:/files:ro'], { mode: 'global' });
   expect(() => plan({ app, db, reader }, ALL)).toThrow('shares a volume with shop_reader, which is global');
@@ -191,6 +202,13 @@ test('refuses backups that show different instants, unless snapshots are off', (
   expect(warningsOf({ app, db }, { snapshots: '24h' })).toEqual([]);
   expect(warningsOf({ app, db }, { snapshots: 'off' })).toEqual([]);
   expect(warningsOf({ app, worker: app })).toEqual([]);
+});
+
+test('the dump of a database and the files of another service are two instants too', () => {
+  const dumped = { 'ruche.backup.command': 'pg_dumpall', 'ruche.database.directory': '/data' };
+  const withLabels = (labels: object) => () => plan({ app, db: labeled(['data:/data'], labels) }, { backup: '@daily' });
+  expect(withLabels(dumped)).toThrow('different instants');
+  expect(withLabels({ ...dumped, 'ruche.backup.dump-only': 'true' })).not.toThrow();
 });
 
 test('without x-ruche, the plan names services whose labels protect them separately', () => {

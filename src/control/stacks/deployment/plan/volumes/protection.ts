@@ -200,7 +200,7 @@ function findClaimingHosts(view: View, records: readonly VolumeRecord[]): Set<st
 }
 
 /**
- * Refuses data that `x-ruche` cannot protect, and names the other services that lack the protection of the rest. It must
+ * Refuses data that `x-ruche` or a label cannot protect, and names the other services that lack the protection of the rest. It must
  * run after all steps that add such labels.
  */
 export function withProtectionWarnings(
@@ -230,7 +230,6 @@ export function withProtectionWarnings(
 function refuseUnprotectedData(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
   const values = { standby: protection?.Standby, snapshots: protection?.Snapshots, backup: protection?.Backup };
   const keys = (['standby', 'snapshots', 'backup'] as const).filter((key) => isSet(values[key]));
-  if (keys.length === 0) return [];
   return findUnprotectedData(specsOf(proposed), keys)
     .filter(({ spec }) => !proposed.kept?.has(nameOfSpec(spec)))
     .map(({ spec, reason, line }) => refusal('half-protected', nameOfSpec(spec), reason, line));
@@ -258,7 +257,12 @@ function refuseSeparateBackups(proposed: ProposedRevision, protection: StackProt
   const specs = specsOf(proposed);
   const saved = specs.filter((spec) => hasBackupSchedule(spec) && !declinesGroup(spec));
   const obstacles = findGroupObstacles(specs);
-  const members = saved.filter((spec) => !obstacles.has(spec) && archivedMounts(spec).length > 0);
+  // A database that has only its dump now would have its files saved too, at the common instant.
+  const withSnapshots = (spec: ServiceSpec) => ({
+    ...spec,
+    Labels: { ...spec.Labels, [protectionLabels.snapshots]: '24h' },
+  });
+  const members = saved.filter((spec) => !obstacles.has(spec) && archivedMounts(withSnapshots(spec)).length > 0);
   const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
   if (dataSets.size < 2 || members.every(hasSnapshots)) return [];
   const names = formatList(members.map(nameOfSpec).sort());

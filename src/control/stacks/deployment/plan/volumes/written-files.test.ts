@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { service } from '../../../../../../test/support/control/stack-world.ts';
-import { describeReadOnlyFiles, MOUNTED_FILES_LABEL, WRITABLE_FILES_LABEL } from '../../../../../model/index.ts';
+import { describeReadOnlyFiles, LEVEL_0_6, LEVEL_0_7, MOUNTED_FILES_LABEL, WRITABLE_FILES_LABEL } from '../../../../../model/index.ts';
 
 const files = { 'users.json': '[]', 'empty.json': '' };
 
@@ -49,9 +49,29 @@ test('the advice for a failed task names only the files without ":ro"', () => {
   expect(describeReadOnlyFiles(world.named('app').Spec)).toMatch(/^If the task must write to \/a, add ":rw"/);
 });
 
-test('asks once before the writable copies of version 0.6 are discarded', () => {
+const withCopy = service('app', 'app:1', { container: { Labels: { [WRITABLE_FILES_LABEL]: '/a' } } });
+
+function deployedByOldVersion(): ComposeWorld {
   const world = new ComposeWorld();
-  world.deploy([service('app', 'app:1', { container: { Labels: { [WRITABLE_FILES_LABEL]: '/a' } } })]);
+  world.setFeatureLevel(LEVEL_0_6);
+  world.deploy([withCopy]);
+  return world;
+}
+
+test('refuses the writable copies that a client of version 0.6 asks for', () => {
+  expect(() => new ComposeWorld().start([withCopy])).toThrow('writes to /a would be lost');
+});
+
+test('during an upgrade, a service keeps its copies, and a new file with data is refused', () => {
+  const world = deployedByOldVersion();
+  world.up({ app: { volumes: ['./users.json:/a:rw'] } }, { files });
+  expect(treatmentOf(world, 'app', '/a')).toBe('copy');
+  expect(() => world.up({ app: { volumes: ['./users.json:/b:rw'] } }, { files })).toThrow(/users.json.*0\.7/);
+});
+
+test('asks once before the writable copies of version 0.6 are discarded', () => {
+  const world = deployedByOldVersion();
+  world.setFeatureLevel(LEVEL_0_7);
   const up = () => world.up({ app: { volumes: ['./users.json:/a'] } }, { files }).questions;
   expect([up(), up()]).toEqual([[expect.stringContaining('/a becomes read-only')], []]);
 });

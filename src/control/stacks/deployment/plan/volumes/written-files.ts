@@ -31,7 +31,7 @@ import {
   withCompanions,
   writableFilePaths,
 } from '../../../../../model/index.ts';
-import type { View } from '../../../../../store/index.ts';
+import { requireFeature, type View } from '../../../../../store/index.ts';
 import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { mountsOf, targetOf, withImplicitMounts } from '../../../../volumes/records/index.ts';
 import { about } from '../../revisions/errors.ts';
@@ -51,13 +51,15 @@ export function keepWrittenFiles(
   view: View,
   request: AcceptedRequest,
   images: ImageVolumes,
-): { readonly services: RevisionService[]; readonly questions: Finding[] } {
+): { readonly services: RevisionService[]; readonly findings: Finding[] } {
   const liveServices = servicesOfStack(view, request.stack);
   const decided = request.services.map((service) => {
     const name = nameOfSpec(service.Spec);
     const files = about(`service ${name}`, () => mountedFilesOf(service.Spec));
     const volumes = images.get(name)?.volumes ?? [];
-    return { service, name, files: files.map((file) => decide(view, service.Spec, volumes, file)) };
+    const live = liveServices.get(name)?.Spec;
+    const wanted = files.map((file) => ({ ...file, treatment: treatmentOf(service.Spec, volumes, file) }));
+    return { service, name, files: wanted.map((file) => limitToFeatureLevel(view, live, file)) };
   });
   const kept = [...liveServices].flatMap(([name, { Spec }]) =>
     keepsService(request, name) && !decided.some((each) => each.name === name) ? Spec : [],
@@ -84,14 +86,28 @@ export function keepWrittenFiles(
     return { ...service, Spec: about(`service ${name}`, () => withCompanions(Spec, [...group].sort())) };
   });
   const questions = decided.flatMap(({ name, files }) => askAboutCopies(name, files, liveServices.get(name)?.Spec));
-  return { services, questions };
+  const refusals = request.services.flatMap((service) => refuseRequestedCopies(view, service));
+  return { services, findings: [...refusals, ...questions] };
 }
 
-function decide(view: View, spec: ServiceSpec, imageVolumes: readonly string[], file: MountedFile): DecidedFile {
-  const treatment = treatmentOf(spec, imageVolumes, file);
-  // A node of version 0.6 cannot put a secret or a config into a volume of its own.
-  const isPossible = treatment !== 'data' || hasFeatureLevel(view, LEVEL_0_7);
-  return { ...file, treatment: isPossible ? treatment : 'copy' };
+/**
+ * A node of version 0.6 cannot put a secret or a config into a volume of its own. Until the upgrade is complete, a
+ * service keeps the copies that it has, and gets no new file with data.
+ */
+function limitToFeatureLevel(view: View, live: ServiceSpec | undefined, file: DecidedFile): DecidedFile {
+  if (file.treatment !== 'data' || hasFeatureLevel(view, LEVEL_0_7)) return file;
+  if (!copiedPaths(live).includes(file.Target))
+    requireFeature(view, { name: `keeping the writes to the single file ${file.Path}`, level: LEVEL_0_7 });
+  return { ...file, treatment: 'copy' };
+}
+
+/** A client of version 0.6 asks for the copies itself, and does not describe the files well enough to keep them. */
+function refuseRequestedCopies(view: View, { Spec }: RevisionService): Finding[] {
+  const paths = copiedPaths(Spec);
+  if (paths.length === 0 || !hasFeatureLevel(view, LEVEL_0_7)) return [];
+  const name = nameOfSpec(Spec);
+  const message = `${name}: writes to ${formatList(paths)} would be lost with the task; deploy with version 0.7 of the CLI, or add ":ro" to the mount`;
+  return [finding('refusal', 'data-at-risk', name, message)];
 }
 
 function treatmentOf(spec: ServiceSpec, imageVolumes: readonly string[], { Access, Target }: MountedFile): Treatment {
@@ -109,6 +125,7 @@ function treatmentOf(spec: ServiceSpec, imageVolumes: readonly string[], { Acces
 
 const canMove = (spec: ServiceSpec) => !serviceModeKind(spec).startsWith('global');
 const containerOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
+const copiedPaths = (spec: ServiceSpec | undefined) => writableFilePaths(spec && containerOf(spec).Labels);
 
 function withContainer(spec: ServiceSpec, fields: ContainerSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...containerOf(spec), ...fields } } };
@@ -166,7 +183,7 @@ function withFileLabels(spec: ServiceSpec, files: readonly DecidedFile[]): Servi
 
 /** Version 0.6 gave each task a writable copy of every file without `:ro`. This is the last chance to save what it has written. */
 function askAboutCopies(name: string, files: readonly DecidedFile[], live: ServiceSpec | undefined): Finding[] {
-  const copied = writableFilePaths(live && containerOf(live).Labels);
+  const copied = copiedPaths(live);
   const changed = files.filter(
     ({ Target, Access, treatment }) => copied.includes(Target) && treatment !== 'copy' && Access !== 'ro',
   );
