@@ -28,7 +28,7 @@ root=$work/postgres
 pg=/usr/lib/postgresql/15
 create_root "$root"
 cp --parents -rL /usr/share/postgresql/15 /usr/share/zoneinfo/UTC "$root"
-cp start-postgres.sh "$root/bin"
+cp start-postgres.sh "$root/bin/docker-entrypoint.sh"
 # The server is packed as /bin/postgres, so it looks for its modules in /lib.
 mkdir "$root/lib"
 cp $pg/lib/plpgsql.so $pg/lib/dict_snowball.so "$root/lib"
@@ -36,4 +36,4 @@ ruche image pack "$root" --tag postgres:15 --program busybox --program setpriv -
   --program $pg/bin/postgres --program $pg/bin/initdb --program $pg/bin/psql --program $pg/bin/pg_dump \
   --program $pg/bin/pg_dumpall \
   --program $pg/bin/pg_isready --change 'ENV PGDATA=/var/lib/postgresql/data/15 PGHOST=/tmp PGUSER=postgres' \
-  --change 'STOPSIGNAL SIGINT' --change 'CMD ["start-postgres.sh"]'
+  --change 'ENV PG_MAJOR=15' --change 'STOPSIGNAL SIGINT' --change 'CMD ["docker-entrypoint.sh", "postgres"]'

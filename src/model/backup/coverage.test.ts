@@ -5,7 +5,8 @@ import { archivedMounts, hasUnconfirmedDump, mountsWithoutBackup } from './cover
 const data: Mount = { Type: 'volume', Source: 'data', Target: '/data' };
 const files: Mount = { Type: 'volume', Source: 'files', Target: '/files' };
 const hostPath: Mount = { Type: 'bind', Source: '/srv/db', Target: '/data' };
-const DATABASE = { 'ruche.database.directory': '/data/pg' };
+const DATABASE = { 'ruche.database.directory': '/data' };
+const postgres: Mount = { ...data, Target: '/var/lib/postgresql' };
 
 const dumping = (Mounts: Mount[], labels: object = {}) => ({
   Labels: { 'ruche.backup.command': 'dump', 'ruche.backup.schedule': '@daily', ...labels },
@@ -16,6 +17,8 @@ test.each([
   [[data], {}, [data]],
   [[data], DATABASE, []],
   [[files], DATABASE, [files]],
+  [[data], { 'ruche.database.directory': '/data/pg' }, [data]],
+  [[postgres], { 'ruche.database.directory': '/var/lib/postgresql/18/docker' }, []],
   [[data, files], DATABASE, [data, files]],
   [[data], { ...DATABASE, 'ruche.database': 'off' }, [data]],
   [[data], { ...DATABASE, 'ruche.backup.dump-only': 'false' }, [data]],

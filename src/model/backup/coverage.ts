@@ -4,7 +4,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { hasFeatureLevel, LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { Mount } from '../service/container-spec.ts';
-import { databaseMountOf } from '../service/database.ts';
+import { dedicatedDatabaseMountOf } from '../service/database.ts';
 import {
   countsAsWritable,
   dataNameOf,
@@ -52,7 +52,7 @@ export function archivedMounts(
     .filter(hasBackupSchedule)
     .flatMap((other) => localVolumeMounts(other.TaskTemplate))
     .some((mount) => volumes.some(({ Source }) => Source === mount.Source));
-  const standsForVolume = hasOnePlainVolume(spec) && (trustsDump || databaseMountOf(spec) !== undefined);
+  const standsForVolume = hasOnePlainVolume(spec) && (trustsDump || dedicatedDatabaseMountOf(spec) !== undefined);
   if ((labelValue(spec, DUMP_ONLY_LABEL) ?? standsForVolume) && !isShared) return [];
   // A volume with driver options cannot be copied, which may be the reason for the command.
   return volumes.filter(hasNoDriverOptions);
@@ -62,7 +62,7 @@ export function archivedMounts(
 export function mountsWithoutBackup(spec: ServiceSpec): Mount[] {
   const hasDump = labelValue(spec, 'ruche.backup.command') !== undefined;
   if (hasDump && (replicatesItself(spec) || labelValue(spec, DUMP_ONLY_LABEL))) return [];
-  const dumped = hasDump ? databaseMountOf(spec) : undefined;
+  const dumped = hasDump ? dedicatedDatabaseMountOf(spec) : undefined;
   const data = [...potentialDataMounts(spec), ...networkVolumeMounts(spec)];
   return data.filter((mount) => mount !== dumped && !isPlainVolume(spec, mount));
 }

@@ -1,7 +1,7 @@
 /** Recognizes the services that run a database server. The name of an image says too little, because teams build their own. */
 import { labelValue } from '../labels/lookup.ts';
 import type { Mount } from './container-spec.ts';
-import { mountAbove, normalPath } from './local-volumes.ts';
+import { isWithinPath, mountAbove, normalPath } from './local-volumes.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 export type DatabaseName = 'PostgreSQL' | 'MariaDB' | 'MySQL';
@@ -91,6 +91,17 @@ export function databaseMountOf(spec: ServiceSpec): Mount | undefined {
   const directory = spec.Labels?.[DATABASE_DIRECTORY_LABEL];
   if (directory === undefined || labelValue(spec, 'ruche.database') === 'off') return undefined;
   return mountAbove(spec.TaskTemplate?.ContainerSpec?.Mounts ?? [], directory);
+}
+
+/** The official images keep nothing but the database below these directories. */
+const DATABASE_HOMES = ['/var/lib/postgresql', '/var/lib/mysql'];
+
+/** Like `databaseMountOf`, but omits a mount of a parent directory, which may also have files that are in no dump. */
+export function dedicatedDatabaseMountOf(spec: ServiceSpec): Mount | undefined {
+  const mount = databaseMountOf(spec);
+  const target = normalPath(mount?.Target ?? '/');
+  const isDirectory = target === spec.Labels?.[DATABASE_DIRECTORY_LABEL];
+  return isDirectory || DATABASE_HOMES.some((home) => isWithinPath(target, home)) ? mount : undefined;
 }
 
 /** As in Docker, a service's own entrypoint also discards the command of the image. */

@@ -16,7 +16,11 @@ import { withShortMonitor } from '../../support/short-waits.ts';
 
 const TIMEOUT_MS = 600_000;
 const LAB = `rehearsal-${process.pid}`;
-const DUMP = { 'ruche.backup.command': 'cat /data/table', 'ruche.backup.restore-command': 'cat > /data/table' };
+const DUMP = {
+  'ruche.backup.dump-only': 'true',
+  'ruche.backup.command': 'cat /data/table',
+  'ruche.backup.restore-command': 'cat > /data/table',
+};
 
 describe('recovery from backups', { ...requiresRestic, timeout: TIMEOUT_MS }, () => {
   let swarm: LabSwarm;

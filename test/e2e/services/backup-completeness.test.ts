@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { BackupStatus } from '../../../src/contract/index.ts';
 import { commandsOn, requiresBtrfs, requiresRestic } from '../../support/backups.ts';
-import { importBusybox } from '../../support/busybox.ts';
+import { importBusybox, importImages } from '../../support/busybox.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -27,8 +27,8 @@ describe('complete backups', { ...requiresRestic, ...requiresBtrfs, timeout: 300
   const isComplete = async () => (await statuses()).every(({ State }) => State === 'complete');
   const savedOf = async (name: string) => (await snapshots(name)).filter(({ Local }) => Local === undefined);
 
-  async function deploy(stack: string, protection: object, mounts: readonly string[]): Promise<string> {
-    const app = { image: 'busybox', command: 'sleep 1d', stop_signal: 'SIGKILL', volumes: mounts };
+  async function deploy(stack: string, protection: object, mounts: readonly string[], keys = {}): Promise<string> {
+    const app = { image: 'busybox', command: 'sleep 1d', stop_signal: 'SIGKILL', volumes: mounts, ...keys };
     const project = {
       'x-ruche': { backup: '@yearly', ...protection },
       services: { app: withShortMonitor({ ...app, deploy: { labels: DUMP } }) },
@@ -98,10 +98,12 @@ describe('complete backups', { ...requiresRestic, ...requiresBtrfs, timeout: 300
 
   test('all data is back after a change of the password and the loss of the cluster', async () => {
     // The dump of this service is from before it got a new volume.
-    expect(await deploy('upgraded', {}, ['v15:/db'])).toContain('only its dump');
+    await importImages({ socket: swarm.socketOf('node1') }, { 'database:1': ['ENV PG_MAJOR=15 PGDATA=/db'] });
+    const database = { image: 'database:1', command: ['sh', '-c', 'postgres; sleep 1d'] };
+    expect(await deploy('upgraded', {}, ['v15:/db'], database)).toContain('only its dump');
     await inTask('upgraded_app', 'echo rows > /db/table');
     await ruche('backup now upgraded_app');
-    await deploy('upgraded', {}, ['v17:/db']);
+    await deploy('upgraded', {}, ['v17:/db'], database);
     await ruche('volume restore upgraded_app --snapshot latest --yes');
     expect((await tryRuche('status')).stdout).toContain('does not include the volume upgraded_v17');
 

@@ -24,6 +24,7 @@ const documented = Object.assign(
 const SCHEMA = `create table if not exists customers (id int primary key);
 create table if not exists orders (id int primary key, customer int, foreign key (customer) references customers (id));`;
 const ROWS = `insert into customers values (1); insert into orders values ${Array.from({ length: 1_000 }, (_, id) => `(${id}, 1)`)};`;
+const DUMP_ONLY = { 'ruche.backup.dump-only': 'true' };
 const idle = { image: 'busybox', command: 'sleep 1d', stop_signal: 'SIGKILL' };
 const postgres = {
   settings: { image: 'postgres:15', stop_signal: 'SIGINT', environment: { POSTGRES_USER: 'app', POSTGRES_DB: 'shop' } },
@@ -60,6 +61,7 @@ describe('restores of dumps', {
   /** Deploys a "database" that serves the files of its volume over HTTP, and backs up the file `table`. */
   async function deployFiles(stack: string, node: string, port: number): Promise<void> {
     const labels = {
+      ...DUMP_ONLY,
       'ruche.volume.nodes': node,
       'ruche.backup.command': 'cat /data/table',
       'ruche.backup.restore-command': 'cat > /data/table',
@@ -119,7 +121,7 @@ describe('restores of dumps', {
       node: 'node2',
     },
   ])("the guide's commands for $key bring 1,000 orders back on $node", async ({ key, settings, client, node }) => {
-    const labels = { ...documented[key].deploy.labels, 'ruche.volume.nodes': 'node2' };
+    const labels = { ...documented[key].deploy.labels, ...DUMP_ONLY, 'ruche.volume.nodes': 'node2' };
     await deploy(key, { db: { ...documented[key], ...settings, volumes: ['data:/data'], deploy: { labels } } });
     const sql = (statement: string) => ruche(`exec -n ${key}_db ${client}`, [statement]);
     await sql(SCHEMA + ROWS);
@@ -146,7 +148,7 @@ describe('restores of dumps', {
   });
 
   test('a dump that is tiny for its volume makes the cluster degraded until it is accepted', async () => {
-    const labels = { 'ruche.backup.command': 'echo empty', 'ruche.backup.restore-command': 'cat' };
+    const labels = { ...DUMP_ONLY, 'ruche.backup.command': 'echo empty', 'ruche.backup.restore-command': 'cat' };
     await deploy('tiny', { db: { ...idle, volumes: ['data:/data'], deploy: { labels } } });
     await inTask('tiny_db', 'head -c 2000000 /dev/urandom > /data/table');
     expect(await ruche('backup now tiny_db')).toContain('has only 6 bytes');

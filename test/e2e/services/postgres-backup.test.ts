@@ -24,6 +24,7 @@ const STACK = `services:
       labels:
         ruche.backup.schedule: "@yearly"
         ruche.backup.command: pg_dumpall -U postgres
+        ruche.backup.dump-only: "true"
 volumes:
   data:
 `;

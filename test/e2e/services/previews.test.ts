@@ -45,6 +45,7 @@ const db = {
     labels: {
       'ruche.backup.schedule': '@yearly',
       'ruche.backup.command': 'cat /db/rows',
+      'ruche.backup.dump-only': 'true',
       'ruche.backup.restore-command': 'cat > /db/rows',
     },
   },

@@ -14,6 +14,8 @@ import { createFastRepository } from '../../support/restic-repository.ts';
 import { SHORT_WAIT_FLAGS } from '../../support/short-waits.ts';
 import { engineIndependent } from '../../support/skip.ts';
 
+const DUMP_ONLY = '--label ruche.backup.dump-only=true';
+
 describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
   let swarm: LabSwarm;
   let directory: string;
@@ -117,7 +119,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
 
     test('stores the output of a command only if the command succeeds', engineIndependent(name), async () => {
       const service = `${name}-dump`;
-      await createService(service, node, '--label ruche.backup.schedule=@yearly');
+      await createService(service, node, '--label ruche.backup.schedule=@yearly', DUMP_ONLY);
       await setCommand(service, 'head -c 5000000 /dev/urandom; echo broken >&2; exit 3');
       const failed = await tryRuche(`backup now ${service}`);
       expect(failed).toMatchObject({ status: 1, stderr: expect.stringContaining('exited with code 3: broken') });
@@ -168,7 +170,7 @@ describe('volume backups', { ...requiresRestic, ...requiresDockerd }, () => {
 
   test('never lets an empty replacement expire the snapshots of another node or an earlier service', async () => {
     await docker('service rm embedded-dump');
-    await createService('embedded-dump', 'node4', '--label', ['ruche.backup.command=echo empty']);
+    await createService('embedded-dump', 'node4', DUMP_ONLY, '--label', ['ruche.backup.command=echo empty']);
     await ruche('backup now embedded-dump');
     await ruche('backup now embedded');
     await ruche('exec -n embedded sh -c', ['rm -r /data/*']);

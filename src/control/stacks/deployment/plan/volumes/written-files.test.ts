@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { service } from '../../../../../../test/support/control/stack-world.ts';
-import { describeReadOnlyFiles, LEVEL_0_6, LEVEL_0_7, MOUNTED_FILES_LABEL, WRITABLE_FILES_LABEL } from '../../../../../model/index.ts';
+import {
+  describeReadOnlyFiles,
+  LEVEL_0_6,
+  LEVEL_0_7,
+  MOUNTED_FILES_LABEL,
+  WRITABLE_FILES_LABEL,
+} from '../../../../../model/index.ts';
 
 const files = { 'users.json': '[]', 'empty.json': '' };
 
