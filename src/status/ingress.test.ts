@@ -82,7 +82,7 @@ test("a redirect or a password file cannot use another stack's host name or secr
     ['redirect-from', 'blog.test', 'belongs to another stack'],
     ['redirect-from', 'docs.test', 'docs.test'],
     ['redirect-from', '*.docs.test', 'without wildcards'],
-    ['redirect-from', 'www.docs.test }', 'lowercase host names'],
+    ['redirect-from', 'www.docs.test }', 'host names without wildcards'],
     ['basic-auth', 'secret:blog_users', '(secret:blog_users)'],
     ['basic-auth', 'secret:docs_junk', 'line 1 must be USER:PASSWORD'],
     ['basic-auth', 'docs_users', 'secret:NAME'],

@@ -47,7 +47,11 @@ describe('through the API', () => {
     viewer = await api.user('vera', { Role: 'viewer' }, { Role: 'operator', Stack: 'shop' });
     operator = await api.user('olga', { Role: 'viewer' }, { Role: 'operator', Stack: 'cache' });
     const Secrets = [{ Name: 'cache_key', Labels, Data: btoa('key') }];
-    await api.root('POST', '/ruche/v1/stacks/cache/deploy', { Services: [{ Spec }], Secrets });
+    await api.root('POST', '/ruche/v1/stacks/cache/deploy', {
+      Services: [{ Spec }],
+      Secrets,
+      AllowsEmptyVolumes: true,
+    });
     while (isInProgress((await api.root('GET', '/ruche/v1/stacks/cache/deployment')).Revision.State)) {
       api.clock.advance(1_000);
       await nextTurn();

@@ -167,11 +167,11 @@ test('a repeated upgrade only starts and unlocks a stopped manager', slow, async
 });
 
 test('reboots and unlocks one node at a time, and keeps a service with its data', slow, async () => {
-  const mount = '--mount source=notes,target=/data';
+  const mount = '--mount source=notes,target=/data --label ruche.volume.affinity=prefer';
   await docker(`service create -q --no-resolve-image --init --name notes ${mount} busybox sleep 9999`);
   await ruche('exec notes mkdir /data/marker');
   expect(await ruche('cluster reboot --yes', 1)).toContain('notes would start elsewhere with empty volumes');
-  await docker('service update -d --label-add ruche.volume.affinity=require notes');
+  await docker('service update -d --label-rm ruche.volume.affinity notes');
   await docker('service update -d --label-add ruche.max-unavailable=1 web');
 
   const bootIds = () => Promise.all(SERVERS.map((index) => machines.on(index, 'cat /run/boot-id')));

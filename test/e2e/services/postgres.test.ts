@@ -67,7 +67,7 @@ describe('PostgreSQL with a local volume', requiresPostgres, () => {
     await importPostgres(swarm.socketOf('node1'), 'postgres:15', healthcheckInstruction('pg_isready'));
     await docker(
       ...words('service create --detach --no-resolve-image --name db --stop-signal INT --constraint node.role==worker'),
-      ...words('--mount type=volume,source=pgdata,target=/data'),
+      ...words('--mount type=volume,source=pgdata,target=/data --label ruche.volume.affinity=prefer'),
       ...words('--restart-delay 1s postgres:15'),
     );
     home = (await runningTask()).node;

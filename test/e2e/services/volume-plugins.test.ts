@@ -93,7 +93,7 @@ test('keeps a task pending while no node has its plugin', async () => {
   await expect.poll(() => tasks('missing'), POLL).toContain('missing plugin on 2 nodes');
 });
 
-test("gives a dead node's data to the replacement task", async () => {
+test("gives a dead node's data to a replacement once a label allows two writers", async () => {
   await docker('node update --availability pause node1');
   await createService(
     `--name db --restart-delay 0s -e NODE={{.Node.Hostname}} ${mount('data')}`,
@@ -103,6 +103,9 @@ test("gives a dead node's data to the replacement task", async () => {
   await stored('node2').toBe('node2\n');
   await docker('node update --availability active node1');
   await worker.daemon.kill();
+  await expect.poll(() => docker('node inspect -f {{.Status.State}} node2'), POLL).toBe('down');
+  expect(await tasks('db')).not.toContain('node1');
+  await docker('service update -d --label-add ruche.unreachable.action=keep db');
   await stored('node1').toBe('node2 node1\n');
 
   await worker.daemon.launch();

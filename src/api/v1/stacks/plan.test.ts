@@ -13,7 +13,6 @@ const stack = (...specs: object[]) => ({ Services: specs.map((Spec) => ({ Spec }
 const web = (container = {}, task = {}, rest = {}) => ({ ...stackService('shop_web', container, task), ...rest });
 const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
 const reserving = (MemoryBytes: number) => ({ Resources: { Reservations: { MemoryBytes } } });
-const mounting = (Type: string, Source: string) => ({ Mounts: [{ Type, Source, Target: '/data' }] });
 
 let api: AccessApi;
 beforeEach(async () => {
@@ -116,13 +115,14 @@ test('says that an update starts with a canary, and the progress says when it wa
 });
 
 test('warns when a mount gets another source, and when a volume is no longer used', async () => {
-  await deploy(stack(web(mounting('volume', 'shop_db'))));
+  const volume = { Type: 'volume', Source: 'shop_db', Target: '/data', VolumeOptions: { Labels } };
+  await deploy({ ...stack(web({ Mounts: [volume] })), AllowsEmptyVolumes: true });
   const warnings = async (...specs: object[]) => (await plan(stack(...specs))).DataWarnings;
-  expect(await warnings(web(mounting('bind', '/srv')))).toEqual([
+  expect(await warnings(web({ Mounts: [{ Type: 'bind', Source: '/srv', Target: '/data' }] }))).toEqual([
     'shop_web: /data changes from the volume shop_db on vm to the host path /srv, and the data is not copied',
   ]);
   expect(await warnings(stackService('shop_new'))).toEqual([expect.stringContaining('no longer uses it')]);
-  expect(await warnings(stackService('shop_new', mounting('volume', 'shop_db')))).toEqual([]);
+  expect(await warnings(stackService('shop_new', { Mounts: [volume] }))).toEqual([]);
 });
 
 test('predicts whether services, jobs and the extra task of a start-first update fit', async () => {

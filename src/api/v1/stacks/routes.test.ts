@@ -149,7 +149,7 @@ test('an operator cannot deploy what the Docker API would deny, and nothing is w
 
 test("an operator's volume is marked, so that the node checks who owns it", async () => {
   const Mounts = [{ Type: 'volume', Source: 'shop_db', Target: '/d', VolumeOptions: { Labels } }];
-  await api.send(operator, 'POST', `${SHOP}/deploy`, web({ Mounts }));
+  await api.send(operator, 'POST', `${SHOP}/deploy`, { ...web({ Mounts }), AllowsEmptyVolumes: true });
   await finish();
   expect(JSON.stringify((await api.root('GET', '/services/shop_web')).Spec)).toContain('ruche.volume.claimed');
 });

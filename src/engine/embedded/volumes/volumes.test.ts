@@ -22,6 +22,7 @@ const none = new Map<string, readonly string[]>();
 async function open(users: Parameters<Volumes['recover']>[0] = []): Promise<Volumes> {
   const volumes = new Volumes({
     directory,
+    pluginDirectories: [],
     clock: new ManualClock(Date.UTC(2026, 0, 1)),
     random: new SeededRandom(7),
     launcher: { run: (file, args) => runCommand(file, args) },
