@@ -115,7 +115,7 @@ async function deploy(
   // The submission checks this again. Until then, the request must not use the secrets and the registry logins of a stack without previews.
   admitPreview(initial, name);
   const complete = withKeptPayloads(initial, name, body);
-  const accepted = await runInSlices(acceptStackRequest(name, complete), exchange.signal);
+  const accepted = await runInSlices(acceptStackRequest(name, complete), exchange.signal, ports.clock);
   const isCheckOnly = booleanParameter(exchange, 'check-only');
   if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
     throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
