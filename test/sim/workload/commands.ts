@@ -122,8 +122,14 @@ async function deployProtected({ world, api }: Session): Promise<void> {
   const deployments = world.scenario.events.flatMap(({ stack }) => (stack?.kind === 'deploy' ? stack : []));
   const { services = [] } = deployments.findLast(({ stack }) => stack === DATA_STACK) ?? {};
   const body = { ...requestOf(DATA_STACK, services), Protection: { Snapshots: '1h' } };
-  const { DataMoves = [] } = (await api.handlers['POST /stacks/{name}/deploy'](api.request(DATA_STACK), body)).body;
-  for (const _move of DataMoves) world.count('move before a release');
+  // The response is lost if the leader dies.
+  world.observers.push({
+    onCommit({ changes }) {
+      for (const { table, before, after } of changes)
+        if (table === 'volumeRecord' && before?.NodeID !== after?.NodeID) world.count('move before a release');
+    },
+  });
+  await api.handlers['POST /stacks/{name}/deploy'](api.request(DATA_STACK), body);
 }
 
 /** Counts the running tasks of each service, and the nodes that have them. */
