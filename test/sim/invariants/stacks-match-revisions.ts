@@ -117,8 +117,12 @@ function findMissingRun(view: View, stack: StoredStack): string | undefined {
   return idle && `stack ${stack.Spec.Name} accepts revision ${record.Number}, although ${idle.Spec.Name} has not run`;
 }
 
-function hasCompleted(view: View, { ID, JobStatus, Internal }: Service): boolean {
-  if (Internal.SkippedRun === 'iteration') return true;
+/** Reports whether writing a job has asked for no run, as for one with a schedule. */
+const startsNoRun = ({ Internal }: Service) => Internal.SkippedRun === 'iteration' || Internal.Cron !== undefined;
+
+function hasCompleted(view: View, service: Service): boolean {
+  const { ID, JobStatus } = service;
+  if (startsNoRun(service)) return true;
   return [...view.tasksOfService(ID)].some(
     ({ JobIteration, Status }) => JobIteration?.Index === JobStatus?.JobIteration.Index && Status.State === 'complete',
   );
@@ -132,8 +136,7 @@ function findEarlyWrite(view: View, before: Service | undefined, service: Servic
   if (stack === undefined || record === undefined || before?.Version.Index === Version.Index) return undefined;
   if (UpdateStatus?.State === 'rollback_started' || isChangedByOperation(view, stack)) return undefined;
   const isRollback = record.State === 'rolling-back' || record.Origin === 'rollback';
-  if (isRollback)
-    return JobStatus === undefined || service.Internal.SkippedRun ? undefined : `a rollback runs ${Spec.Name}`;
+  if (isRollback) return JobStatus === undefined || startsNoRun(service) ? undefined : `a rollback runs ${Spec.Name}`;
   const desired = contentOf(view, stack, record.Number)?.Services.find((each) => each.Spec.Name === Spec.Name);
   const unmet = desired?.DependsOn.find(({ Service, Condition }) => {
     const [job] = view.byName('service', Service);
