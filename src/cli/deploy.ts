@@ -1,7 +1,6 @@
 import { readdirSync, statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import type { Stack } from '../compose/index.ts';
 import { type Plan, v1 } from '../contract/index.ts';
 import {
   type ConflictResolution,
@@ -163,21 +162,15 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
     ...failureRules,
     ...(flags.allowEmptyVolumes && { AllowsEmptyVolumes: true }),
     ...snapshotChoice(flags),
+    ...(flags.withData && { WithData: true }),
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
     ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
   };
-  const requestOf = async (selection: Stack) => {
-    const request = { ...stackRequestOf(selection, flags.pull), ...fields };
-    return flags.withRegistryAuth ? await withRegistryAuth(request) : request;
-  };
+  const request = { ...stackRequestOf(built.stack, flags.pull), ...fields };
+  const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const preview = parsePreviewStack(stack.name);
-  if (preview !== undefined && flags.withData) {
-    const { fillPreview } = await import('./stack/preview-data.ts');
-    await fillPreview(daemon, preview, built.stack, requestOf, flags);
-  }
-  const body = await requestOf(built.stack);
   const mayBeClone =
     project.isNamedByDirectory && !stack.isPartial && preview === undefined && checkout.deployed.Record === undefined;
   const nameWarnings = mayBeClone ? await describeNamesake(daemon, project.stack) : [];

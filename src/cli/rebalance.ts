@@ -110,11 +110,10 @@ async function cancel(daemon: DaemonAddress, names: readonly string[]): Promise<
   const moving = (await listRebalancings(daemon)).filter(({ State }) => State === 'moving');
   const targets = names.length > 0 ? names : moving.map(({ ServiceName }) => ServiceName);
   if (targets.length === 0) print('No service is being rebalanced.');
-  let hasSucceeded = true;
-  for (const name of targets) {
+  const cancelOne = async (name: string) => {
     const response = await callApi(daemon, v1('POST /services/{id}/rebalance/cancel', { id: name }));
-    hasSucceeded &&= response.ok;
     print(printable(`${name}: ${response.ok ? 'canceled' : messageOf(responseError(response))}`));
-  }
-  return hasSucceeded;
+    return response.ok;
+  };
+  return (await Promise.all(targets.map(cancelOne))).every(Boolean);
 }

@@ -870,6 +870,7 @@ export {
 } from './stack/checkout.ts';
 export { isSameJobVersion, type JobResult, jobVersionOf } from './stack/job-result.ts';
 export {
+  nextLoader,
   type OperationMember,
   type OperationSpec,
   operationKinds,

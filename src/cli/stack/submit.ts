@@ -132,18 +132,16 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
     print(`To follow it, run: ruche stack wait ${name}`);
     return finish(plan);
   }
-  if (plan.DataMoves?.length) {
+  const isRestoring = request.action === 'deploy' && request.body.WithData === true;
+  if (isRestoring || plan.DataMoves?.length) {
     const report = ({ Volumes, Target }: VolumeOperationInfo) =>
-      print(`Moved ${describeVolumes(Volumes)} to ${Target}.`);
-    await followVolumeSteps(daemon, deploymentReader(daemon, name, plan.Revision), 'move', report, print);
+      print(`${isRestoring ? 'Restored' : 'Moved'} ${describeVolumes(Volumes)} to ${Target}.`);
+    const read = deploymentReader(daemon, name, plan.Revision);
+    await followVolumeSteps(daemon, read, isRestoring ? 'restore' : 'move', report, print);
   }
   const status = await watchDeployment(daemon, name, plan.Revision, flags);
   reportResult(name, status, flags);
   finish({ ...plan, Deployment: status });
-}
-
-export function dryRun(daemon: DaemonAddress, change: StackChange): Promise<Plan> {
-  return send(daemon, change, { 'dry-run': true });
 }
 
 /** Adds the changes to untracked files, which only the client can find. */

@@ -51,22 +51,38 @@ export type VolumeStep = (
       readonly Snapshots: readonly BackupSnapshot[];
       /** The stack that gets the data, if it is not the original one. */
       readonly Stack?: string;
+      /** The volume that gets a single snapshot, if it is not the original one. */
+      readonly Name?: string;
+      /** The volumes that a dump replaces, if its replica has others too. */
+      readonly Volumes?: readonly string[];
+      /**
+       * The service of this deployment that loads a dump. It and its dependencies start before the step, and the other
+       * services after it. The step may affect any service of `Stack`, because those had no IDs when it was approved.
+       */
+      readonly Loader?: string;
       /** The copies with the highest generations, if the store does not know those. */
       readonly Copies?: readonly BackupSnapshot[];
       /** The names of the volumes that the other steps restore. */
       readonly Companions?: readonly string[];
     }
 ) & {
-  readonly NodeID: NodeId;
+  /** The node that gets the data. It is absent if a `Loader` takes the data where it runs. */
+  readonly NodeID?: NodeId;
   /** What the user was authorized to affect. The step fails instead of going beyond that. */
   readonly Approved: { readonly ServiceIDs: readonly ServiceId[]; readonly Volumes: readonly VolumeReference[] };
 };
 
-/** The moves or restores that come before a deployment writes any service. */
+/** The moves or restores that come before a deployment writes its services. The steps with a `Loader` are last. */
 export interface VolumeSteps {
   readonly Remaining: readonly VolumeStep[];
   /** The volume operations that have been started, oldest first. */
   readonly Started: readonly string[];
   /** Set while the last of `Started` performs the first of `Remaining`. */
   readonly IsRunning?: true;
+}
+
+/** Returns the service that must run for the next step, if that loads a dump. */
+export function nextLoader(steps: VolumeSteps | undefined): string | undefined {
+  const step = steps?.Remaining[0];
+  return step?.Kind === 'restore' ? step.Loader : undefined;
 }

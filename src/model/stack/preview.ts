@@ -40,7 +40,7 @@ export interface PreviewSettings {
 export interface PreviewState {
   /** The store time at which the leader removes the preview. */
   readonly ExpiresAt: Instant;
-  /** It is set once a deployment has had all services. Until then, `--with-data` may replace the data. */
+  /** It is set once a deployment has had all services, and has restored any data that it was to start with. Until then, `--with-data` may replace the data. */
   readonly IsComplete?: true;
   /** Why the last attempt to delete its volumes has failed. */
   readonly RemovalError?: string;

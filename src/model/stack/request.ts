@@ -66,6 +66,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   AllowsEmptyVolumes: bool(),
   /** Takes no snapshots before the release. By default, it stops if one of them fails. */
   SkipsSnapshots: bool(),
+  /** Fills the volumes of a new preview from the newest snapshots or dumps of its stack, before its jobs run. */
+  WithData: bool(),
   /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
   UnversionedVolumes: list(string()),
   /** The absolute paths inside the project that become new volumes. The plan reports the nodes that have files there. */

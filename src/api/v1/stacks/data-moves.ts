@@ -7,12 +7,18 @@ import { findObject } from '../../lookup/objects.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { volumesOnTarget } from '../volumes/operations.ts';
 
+/** The volume operations with which a deployment starts, and what its plan says about them. */
+export interface PlannedSteps {
+  readonly steps: readonly VolumeStep[];
+  readonly findings: readonly Finding[];
+}
+
 /** @throws {RucheError} If a move is impossible or not allowed. */
 export async function planDataMoves(
   ports: ApiPorts,
   { identity, signal }: Exchange,
   { view, proposed: { dataMoves = [] } }: DeploymentPlan,
-): Promise<{ readonly steps: VolumeStep[]; readonly findings: Finding[] }> {
+): Promise<PlannedSteps> {
   const steps: VolumeStep[] = [];
   const findings: Finding[] = [];
   for (const { Service, To } of dataMoves) {

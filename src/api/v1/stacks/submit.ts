@@ -27,6 +27,7 @@ import { planDataMoves } from './data-moves.ts';
 import { checkDataRollback } from './data-rollback.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
+import { planPreviewData } from './preview-data.ts';
 import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 
 export interface SubmitRequest {
@@ -124,16 +125,21 @@ async function submit(
     checkDeployedCertificates(draft.proposed.view, specs, requireManager(swarm).storeNow());
   }
   const running = comparesRelease ? await examineRunningRelease(ports, draft, signal) : undefined;
-  const moves = await planDataMoves(ports, exchange, draft);
-  const gathered = { running, ...(moves.steps.length > 0 && { volumeSteps: moves.steps }) };
-  const isComplete = running === undefined && moves.steps.length === 0;
+  const preceding = [await planDataMoves(ports, exchange, draft)];
+  if (request.kind === 'deploy' && request.sent.WithData) {
+    const forecast = () => checkFit(describePlan(draft, false), draft, signal);
+    preceding.push(await planPreviewData(ports, exchange, draft, forecast));
+  }
+  const volumeSteps = preceding.flatMap(({ steps }) => steps);
+  const gathered = { running, ...(volumeSteps.length > 0 && { volumeSteps }) };
+  const isComplete = running === undefined && volumeSteps.length === 0;
   const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
   // These checks read files and snapshots on the nodes, which only an authorized request may do.
   const plan = withFindings(described, [
-    ...moves.findings,
+    ...preceding.flatMap(({ findings }) => findings),
     ...(filePolicy ? await checkProjectFiles(ports, planned, { ...filePolicy, isDryRun }, signal) : []),
     ...findingsAbout('question', described.Stack, {
       'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),

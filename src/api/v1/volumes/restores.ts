@@ -73,7 +73,7 @@ async function candidatesFor(
   return prefixes.every(isLocalSnapshotId) ? local : [...local, ...(await visibleSnapshots(ports, exchange))];
 }
 
-function authorizeReading(view: View, { identity }: Exchange, snapshot: BackupSnapshot): void {
+export function authorizeReading(view: View, { identity }: Exchange, snapshot: BackupSnapshot): void {
   const authorize = snapshot.Local === undefined ? authorizeSnapshot : authorizeLocalSnapshot;
   authorize(view, identity?.permissions, snapshot);
   if (snapshot.Problem !== undefined) throw invalid(snapshot.Problem);
@@ -188,6 +188,7 @@ export async function prepareRestore(
     ...(copies && { Copies: newestGenerations(snapshots, copies) }),
     ...(companions && { Companions: companions }),
     ...(request.Stack !== undefined && { Stack: request.Stack }),
+    ...(request.Name !== undefined && { Name: request.Name }),
     ...approvalOf(decided),
   };
   return { plan, step, decide, stack: spec.Stack };

@@ -12,6 +12,7 @@ import {
   labelValue,
   type Node,
   nameOf,
+  nextLoader,
   rebuildsVolumes,
   STACK_LABEL,
   stackId,
@@ -74,8 +75,9 @@ export function findLoader(
     throw impossible(`${name} has no command that loads a dump; set the service label ${LABEL}, ${ALTERNATIVE}`);
   if (![...view.tasksOfSlot(service.ID, Slot)].some(isLive))
     throw impossible(`${name} has no task to load the dump; scale it up, or run: ruche restart ${name}`);
-  const phase = view.get('stack', stackId(Stack ?? ''))?.Deployment.Phase ?? 'ended';
-  if (phase !== 'ended')
+  const { Phase = 'ended', VolumeSteps } = view.get('stack', stackId(Stack ?? ''))?.Deployment ?? {};
+  // A deployment that waits for this dump does not change its loader meanwhile.
+  if (Phase !== 'ended' && nextLoader(VolumeSteps) !== name)
     throw impossible(`the stack ${Stack} is being deployed; wait for that, or run: ruche stack cancel ${Stack}`);
   const { SpecVersion } = service.Internal;
   const Snapshot = { ID, Path, SizeBytes };

@@ -1,6 +1,6 @@
 /** Starts the moves and restores that a deployment or an operation has stored as its steps. */
 import type { Instant } from '../../../base/index.ts';
-import { nameOf, type VolumeStep } from '../../../model/index.ts';
+import { nameOf, type Service, STACK_LABEL, type VolumeStep } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { impossible } from './errors.ts';
 import { planMove } from './move-plan.ts';
@@ -23,8 +23,11 @@ export function volumeStepCreation(view: View, id: string, step: VolumeStep, now
   const plan = planStep(view, step);
   if (plan === undefined) return undefined;
   const { ServiceIDs, Volumes: approved } = step.Approved;
-  const newcomer = plan.services.find(({ ID }) => !ServiceIDs.includes(ID));
-  if (newcomer !== undefined) throw impossible('another service has started to use the data since the plan was made');
+  const loadingStack = step.Kind === 'restore' && step.Loader !== undefined ? step.Stack : undefined;
+  const isApproved = ({ ID, Spec }: Service) =>
+    ServiceIDs.includes(ID) || (loadingStack !== undefined && Spec.Labels?.[STACK_LABEL] === loadingStack);
+  if (!plan.services.every(isApproved))
+    throw impossible('another service has started to use the data since the plan was made');
   const Volumes = plan.spec.Volumes.map((entry) => {
     // The approved reference has the labels with which the node checks that the user may replace the volume.
     const Volume = approved.find(({ Name }) => Name === entry.Volume.Name);
@@ -35,11 +38,15 @@ export function volumeStepCreation(view: View, id: string, step: VolumeStep, now
 }
 
 function planStep(view: View, step: VolumeStep): OperationPlan | undefined {
-  const node = view.get('node', step.NodeID);
+  if (step.Kind === 'restore' && step.Loader !== undefined) {
+    const { Snapshots: snapshots, Stack: stack, Volumes: volumes } = step;
+    return planRestore(view, { snapshots, node: undefined, name: undefined, stack, volumes });
+  }
+  const node = view.get('node', step.NodeID ?? '');
   if (node === undefined) throw impossible('the node that was to get the data has been removed');
   if (step.Kind === 'restore') {
-    const { Snapshots: snapshots, Copies: copies, Companions: companions, Stack: stack } = step;
-    return planRestore(view, { snapshots, node, name: undefined, copies, companions, stack });
+    const { Snapshots: snapshots, Copies: copies, Companions: companions, Stack: stack, Name: name } = step;
+    return planRestore(view, { snapshots, node, name, copies, companions, stack });
   }
   const service = view.get('service', step.ServiceID);
   if (service === undefined)

@@ -62,7 +62,7 @@ export async function chooseSnapshots(catalog: SnapshotCatalog, { stack, name, a
   return { Steps: steps, Warnings: warnings, IsStack: data !== undefined };
 }
 
-async function openCatalog(ports: ApiPorts, exchange: Exchange): Promise<SnapshotCatalog> {
+export async function openCatalog(ports: ApiPorts, exchange: Exchange): Promise<SnapshotCatalog> {
   const view = await consistentView(ports.swarm, exchange.signal);
   const permissions = exchange.identity?.permissions;
   const notes = new Set<string>();

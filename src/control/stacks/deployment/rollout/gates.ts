@@ -5,6 +5,7 @@
  */
 import { formatList } from '../../../../base/index.ts';
 import {
+  nextLoader,
   type RevisionService,
   routeAddresses,
   type Service,
@@ -45,7 +46,7 @@ type Gate = (state: RolloutState, entry: ServiceProgress) => Wait | undefined;
 /**
  * The gates that put the services in order. An unchanged service passes them too, which makes dependencies transitive.
  */
-const orderGates: readonly Gate[] = [dependenciesReady, routesTakenOver];
+const orderGates: readonly Gate[] = [dumpLoaded, dependenciesReady, routesTakenOver];
 
 /** The gates that decide whether a write is safe. Those that stop a service come last, so that its outage is short. */
 const writeGates: readonly Gate[] = [peersReachable, failureLogRead, volumesReleased, oldModeStopped, portsReleased];
@@ -80,6 +81,15 @@ export function plannedWaits(initial: RolloutState): ReadonlyMap<string, string[
 
 function waitFor(services: readonly string[]): Wait | undefined {
   return services.length === 0 ? undefined : { message: `waiting for ${formatList(services)}`, services };
+}
+
+/** This gate holds back the services that are not needed to load the next dump, so that no job runs on empty data. */
+function dumpLoaded(state: RolloutState, { Name }: ServiceProgress): Wait | undefined {
+  const loader = nextLoader(state.stack.Deployment.VolumeSteps);
+  if (loader === undefined) return undefined;
+  const needed = new Set([loader]);
+  for (const name of needed) for (const { Service } of state.desired.get(name)?.DependsOn ?? []) needed.add(Service);
+  return needed.has(Name) ? undefined : { message: `waiting for the data of ${loader}`, services: [loader] };
 }
 
 /** This gate opens when the conditions of the service's `depends_on` are met. */

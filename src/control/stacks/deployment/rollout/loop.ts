@@ -23,7 +23,7 @@ import { withPause } from './progress.ts';
 import { awaitedSnapshot } from './release-snapshots.ts';
 import { cleanUp, removeServices } from './remove-and-clean-up.ts';
 import { RolloutStep } from './update-services.ts';
-import { advanceVolumeSteps, type StepCreation } from './volume-steps.ts';
+import { advanceVolumeSteps, isStepDue, type StepCreation } from './volume-steps.ts';
 import { Batch } from './write-batch.ts';
 
 /**
@@ -129,7 +129,7 @@ function advance(
   if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
-      if (VolumeSteps !== undefined && VolumeSteps.Remaining.length > 0)
+      if (VolumeSteps !== undefined && isStepDue(stack, VolumeSteps))
         return { next: advanceVolumeSteps(stack, VolumeSteps, { ...context, view, batch, stepCreation }) };
       if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };
       if (Data !== undefined && Data.Phase !== 'done')

@@ -9,6 +9,7 @@ import {
   type DeploymentFailure,
   healthStartPeriodMs,
   isJob,
+  nextLoader,
   type RevisionService,
   type Service,
   type ServiceProgress,
@@ -233,6 +234,7 @@ export class RolloutStep {
     if (culprit !== undefined) return this.#isOverdue(stack, unfinished) ? this.#timeOut(culprit) : stack;
     const failed = this.#findFailure();
     if (failed !== undefined) return this.#fail(failed);
+    if (nextLoader(stack.Deployment.VolumeSteps) !== undefined) return stack;
     if ([...state.live.keys()].some((name) => isTransferDue(state, name)) || isMonitoringRemoval(state)) return stack;
 
     const isCompared = state.kind !== 'automatic-rollback' && needsVerdict(stack) && !removesBeforeVerdict(stack);

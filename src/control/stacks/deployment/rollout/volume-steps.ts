@@ -3,6 +3,7 @@ import { type Instant, plainMessageOf, RucheError } from '../../../../base/index
 import {
   describeVolumes,
   newId,
+  nextLoader,
   type StoredStack,
   type VolumeStep,
   type VolumeSteps,
@@ -25,6 +26,13 @@ interface Context extends WriteContext {
   readonly stepCreation: StepCreation;
 }
 
+/** Reports whether the next step has its turn. One that loads a dump waits until the rollout has started its service. */
+export function isStepDue({ Deployment }: StoredStack, steps: VolumeSteps): boolean {
+  const loader = nextLoader(steps);
+  if (loader === undefined) return steps.Remaining.length > 0;
+  return Deployment.Services.some(({ Name, State }) => Name === loader && State === 'done');
+}
+
 export function advanceVolumeSteps(stack: StoredStack, steps: VolumeSteps, context: Context): StoredStack {
   const [step] = steps.Remaining;
   if (step === undefined) return stack;
@@ -34,7 +42,7 @@ export function advanceVolumeSteps(stack: StoredStack, steps: VolumeSteps, conte
 function startStep(stack: StoredStack, steps: VolumeSteps, step: VolumeStep, context: Context): StoredStack {
   const { view, batch, now } = context;
   // After an election, the state of a node is unknown until it reconnects or counts as down.
-  const nodeIds = [step.NodeID, ...step.Approved.Volumes.flatMap(({ Name }) => nodesWithVolume(view, Name))];
+  const nodeIds = [step.NodeID ?? [], ...step.Approved.Volumes.map(({ Name }) => nodesWithVolume(view, Name))].flat();
   if (nodeIds.some((nodeId) => view.get('node', nodeId)?.Status.State === 'unknown'))
     return withPause(stack, 'waiting for the nodes with the data');
   const id = newId(context.random);
@@ -64,7 +72,10 @@ function awaitStep(stack: StoredStack, steps: VolumeSteps, step: VolumeStep, con
 
 function completeStep(stack: StoredStack, { Remaining, Started }: VolumeSteps, { view, now }: Context): StoredStack {
   const next = withDeployment(stack, { VolumeSteps: { Remaining: Remaining.slice(1), Started }, ProgressAt: now });
-  if (Remaining.length > 1 || latestRecord(stack).Snapshots === undefined) return next;
+  if (Remaining.length > 1) return next;
+  // A preview has no snapshots.
+  if (stack.Preview !== undefined) return { ...next, Preview: { ...stack.Preview, IsComplete: true } };
+  if (latestRecord(stack).Snapshots === undefined) return next;
   // The moved volumes have new generations.
   return withLatestRecord(next, { Snapshots: planSnapshots(view, stack.Spec.Name) });
 }

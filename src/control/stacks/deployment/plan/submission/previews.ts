@@ -22,6 +22,7 @@ import { baseRevision, latestRecord, servicesOfStack, withLatestRecord } from '.
 import { seriesName } from '../../revisions/payload-versions.ts';
 import { stopDeployment } from '../../rollout/fail-deployment.ts';
 import { stackOf } from '../../stack-of.ts';
+import type { PlanInputs } from '../inputs.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 
 /**
@@ -123,7 +124,7 @@ export function admitPreview(view: View, stack: string): PreviewSettings | undef
  */
 export function previewFields(
   { view, stack, origin, kept }: ProposedRevision,
-  now: Instant,
+  { now, volumeSteps = [] }: Pick<PlanInputs, 'now' | 'volumeSteps'>,
 ): Pick<StoredStack, 'Preview' | 'Previews'> {
   const { Preview, Previews } = view.get('stack', stackId(stack)) ?? {};
   if (origin === 'removal') {
@@ -132,7 +133,7 @@ export function previewFields(
   }
   const settings = admitPreview(view, stack);
   if (settings === undefined) return Previews === undefined ? {} : { Previews };
-  const isComplete = Preview?.IsComplete ?? (origin === 'deploy' && kept === undefined);
+  const isComplete = Preview?.IsComplete ?? (origin === 'deploy' && kept === undefined && volumeSteps.length === 0);
   return { Preview: { ExpiresAt: now + settings.TTLSeconds * 1_000, ...(isComplete && { IsComplete: true }) } };
 }
 

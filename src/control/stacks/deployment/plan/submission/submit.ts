@@ -90,7 +90,7 @@ export function decideSubmission(
 ): { readonly submission: Submission; readonly findings: readonly Finding[] } {
   const { view, stack: name, content, origin } = proposed;
   const { now, caller, volumeSteps = [] } = inputs;
-  const previews = previewFields(proposed, now);
+  const previews = previewFields(proposed, inputs);
   const { stored, ...earlier } = endEarlierDeployment(proposed, now, caller.user);
   checkNoRestore(
     view,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { stackOf } from '../../../test/support/compose-model.ts';
-import type { BackupSnapshot } from '../../model/index.ts';
+import { stackOf } from '../../../../test/support/compose-model.ts';
+import type { BackupSnapshot } from '../../../model/index.ts';
 import { chooseSources, unplacedVolumes } from './preview-data.ts';
 
 const VOLUME = 'shop--preview-a_data';
@@ -41,5 +41,6 @@ test('names a volume that only a scheduled job mounts', () => {
   const dump = { image: 'app:1', volumes: ['data:/data', 'dumps:/dumps'], labels, deploy: { mode: 'replicated-job' } };
   const file = JSON.stringify({ services: { dump }, volumes: { data: {}, dumps: {} } });
   const stack = stackOf({ files: { 'compose.yaml': file } });
-  expect(unplacedVolumes(stack, [`${stack.name}_data`])).toEqual([`${stack.name}_dumps`]);
+  const specs = stack.services.map(({ spec }) => spec);
+  expect(unplacedVolumes(stack.name, specs, [`${stack.name}_data`])).toEqual([`${stack.name}_dumps`]);
 });

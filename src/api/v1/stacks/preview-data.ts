@@ -1,0 +1,170 @@
+/** Plans the restores that fill the volumes of a new preview, for `ruche deploy --with-data`. See docs/design/previews.md. */
+import { compareText, formatList } from '../../../base/index.ts';
+import { describeSnapshot, type Plan, type VolumeRecordInfo } from '../../../contract/index.ts';
+import { type DeploymentPlan, type Finding, finding, warning } from '../../../control/index.ts';
+import {
+  type BackupSnapshot,
+  isInHistory,
+  localVolumeMounts,
+  nameInPreview,
+  type PreviewName,
+  parsePreviewStack,
+  type ServiceSpec,
+  stackId,
+  type VolumeStep,
+} from '../../../model/index.ts';
+import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
+import { denied, invalid } from '../../http/errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { availableBackups } from '../volumes/choice/catalog.ts';
+import { openCatalog } from '../volumes/choice/routes.ts';
+import { authorizeReading, prepareRestore } from '../volumes/restores.ts';
+import type { PlannedSteps } from './data-moves.ts';
+
+/** The data of one volume of the preview. */
+interface DataSource {
+  readonly volume: string;
+  readonly snapshot: BackupSnapshot;
+  /** Whether the members of the service copy their data from each other. */
+  readonly isReplicated: boolean;
+}
+
+type SourceRecord = Pick<VolumeRecordInfo, 'ID' | 'Name' | 'IsReplicated' | 'Branches'>;
+
+/** A preview gets the present data, even from a node whose clock is ahead. */
+const END_OF_TIME = '9999-01-01T00:00:00Z';
+
+const unavailable = (reason: string) => invalid(`the preview cannot start with data, because ${reason}`);
+const isDump = ({ snapshot }: DataSource) => snapshot.Kind === 'dump';
+
+/**
+ * Returns the steps that precede the rest of a preview's first complete deployment, so that its jobs migrate the data.
+ *
+ * @param forecast Predicts the node of each volume.
+ */
+export async function planPreviewData(
+  ports: ApiPorts,
+  exchange: Exchange,
+  draft: DeploymentPlan,
+  forecast: () => Promise<Plan>,
+): Promise<PlannedSteps> {
+  const { view, proposed } = draft;
+  const { stack } = proposed;
+  const preview = parsePreviewStack(stack);
+  if (preview === undefined) throw unavailable(`${stack} is not a preview`);
+  if (view.get('stack', stackId(stack))?.Preview?.IsComplete) {
+    const message = 'the preview keeps its data; for a new copy, remove it first with "ruche stack rm --preview"';
+    return { steps: [], findings: [finding('note', 'data', stack, message)] };
+  }
+  if (exchange.identity?.permissions.operates(preview.parent) === false)
+    throw denied(`reading the data of ${preview.parent} requires the operator role for that stack itself`);
+
+  const { Fit } = await forecast();
+  const nodes = new Map(Fit?.Volumes?.map(({ Name, NodeID }) => [Name, NodeID]));
+  if (nodes.size === 0) throw unavailable(Fit?.Reason ?? 'the plan places no volume on a node');
+  const placed = [...nodes.keys()];
+  const { sources, findings } = await findSources(ports, exchange, preview, placed);
+  const specs = proposed.content.Services.map(({ Spec }) => Spec);
+  for (const volume of unplacedVolumes(stack, specs, placed))
+    findings.push(startsEmpty(volume, 'the deployment starts no task that mounts it'));
+
+  const steps: VolumeStep[] = [];
+  for (const [volume, node] of nodes) {
+    const source = sources.find((each) => each.volume === volume);
+    if (source === undefined || isDump(source)) continue;
+    const request = { Stack: stack, Name: volume, Node: node };
+    const { plan, step } = await prepareRestore(ports, exchange, request, { view, snapshots: [source.snapshot] });
+    steps.push(step);
+    // The data of a preview is disposable, but that of another stack which mounts its volume is not.
+    const others = plan.Services.filter((service) => !service.startsWith(`${stack}_`));
+    if (others.length > 0)
+      findings.push(finding('question', 'data-at-risk', volume, `this replaces the data of ${formatList(others)}`));
+  }
+  const dumps = Map.groupBy(sources.filter(isDump), ({ snapshot }) => nameInPreview(preview, snapshot.Service ?? ''));
+  for (const [loader, group] of dumps) {
+    if (!specs.some(({ Name }) => Name === loader)) throw unavailable(`the project must have ${loader}`);
+    steps.push(loadStep(exchange, draft, loader, group));
+    findings.push(finding('note', 'data', loader, `${loader} starts first, to load its dump`));
+  }
+  return { steps, findings };
+}
+
+/** The loader does not exist yet, so this authorizes only the dump and the volumes. The deployment covers the services. */
+function loadStep(
+  exchange: Exchange,
+  { view, proposed: { stack } }: DeploymentPlan,
+  loader: string,
+  sources: readonly DataSource[],
+): VolumeStep {
+  const newest = sources.reduce((a, b) => (compareText(b.snapshot.Time, a.snapshot.Time) > 0 ? b : a));
+  authorizeReading(view, exchange, newest.snapshot);
+  const names = sources.map(({ volume }) => volume);
+  const permissions = exchange.identity?.permissions;
+  const Volumes = names.map((Name) => authorizeVolumeAccess(view, permissions, { Name, Stack: stack }, []));
+  return {
+    Kind: 'restore',
+    Snapshots: [newest.snapshot],
+    Stack: stack,
+    Loader: loader,
+    ...(!newest.isReplicated && { Volumes: names }),
+    Approved: { ServiceIDs: [], Volumes },
+  };
+}
+
+/** Returns the volumes of a stack for which a plan has no node, such as those that only a scheduled job mounts. */
+export function unplacedVolumes(stack: string, specs: readonly ServiceSpec[], placed: readonly string[]): string[] {
+  const mounts = specs.flatMap(({ TaskTemplate }) => localVolumeMounts(TaskTemplate));
+  const names = new Set(mounts.map(({ Source = '' }) => Source));
+  // The names of a template are known only for the replicas that the plan has.
+  return [...names].filter((each) => each.startsWith(`${stack}_`) && !each.includes('{{') && !placed.includes(each));
+}
+
+function startsEmpty(volume: string, reason: string): Finding {
+  return warning('data-not-restored', volume, `${volume} starts empty, because ${reason}`);
+}
+
+async function findSources(ports: ApiPorts, exchange: Exchange, preview: PreviewName, volumes: readonly string[]) {
+  const { parent } = preview;
+  const catalog = await openCatalog(ports, exchange);
+  const { Snapshots: local } = await catalog.local();
+  const saved = await (local.length === 0 ? catalog.backups() : availableBackups(catalog));
+  const sources = chooseSources(preview, volumes, catalog.records, [...saved, ...local]);
+  if (sources.length === 0) {
+    const advice = 'add the label ruche.volume.snapshots, or run "ruche backup now"';
+    throw unavailable([`the volumes of ${parent} have no snapshot`, ...catalog.notes, advice].join('; '));
+  }
+  const findings = volumes.map((volume): Finding => {
+    const source = sources.find((each) => each.volume === volume);
+    if (source === undefined) return startsEmpty(volume, `${parent} has no snapshot of that volume`);
+    return finding('note', 'data', volume, `${volume} gets ${describeSnapshot(source.snapshot)}`);
+  });
+  for (const note of catalog.notes) findings.push(warning('data-not-restored', parent, note));
+  return { sources, findings };
+}
+
+/**
+ * Returns the newest snapshot or dump for each volume of a preview that has one. Only the present volumes of its stack count, because
+ * a repository can also have those of removed stacks and of other clusters.
+ */
+export function chooseSources(
+  preview: PreviewName,
+  volumes: readonly string[],
+  records: readonly SourceRecord[],
+  snapshots: readonly BackupSnapshot[],
+): DataSource[] {
+  const timeOf = ({ Local, Time }: BackupSnapshot) => Date.parse(Local?.UnchangedUntil ?? Time);
+  const oldestFirst = snapshots
+    .filter((snapshot) => snapshot.Stack === preview.parent && isInHistory(snapshot, records, END_OF_TIME))
+    .sort((a, b) => timeOf(a) - timeOf(b));
+  return volumes.flatMap((volume) => {
+    const originals = records.filter(({ Name }) => nameInPreview(preview, Name) === volume);
+    const isReplicated = originals.some(({ IsReplicated }) => IsReplicated);
+    // The files of one member would disagree with the others.
+    const kinds = isReplicated ? ['dump'] : ['dump', 'files'];
+    const snapshot = oldestFirst.findLast(
+      ({ Kind, VolumeIDs = [] }) => kinds.includes(Kind) && originals.some(({ ID }) => VolumeIDs.includes(ID)),
+    );
+    return snapshot === undefined ? [] : { volume, snapshot, isReplicated };
+  });
+}
