@@ -51,7 +51,11 @@ const button = (name: string, on = page) => on.getByRole('button', { name, exact
 const link = (name: string, on = page) => on.getByRole('link', { name, exact: true }).first();
 
 async function logInAs(name: string, role: string, Allow?: readonly string[], Stack = 'shop'): Promise<Page> {
-  const user = { Name: name, Password: PASSWORD, Grants: [{ Role: role, Stack, ...(Allow && { Allow }) }] };
+  const user = {
+    Name: name,
+    Password: PASSWORD,
+    Grants: [{ Role: role, ...(role !== 'admin' && { Stack }), ...(Allow && { Allow }) }],
+  };
   await fetchApi(swarm.socketOf('node1'), '/ruche/v1/users', { body: user });
   const opened = await browser.newPage({ ignoreHTTPSErrors: true, reducedMotion: 'reduce' });
   opened.setDefaultTimeout(WAIT_MS);
@@ -282,6 +286,35 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await entry.getByText('Last log lines').click();
     expect(await entry.locator('pre').textContent()).toBe(HOSTILE);
     await expectAccessible(page);
+    expect(pageErrors).toEqual([]);
+  });
+
+  test('remove a stack with its volumes, and bring it back', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'ruche-notes-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const app = { image: 'busybox', command: ['sleep', '1000'], stop_signal: 'SIGKILL', volumes: ['data:/data'] };
+    const file = join(directory, 'compose.yaml');
+    writeFileSync(file, JSON.stringify({ name: 'notes', services: { app }, volumes: { data: {} } }));
+    const socket = ['--socket', swarm.socketOf('node1')];
+    await ruche('deploy', ...socket, '--yes', '--pull', 'never', '-f', file);
+    await ruche('exec', ...socket, 'notes_app', 'sh', '-c', 'echo kept > /data/note');
+
+    const admin = await logInAs('ada', 'admin');
+    await link('notes', admin).click();
+    await button('Remove the stack notes', admin).click();
+    await admin.getByLabel('Also remove the volumes').check();
+    await admin.locator('dialog').getByRole('textbox').fill('notes');
+    await admin.locator('dialog [type=submit]').click();
+    const trashed = () => fetchApi<unknown[]>(swarm.socketOf('node1'), '/ruche/v1/trashed-stacks');
+    await expect.poll(trashed, { timeout: WAIT_MS }).toHaveLength(1);
+
+    await load(admin, `${endpoint}/ui/volumes`);
+    await button('Bring back the stack notes', admin).click();
+    await see('Restore volume notes_data on node1.', admin);
+    await admin.locator('dialog [type=submit]').click();
+    await link('Follow the restore', admin).click();
+    await ruche('stack', 'wait', ...socket, 'notes');
+    expect(await ruche('exec', ...socket, 'notes_app', 'cat', '/data/note')).toContain('kept');
     expect(pageErrors).toEqual([]);
   });
 });
