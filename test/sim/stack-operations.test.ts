@@ -14,9 +14,10 @@ const params: ServiceParams = {
   ...{ monitorMs: 1_000, failureAction: 'pause', condition: 'none', restartDelayMs: 1_000, maxAttempts: 0 },
   ...{ graceMs: 1_000, milliCpus: 0, secret: 'key0' },
 };
+const job: ServiceParams = { ...params, mode: 'replicated-job', image: 'short:1' };
 const services: StackMember[] = [
   { key: 'db', params },
-  { key: 'migrate', params: { ...params, mode: 'replicated-job', image: 'short:1' }, after: 'db' },
+  { key: 'migrate', params: job, after: 'db' },
   { key: 'seed', params: { ...params, image: 'short:1' } },
   { key: 'web', params, after: 'migrate' },
 ];
@@ -97,5 +98,33 @@ test('a release moves its data to one node first, at whichever step the leader d
     const keys = ['move before a release', 'branch deployment succeeded', 'node with running tasks'];
     expect(keys.map((key) => counts.get(key))).toEqual([1, 3, 1]);
     expect(running(counts)).toEqual(['bank_db', 'bank_files']);
+  }
+});
+
+const bankWithBackup: ScenarioEvent[] = [
+  {
+    atMs: 500,
+    // The job does not even depend on the database.
+    stack: { kind: 'deploy', stack: 'bank', services: [withVolume('db', 1), onWorker({ key: 'seed', params: job })] },
+  },
+  { atMs: 15_000, stack: { kind: 'enablePreviews', stack: 'bank', ttlSeconds: 3_600 } },
+  // The first one sets the repository.
+  ...[16_000, 20_000].map((atMs): ScenarioEvent => ({ atMs, data: { kind: 'backup', host: '', slot: 1 } })),
+];
+
+test.each([
+  'files',
+  'dump',
+])('a preview gets its %s before its job runs, at whichever step the leader dies', { timeout: 600_000 }, async (kind) => {
+  const runs = await sweep(bankWithBackup, `deploy --with-data ${kind}`);
+  // The simulated command that loads a dump fails one time in three.
+  const filled = runs.filter((counts) => !counts.has('branch operation from dump failed'));
+  expect(filled.length).toBeGreaterThan(runs.length / 3);
+  expect(runs.filter((counts) => counts.has('job of a preview without data'))).toEqual([]);
+  for (const counts of runs) {
+    const keys = ['job of a preview with data', 'branch deployment succeeded', 'branch deployment failed'];
+    const expected = filled.includes(counts) ? [1, 2, undefined] : [undefined, 1, 1];
+    expect(keys.map((key) => counts.get(key))).toEqual(expected);
+    expect(running(counts)).toEqual(['bank--preview-a_db', 'bank_db']);
   }
 });

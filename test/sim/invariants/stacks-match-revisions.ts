@@ -99,9 +99,9 @@ function findMissingRun(view: View, stack: StoredStack): string | undefined {
   const listed = new Set(contentOf(view, stack, record.Number)?.Services.map(({ Spec }) => Spec.Name));
   const hasChanges = record.Origin !== 'deploy' || stack.Deployment.Services.some(({ Action }) => Action !== 'none');
   const idle = servicesOf(view, stack).find((service) => {
-    const { mode, image } = paramsOf(service.Spec);
+    const image = service.Spec.TaskTemplate?.ContainerSpec?.Image;
     // A global service has no task while all nodes are drained.
-    if (!listed.has(service.Spec.Name) || mode === 'global') return false;
+    if (!listed.has(service.Spec.Name) || service.Spec.Mode?.Global !== undefined) return false;
     // A release is not blamed for a service that it leaves alone, if it says what is wrong with that service. A
     // deployment that changes nothing has no such excuse.
     const progress = stack.Deployment.Services.find(({ Name }) => Name === service.Spec.Name);

@@ -11,11 +11,13 @@ import {
   describeRecordProblem,
   findOperation,
   isLeftBehind,
+  listOperations,
   trashedStacks,
 } from '../../../src/control/index.ts';
-import { clockOffsetMs, stackId } from '../../../src/model/index.ts';
+import { clockOffsetMs, previewStackName, stackId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { applyFault } from '../faults/apply.ts';
+import type { StackMember } from '../plan/request.ts';
 import { ms, pick, randomStream } from '../virtual/index.ts';
 import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
 import type { World } from '../world/world.ts';
@@ -62,6 +64,7 @@ const commands: Readonly<Record<string, (session: Session, args: Arguments) => P
   'stack rm': removeStackWithVolumes,
   restore: (session, args) => (args.values['from-trash'] ? restoreFromTrash(session) : restoreInSteps(session)),
   restart,
+  'deploy --with-data': deployPreviewWithData,
   deploy: deployProtected,
   ps: countRunningTasks,
   'secret rotate': rotateSecret,
@@ -117,11 +120,40 @@ async function restart({ api }: Session, { positionals: Services }: Arguments): 
   await api.handlers['POST /operations/restart'](api.request(), { Services, Repeats: true, TimeoutSeconds: 40 });
 }
 
+function lastMembers(world: World): readonly StackMember[] {
+  const deployments = world.scenario.events.flatMap(({ stack }) => (stack?.kind === 'deploy' ? stack : []));
+  return deployments.findLast(({ stack }) => stack === DATA_STACK)?.services ?? [];
+}
+
+/** Deploys a preview of the data stack from its newest backup. With the argument `dump`, that counts as a dump. */
+async function deployPreviewWithData({ world, api }: Session, { positionals: [kind] }: Arguments): Promise<void> {
+  const { snapshots } = world.data;
+  if (kind === 'dump') for (const [at, files] of snapshots.entries()) snapshots[at] = { ...files, Kind: 'dump' };
+  const preview = previewStackName(DATA_STACK, 'a');
+  const members = lastMembers(world).map(({ hasSnapshots: _snapshots, ...member }) =>
+    member.volume === undefined ? member : { ...member, volume: member.volume.replace(DATA_STACK, preview) },
+  );
+  world.observers.push({
+    onCommit({ changes }, view) {
+      const isFilled = listOperations(view).some(({ Status }) => Status.Phase === 'complete');
+      for (const changed of changes)
+        if (changed.table === 'service' && changed.before === undefined && changed.after?.JobStatus !== undefined)
+          world.count(isFilled ? 'job of a preview with data' : 'job of a preview without data');
+    },
+  });
+  const request = requestOf(preview, members);
+  const Services = (request.Services ?? []).map(({ Spec = {}, ...service }) => {
+    // The API refuses the simulator's own labels in a preview.
+    const labels = Object.entries(Spec.Labels ?? {}).filter(([name]) => !name.startsWith('sim.'));
+    return { ...service, Spec: { ...Spec, Labels: Object.fromEntries(labels) } };
+  });
+  const body = { ...request, Services, WithData: true };
+  await api.handlers['POST /stacks/{name}/deploy'](api.request(preview), body);
+}
+
 /** Deploys the last services of the data stack again, with `x-ruche`. That first moves their data to one node. */
 async function deployProtected({ world, api }: Session): Promise<void> {
-  const deployments = world.scenario.events.flatMap(({ stack }) => (stack?.kind === 'deploy' ? stack : []));
-  const { services = [] } = deployments.findLast(({ stack }) => stack === DATA_STACK) ?? {};
-  const body = { ...requestOf(DATA_STACK, services), Protection: { Snapshots: '1h' } };
+  const body = { ...requestOf(DATA_STACK, lastMembers(world)), Protection: { Snapshots: '1h' } };
   // The response is lost if the leader dies.
   world.observers.push({
     onCommit({ changes }) {

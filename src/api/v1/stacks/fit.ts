@@ -23,8 +23,8 @@ export function fitChecker(ports: ApiPorts): FitChecker {
   const forecasts = new Semaphore(MAX_CONCURRENT_FORECASTS);
   const predict = async ({ proposed, submission }: DeploymentPlan, signal: AbortSignal) => {
     const manager = requireManager(swarm);
-    const forecast = await runInSlices(Forecast.of(manager.view(), manager.storeNow(), random), signal);
-    return runInSlices(predictFit(forecast, proposed, submission.changes), signal);
+    const forecast = await runInSlices(Forecast.of(manager.view(), manager.storeNow(), random), signal, clock);
+    return runInSlices(predictFit(forecast, proposed, submission.changes), signal, clock);
   };
   return async (plan, decision, signal) => {
     if (plan.Unchanged || decision.proposed.origin === 'removal') return plan;
