@@ -112,10 +112,9 @@ const bankWithBackup: ScenarioEvent[] = [
   ...[16_000, 20_000].map((atMs): ScenarioEvent => ({ atMs, data: { kind: 'backup', host: '', slot: 1 } })),
 ];
 
-test.each([
-  'files',
-  'dump',
-])('a preview gets its %s before its job runs, at whichever step the leader dies', { timeout: 600_000 }, async (kind) => {
+test.each(['files', 'dump'])('a preview gets its %s before its job runs, at whichever step the leader dies', {
+  timeout: 600_000,
+}, async (kind) => {
   const runs = await sweep(bankWithBackup, `deploy --with-data ${kind}`);
   // The simulated command that loads a dump fails one time in three.
   const filled = runs.filter((counts) => !counts.has('branch operation from dump failed'));

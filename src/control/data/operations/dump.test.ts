@@ -14,6 +14,7 @@ import {
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
 import { holdCreation, START_TIMEOUT_MS } from '../../volumes/holds/index.ts';
 import { dataRelocation, describeRecordProblem, findOperation, volumeCheckJob } from '../../volumes/records/index.ts';
 import { backupJob, repositoryUpdate } from '../backups/index.ts';
@@ -64,8 +65,8 @@ function deploy(db = database()) {
       ),
     nodesOf: (key: string) => world.running(world.named(key).ID).map(({ NodeID }) => NodeID),
     /** Lets each step succeed when it is due, with a new leader each time. */
-    reach(phase: VolumeOperation['Status']['Phase']) {
-      const result = { Receipts: ['1-1'], KeptVolumes: ['kept'] };
+    reach(phase: VolumeOperation['Status']['Phase'], KeptVolumes = [keptVolumeName('shop_data', 'r')]) {
+      const result = { Receipts: ['1-1'], KeptVolumes };
       for (let round = 0; round < 20 && stored().Status.Phase !== phase; round++) {
         const isDue = (operationJob.dueAt(world.view, 'r', undefined) ?? Number.NaN) <= world.clock.now();
         if (isDue) apply(operationJob.record(world.view, 'r', { kind: 'succeeded', result }, context()));
@@ -137,6 +138,21 @@ test.each([
   reach('failed');
   expect(records()).toMatchObject([{ ID, Generation, Claims, NodeID: home.ID, State: 'marked', OldCopies: [] }]);
   expect([nodesOf('db'), nodesOf('web').length]).toEqual([[home.ID], 1]);
+});
+
+test.each([
+  ['had data', [keptVolumeName('shop_data', 'r')], 'unmarked'],
+  ['was empty, and has been removed', [], 'new'],
+])('after a failure, the record of a volume that %s lets the task start', (_title, kept, State) => {
+  const { world, apply, begin, reach, fail, stored, records } = deploy();
+  for (const record of records()) apply(putIfUnchanged('volumeRecord', { ...record, State: 'marked' }));
+  begin();
+  reach('loading', kept);
+  fail();
+  world.run(15);
+  const context = { now: world.clock.now(), random: world.random };
+  apply(operationJob.record(world.view, 'r', { kind: 'succeeded', result: {} }, context));
+  expect([stored().Status.Phase, ...records().map((record) => record.State)]).toEqual(['failed', State]);
 });
 
 test('waits for lost data again after a failure, instead of starting empty', () => {

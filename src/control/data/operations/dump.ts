@@ -14,6 +14,7 @@
 
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
+  keptVolumeName,
   rebuildsVolumes,
   sourceAs,
   type Task,
@@ -132,16 +133,18 @@ export function recordReversal(
   context: WriteContext,
 ): Transaction[] {
   const { NodeID } = restore.Spec.Target;
-  const { FormerRecords = [] } = restore.Status;
+  const { FormerRecords = [], KeptVolumes = [] } = restore.Status;
   const writes = new RecordWrites(view, context);
   const names = volumesOfOperation(restore);
   const loaded = names.flatMap((name) => findVolumeRecord(view, NodeID, name) ?? []);
   // The records get a new generation, for which the node has no mark. They must therefore be unmarked, or the node
   // would reject the volume.
   const Generation = 1 + Math.max(...[...loaded, ...FormerRecords].map((record) => record.Generation));
-  const stateOf = ({ State, Problem }: VolumeRecord): VolumeRecord['State'] => {
+  const stateOf = ({ Name, State, Problem }: VolumeRecord): VolumeRecord['State'] => {
     if (!isReverted || Problem !== undefined) return 'marked';
-    return State === 'new' ? 'new' : 'unmarked';
+    // The reversal removes a volume that was empty, so the next task must be allowed to create it.
+    const wasEmpty = !KeptVolumes.includes(keptVolumeName(Name, restore.ID));
+    return State === 'new' || wasEmpty ? 'new' : 'unmarked';
   };
   // Without a reversal, the previous data stays in the trash, where commands find it by the branch that has replaced it.
   // That branch starts from the previous data, because no service has ever used the dump.
