@@ -10,14 +10,12 @@ import {
   v1,
 } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
-import { redirectNotices } from '../connection.ts';
-import { detachOnInterrupt } from '../interrupt.ts';
 import { paint, printable, terminalText } from '../output.ts';
 import { retryDuringOutage } from '../polling.ts';
 import { volumeCliError } from '../volume/errors.ts';
 import { awaitOperation } from '../volume/operation.ts';
 import { progressDisplay } from './progress.ts';
-import { describeLog, type OutputFlags, screenOf } from './wait.ts';
+import { describeLog, type OutputFlags, screenOf, withProgress } from './wait.ts';
 
 /** Returns the status of a deployment or an operation. With `after`, it waits for a change from that `Index`. */
 type StatusReader = (query: { readonly after?: number }) => Promise<DeploymentStatus>;
@@ -54,22 +52,13 @@ export async function followOperation(
   flags: OutputFlags = {},
 ): Promise<DeploymentStatus> {
   const read = operationReader(daemon, ID);
-  const display = progressDisplay('', screenOf(flags));
-  const restoreNotices = redirectNotices((notice) => display.announce(notice));
-  const stopListening = detachOnInterrupt(() => {
-    display.close();
-    return `Detached. The cluster continues the ${Kind}.`;
-  });
-  try {
+  const onDetach = `Detached. The cluster continues the ${Kind}.`;
+  return await withProgress(progressDisplay('', screenOf(flags)), onDetach, async (display) => {
     for (let status = await read({}); ; status = await read({ after: status.Index })) {
       display.update(status);
       if (!isInProgress(status.Revision.State)) return status;
     }
-  } finally {
-    stopListening();
-    restoreNotices();
-    display.close();
-  }
+  });
 }
 
 /** Prints why an operation has failed, and its notes. Sets the exit status to 1 unless it has succeeded. */

@@ -77,17 +77,12 @@ export async function followDeployment(
   revision: number | undefined,
   flags: OutputFlags = {},
 ): Promise<DeploymentStatus | undefined> {
-  const display = progressDisplay(name, screenOf(flags));
-  const restoreNotices = redirectNotices((notice) => display.announce(notice));
-  const stopListening = detachOnInterrupt(() => {
-    display.close();
-    return [
-      'Detached. The cluster continues the deployment.',
-      `  To follow it:  ruche stack wait ${name}`,
-      `  To cancel it:  ruche stack cancel ${name}`,
-    ].join('\n');
-  });
-  try {
+  const onDetach = [
+    'Detached. The cluster continues the deployment.',
+    `  To follow it:  ruche stack wait ${name}`,
+    `  To cancel it:  ruche stack cancel ${name}`,
+  ];
+  return await withProgress(progressDisplay(name, screenOf(flags)), onDetach.join('\n'), async (display) => {
     const query: Position = { revision };
     for (;;) {
       const status = await fetchStatus(daemon, name, query, display);
@@ -98,6 +93,22 @@ export async function followDeployment(
         return await waitForPendingWork(status, () => fetchStatus(daemon, name, query, display), display);
       query.after = status.Index;
     }
+  });
+}
+
+/** Gives a display the screen while `follow` runs. Ctrl-C prints `onDetach`, and ends the process. */
+export async function withProgress<Result>(
+  display: ProgressDisplay,
+  onDetach: string,
+  follow: (display: ProgressDisplay) => Promise<Result>,
+): Promise<Result> {
+  const restoreNotices = redirectNotices((notice) => display.announce(notice));
+  const stopListening = detachOnInterrupt(() => {
+    display.close();
+    return onDetach;
+  });
+  try {
+    return await follow(display);
   } finally {
     stopListening();
     restoreNotices();

@@ -1,3 +1,4 @@
+import { waitUntil } from '../../../base/index.ts';
 import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '../../../contract/index.ts';
 import {
   acceptStackRequest,
@@ -252,21 +253,15 @@ async function waitForProxies({ swarm }: ApiPorts, { Revision: { EndedAt } }: De
   if (ageMs < PROXY_WAIT_MS) await manager.waitForNetwork(network.ID, PROXY_WAIT_MS);
 }
 
-/** Resolves when an object changes, when `MAX_DEPLOYMENT_WAIT_MS` have passed, or when the signal aborts. */
+/** Resolves when a stack or an operation changes, when `MAX_DEPLOYMENT_WAIT_MS` have passed, or when the signal aborts. */
 export async function nextChange({ swarm, clock }: ApiPorts, id: string, signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return;
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const wake = () => resolve();
-  const subscriptions = [
+  let hasChanged = false;
+  const watch = (check: () => void) =>
     requireManager(swarm).watch(({ changes }) => {
-      if (changes.some((changed) => changed.id === id)) wake();
-    }),
-    clock.after(MAX_DEPLOYMENT_WAIT_MS, wake),
-  ];
-  signal.addEventListener('abort', wake);
-  await promise;
-  signal.removeEventListener('abort', wake);
-  for (const unsubscribe of subscriptions) unsubscribe();
+      hasChanged ||= changes.some((changed) => changed.id === id);
+      check();
+    });
+  await waitUntil({ clock, timeoutMs: MAX_DEPLOYMENT_WAIT_MS, signal, condition: () => hasChanged, watch });
 }
 
 function findStack(view: View, exchange: Exchange): StoredStack {

@@ -5,7 +5,7 @@ import { RUN_LEASE_MS, type Run, type Service, type Task } from '../../../model/
 import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { newestOf, replaceTask, withDesiredState } from '../../replicas/tasks/index.ts';
-import { putIfUnchanged } from '../../runtime/writes.ts';
+import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 
 /** Returns the task that was started, or else the one that waits. The cluster can move a task until it has started. */
 export function findRunTask(view: View, service: Service): Task | undefined {
@@ -24,14 +24,8 @@ export function runStart(view: View, service: Service, taskId: string): Transact
   const task = findRunTask(view, service);
   const isPrepared = task?.ID === taskId && task.DesiredState === 'ready' && task.Status.State === 'ready';
   if (task === undefined || !isPrepared) throw controlError('run-not-startable', { name: service.Spec.Name ?? '' });
-  const writes = [
-    withRun(service, { ...run, StartedTask: task.ID }),
-    replaceTask(task, withDesiredState(task, 'complete')),
-  ];
-  return {
-    preconditions: writes.flatMap(({ preconditions }) => preconditions),
-    changes: writes.flatMap(({ changes }) => changes),
-  };
+  const started = withRun(service, { ...run, StartedTask: task.ID });
+  return allOf([started, replaceTask(task, withDesiredState(task, 'complete'))]);
 }
 
 /** Returns the transaction that keeps a run for another `RUN_LEASE_MS`. */

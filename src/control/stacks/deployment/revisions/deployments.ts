@@ -20,6 +20,12 @@ export function changedDeployments({ changes }: Commit): string[] {
   return changes.flatMap(({ table, id }) => (table === 'stack' || table === 'operation' ? [id] : []));
 }
 
+/** The keys of a leader job that examines each stack whenever it changes. */
+export const stackKeys = {
+  keys: (view: View) => Array.from(view.list('stack'), ({ ID }) => ID),
+  changedKeys: ({ changes }: Commit) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
+};
+
 /** Returns the write of a changed stack or operation. It fails if the stored one has changed since it was read. */
 export function putDeployment(stack: StoredStack): Transaction {
   return isOperation(stack) ? putIfUnchanged('operation', stack) : putIfUnchanged('stack', stack);

@@ -3,6 +3,7 @@ import { messageOf } from '../../../../base/index.ts';
 import type { NodeId, StoredStack, TakenSnapshot } from '../../../../model/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { stackKeys } from '../revisions/deployments.ts';
 import { latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { describeChangedData, withNote, withResult } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
@@ -31,8 +32,7 @@ export function dataComparisonJob(
     timeoutMs: 30_000,
     backoff: { initialMs: 1_000, maxMs: 5_000 },
     concurrency: Number.POSITIVE_INFINITY,
-    keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
-    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
+    ...stackKeys,
     input(view, id) {
       const stack = view.get('stack', id);
       const data = awaitedComparison(stack);

@@ -29,6 +29,7 @@ import {
   slotOfClaim,
   type TakeSnapshots,
 } from '../../../volumes/records/index.ts';
+import { stackKeys } from '../revisions/deployments.ts';
 import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { recordsWrittenBy } from '../revisions/stack-volumes.ts';
 import { failDeployment } from './fail-deployment.ts';
@@ -131,9 +132,8 @@ export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput
     timeoutMs: TAKE_TIMEOUT_MS,
     backoff: { initialMs: 1_000, maxMs: 5_000 },
     concurrency: Number.POSITIVE_INFINITY,
-    keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
     // Watching the stacks is enough. When an old task stops, the deployment records that in its stack.
-    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
+    ...stackKeys,
     input(view, id) {
       const stack = view.get('stack', id);
       const snapshot = dueSnapshot(view, stack);

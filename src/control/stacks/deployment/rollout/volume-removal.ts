@@ -13,6 +13,7 @@ import type { View } from '../../../../store/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { hasVolumeHost } from '../../../volumes/records/index.ts';
+import { stackKeys } from '../revisions/deployments.ts';
 import { withNote } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
 import { withDeployment } from './progress.ts';
@@ -111,8 +112,7 @@ export function volumeRemovalJob(io: StackVolumeIo): LeaderJob<Removal, string[]
     timeoutMs: 600_000,
     backoff: { initialMs: 100, maxMs: 1_000 },
     concurrency: 4,
-    keys: (view) => Array.from(view.list('stack'), ({ ID }) => ID),
-    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'stack' ? [id] : [])),
+    ...stackKeys,
     input(view, id) {
       const stack = view.get('stack', id);
       if (!awaitsRemoval(stack)) return undefined;

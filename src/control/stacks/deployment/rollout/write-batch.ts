@@ -2,7 +2,7 @@ import { assert } from '../../../../base/index.ts';
 import type { StoredStack } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
-import { unchanged } from '../../../runtime/writes.ts';
+import { allOf, unchanged } from '../../../runtime/writes.ts';
 import { putDeployment } from '../revisions/deployments.ts';
 
 /** A batch takes no further write after this many changes. The last write can add about a hundred more. */
@@ -45,11 +45,7 @@ export class Batch {
 
   /** Returns the writes as one transaction. */
   transaction(): Transaction {
-    const writes = this.#staged.transactions();
-    return {
-      preconditions: writes.flatMap(({ preconditions }) => preconditions),
-      changes: writes.flatMap(({ changes }) => changes),
-    };
+    return allOf(this.#staged.transactions());
   }
 
   /** Returns the transaction that also replaces the stack `before` with `after`, or removes it. */
