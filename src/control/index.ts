@@ -329,6 +329,7 @@ export {
   baseRevision,
   type Caller,
   cancelDeployment,
+  canRollBack,
   checkRestarts,
   checksBeforeColocation,
   contentOf,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../test/support/control/stack-world.ts';
-import { shortenedHistoryWarnings } from './stacks.ts';
+import { shortenedHistoryWarnings, stackProblems } from './stacks.ts';
 
 const HOUR_MS = 60 * 60_000;
 
@@ -18,4 +18,15 @@ test('the status reports for a day that a full disk has cost a stack its old rev
   );
   expect(warningsAfter(23)).toEqual([{ Message, Stack: 'shop' }]);
   expect(warningsAfter(25)).toEqual([]);
+});
+
+test('the status advises a rollback only if an earlier revision has worked', () => {
+  const world = new StackWorld();
+  const messages = () => stackProblems(world.view, undefined).map(({ Message }) => Message);
+  world.deploy([service('web', 'crash:1')]);
+  expect(messages()).toEqual([expect.stringMatching(/and deploy it again$/)]);
+
+  world.deploy([service('web', 'web:1')]);
+  world.rollBack(1);
+  expect(messages()).toEqual([expect.stringMatching(/or run: ruche rollback shop$/)]);
 });

@@ -1,5 +1,5 @@
 import { formatList, type Instant } from '../base/index.ts';
-import { latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
+import { canRollBack, latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
 import type { ClusterProblem, Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -14,7 +14,8 @@ export function stackProblems(view: View, permissions: Permissions | undefined):
     if (State !== 'failed' && State !== 'rollback-failed') return [];
     if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
-    const advice = `see "ruche stack history ${Name}", and deploy it again, or run: ruche rollback ${Name}`;
+    const rollback = canRollBack(view, stack) ? `, or run: ruche rollback ${Name}` : '';
+    const advice = `see "ruche stack history ${Name}", and deploy it again${rollback}`;
     return {
       Key: `stack/${Name}`,
       Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,

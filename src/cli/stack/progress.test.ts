@@ -101,7 +101,7 @@ test.each([
     vi.advanceTimersByTime(1_000);
   }
   display.close();
-  for (const text of ['set the label', 'connection refused', 'may only be slow'])
+  for (const text of ['set the label', 'connection refused', 'is not ready yet'])
     expect(writes.join('').includes(text), text).toBe(isShown);
 });
 

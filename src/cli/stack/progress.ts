@@ -141,12 +141,12 @@ function unreadyServices({ Revision, Services, Suspended }: DeploymentStatus): E
   return Services.filter(({ State, Ready, Desired }) => isDeploying && State === 'rolling' && Ready < Desired);
 }
 
-/** A task that never becomes healthy cannot be distinguished from one that initializes a database. */
+/** Names no cause, because the task may be crashing, or it may be initializing a database. */
 function stallNotice(stack: string, first: Entry | undefined): string[] {
   if (first === undefined) return [];
   const service = printable(first.Name);
   return [
-    `${service} is not ready. It may only be slow, so the deployment waits until its --timeout (10 minutes by default).`,
+    `${service} is not ready yet. The deployment waits for it until its --timeout (10 minutes by default).`,
     `  To see its output:  ruche logs ${service}`,
     `  To stop waiting:    ruche stack cancel ${stack}`,
   ];

@@ -31,7 +31,7 @@ const ulimit = (Name: string, Hard: number) => ({ Ulimits: [{ Name, Soft: Hard, 
 const created = { BindOptions: { CreateMountpoint: true } };
 
 test.each([
-  ['/absent does not exist', stackService('app_web', bind('/absent'))],
+  ['/absent does not exist (put the file or the directory there', stackService('app_web', bind('/absent'))],
   ['/input does not exist', { ...stackService('app_job', bind('/input')), Mode: { ReplicatedJob: {} } }],
   ['nofile can be at most 4096', stackService('app_web', ulimit('nofile', 4_097))],
   ['memlock can be at most 65536', stackService('app_web', ulimit('memlock', -1))],

@@ -117,7 +117,7 @@ function bindMounts({ TaskTemplate }: ServiceSpec) {
 export function startObstacles({ paths, ulimits, nanoCpus }: StartRequirements, node: Node, host: HostState): string[] {
   const obstacles = paths
     .filter((path) => host.missingPaths.has(path))
-    .map((path) => `the host path ${path} does not exist (create it, or set bind.create_host_path on the mount)`);
+    .map((path) => `the host path ${path} does not exist (put the file or the directory there, or remove the mount)`);
   for (const { name, hard } of ulimits) {
     const ceiling = host.ulimitCeilings[name];
     if (ceiling !== undefined && (hard < 0 || hard > ceiling))

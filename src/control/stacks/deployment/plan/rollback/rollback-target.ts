@@ -22,6 +22,12 @@ export function rollbackTarget(view: View, stack: StoredStack, requested: Revisi
   throw controlError('stack-conflict', { reason });
 }
 
+/** Reports whether `rollbackTarget` finds a revision if the user names none. */
+export function canRollBack(view: View, stack: StoredStack): boolean {
+  const target = defaultRollbackTarget(view, stack);
+  return target !== undefined && target.Origin !== 'removal';
+}
+
 /** Returns the revision that a rollback restores if the user names none. */
 export function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
   const { CopyOf: attempted } = latestRecord(stack);
