@@ -32,7 +32,7 @@ import { checkPreviewRights, type StackWrites } from './preview-rules.ts';
 import { networkRequirements, olderSpecRequirements, payloadRequirements, serviceRequirements } from './privileges.ts';
 import type { Rule, V1Rule } from './rule-context.ts';
 import { requireHardenedRunc } from './runtime-rules.ts';
-import { type Authority, canRunPreviousSpec, check, checkNew, checkService } from './write-rules.ts';
+import { type Authority, canRunPreviousSpec, check, checkAll, checkNew, checkService } from './write-rules.ts';
 
 export const list: V1Rule<'GET /stacks'> =
   ({ permissions }) =>
@@ -124,19 +124,21 @@ function checkOperator(
   const live = servicesOfStack(view, stack);
   const authority = authorityOf(proposed.view, permissions);
   if (proposed.origin === 'deploy') requireHardenedRunc(authority);
-  for (const { Spec } of content.Services) {
+  const services = content.Services.map(({ Spec }) => {
     // The spec is in its stored form, so it says itself which of its container labels take effect.
     const current = live.get(Spec.Name ?? '')?.Spec;
     const requirements = [
       ...serviceRequirements(authority, Spec, false, Spec),
       ...olderSpecRequirements(Spec, current),
     ];
-    (current ? check : checkNew)(authority, `service ${Spec.Name}`, Spec, requirements);
-  }
-  for (const { Kind, ID, Name } of content.Payloads) {
-    const created = view.get(Kind, ID) === undefined ? proposed.view.get(Kind, ID) : undefined;
-    if (created !== undefined) checkNew(authority, `${Kind} ${Name}`, created.Spec, payloadRequirements(created.Spec));
-  }
+    return { what: `service ${Spec.Name}`, Spec, requirements, isNew: current === undefined };
+  });
+  const payloads = content.Payloads.flatMap(({ Kind, ID, Name }) => {
+    const { Spec } = (view.get(Kind, ID) === undefined ? proposed.view.get(Kind, ID) : undefined) ?? {};
+    if (Spec === undefined) return [];
+    return { what: `${Kind} ${Name}`, Spec, requirements: [...payloadRequirements(Spec)], isNew: true };
+  });
+  checkAll(authority, stack, [...services, ...payloads]);
   for (const { Spec } of droppedNetworks(view, proposed, fallback))
     check(authority, `network ${Spec.Name}`, Spec, networkRequirements(Spec));
   const specsOf = (services: Iterable<Pick<Service, 'Spec'>>) => Array.from(services, ({ Spec }) => Spec);

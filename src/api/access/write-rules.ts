@@ -104,6 +104,28 @@ export function checkNew(
     throw denied(`the name of ${what} must start with ${prefix}`);
 }
 
+interface CheckedObject {
+  readonly what: string;
+  readonly Spec: Named;
+  readonly requirements: readonly Requirement[];
+  readonly isNew: boolean;
+}
+
+/** Checks the objects of one stack. One error names the missing privileges of all, so that an administrator is asked only once. */
+export function checkAll(context: Authority, stack: string, objects: readonly CheckedObject[]): void {
+  const isMissing = (each: Requirement) => typeof each === 'string' && !context.permissions.allowsIn(stack, each);
+  const lacking = objects.filter(({ requirements }) => requirements.some(isMissing));
+  // No privilege helps with a field that needs the admin role, so its own error comes first.
+  const needsAdmin = objects.find(({ requirements }) => requirements.some((each) => typeof each !== 'string'));
+  if (needsAdmin !== undefined) check(context, needsAdmin.what, needsAdmin.Spec, needsAdmin.requirements);
+  if (lacking.length > 1) {
+    const all = lacking.flatMap(({ requirements }) => requirements);
+    check(context, `stack ${stack}`, { Labels: { [STACK_LABEL]: stack } }, all);
+  }
+  for (const { what, Spec, requirements, isNew } of objects)
+    (isNew ? checkNew : check)(context, what, Spec, requirements);
+}
+
 /** Checks a spec that is already stored. */
 export function checkService(context: Authority, what: string, spec: ServiceSpec): undefined {
   check(context, what, spec, serviceRequirements(context, spec, false, spec));

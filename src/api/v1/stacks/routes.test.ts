@@ -137,6 +137,14 @@ const forbidden = [
   ['an ingress network', { ...web(), Networks: [{ Name: 'shop_in', Labels, Ingress: true }] }, 403, 'admin role'],
 ] as const;
 
+test('one error names the missing privileges of all services, with one command that grants them', async () => {
+  const privileged = { Labels: { 'ruche.container.privileged': 'true' } };
+  const Services = [{ Spec: stackService('shop_web', hostRoot) }, { Spec: stackService('shop_vpn', privileged) }];
+  const { status, body } = await api.send(operator, 'POST', `${SHOP}/deploy?dry-run=true`, { Services });
+  expect(status).toBe(403);
+  expect(body.message).toMatch(/stack shop requires .* --allow bind:\/ .*--allow privileged/);
+});
+
 test('an operator cannot deploy what the Docker API would deny, and nothing is written', async () => {
   const Configs = [{ Name: 'shop_new', Labels, Data: 'AA==' }];
   const index = storeIndex();
