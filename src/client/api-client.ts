@@ -245,7 +245,6 @@ interface ProgressLine {
   readonly stream?: string;
   readonly id?: string;
   readonly status?: string;
-  readonly progress?: string;
   readonly aux?: { readonly ID?: string; readonly HasMissingChunks?: boolean };
   readonly errorDetail?: { readonly message: string };
 }

@@ -60,6 +60,8 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
       for await (const { header, body } of readTar(options.isChunked ? assembleChunks(archive, store, emit) : archive))
         seen.files[Buffer.from(header.name, 'latin1').toString()] =
           header.linkName + Buffer.concat(await Array.fromAsync(body()));
+      for (const status of ['Downloading', 'Extracting'])
+        for (const current of [1, 2, 3]) for (const id of ['a', 'b']) emit({ status, id, progressDetail: { current } });
       response.end('{"aux":{"ID":"id"}}\r\n');
     } catch (error) {
       response.end(`${JSON.stringify({ errorDetail: { message: String(error) } })}\r\n`);
@@ -90,8 +92,15 @@ async function setUp(files: Record<string, string>, components = ['Ruche']) {
     });
     return seen;
   }
-  return { context, socket, choose, send, seen, cache };
+  return { context, socket, choose, send, seen, cache, stderr };
 }
+
+test('prints each state of a layer once', async () => {
+  const { send, stderr } = await setUp({});
+  await send();
+  const lines = stderr.mock.calls.map(([text]) => text).filter((text) => /^[ab]: /.test(String(text)));
+  expect(lines).toEqual(['a: Downloading\n', 'b: Downloading\n', 'a: Extracting\n', 'b: Extracting\n']);
+});
 
 test('sends only what .dockerignore allows, and follows no symlink', async () => {
   const rules = '# comment\r\n.*\r\nDockerfile\r\n**/*.log\r\ndata/\r\n!data/*/kept\r\n';

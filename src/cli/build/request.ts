@@ -93,7 +93,9 @@ async function sendBuild(builder: Builder, request: BuildRequest, upload: Upload
   }
   const headers = { 'x-registry-config': await registryConfigHeader() };
   let imageId: string | undefined;
-  for await (const { stream, status, id, progress, aux } of streamUpload(address, `/build?${query}`, body(), {
+  /** The last status of each layer. A builder repeats it with each step of a download. */
+  const statuses = new Map<string | undefined, string>();
+  for await (const { stream, status, id, aux } of streamUpload(address, `/build?${query}`, body(), {
     headers,
     signal,
   })) {
@@ -102,7 +104,10 @@ async function sendBuild(builder: Builder, request: BuildRequest, upload: Upload
       return sendBuild(builder, request, { ...upload, cached: new Map() });
     }
     if (stream !== undefined) log.write(printableLines(stream));
-    if (status !== undefined && !progress) log.write(`${printable(id ? `${id}: ${status}` : status)}\n`);
+    if (status !== undefined && statuses.get(id) !== status) {
+      statuses.set(id, status);
+      log.write(`${printable(id ? `${id}: ${status}` : status)}\n`);
+    }
     imageId = aux?.ID ?? imageId;
   }
   if (imageId === undefined)
