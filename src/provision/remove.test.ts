@@ -92,3 +92,31 @@ test('changes nothing until another manager has a copy of each needed image', as
   await expect(removeNode(session as unknown as SshSession, socket, 'old', options)).rejects.toThrow('without SSH');
   expect(reports).toEqual(['waiting: it has the only copy of the image shop-web']);
 });
+
+test.each([
+  ['data that no move covers', [{ Name: 'old', NodeID: 'old', IsRequired: true, Replicas: [] }], 'no move covers'],
+  ['a second move that is impossible', [], 'files cannot move'],
+])('refuses %s before the first move stops a service', async (_title, records, message) => {
+  const responses: Record<string, unknown> = {
+    '/info': { Swarm: { NodeID: 'other' } },
+    '/nodes/old': { ID: 'old', Version: { Index: 1 }, Status: { State: 'ready' }, Spec: { Role: 'worker' } },
+    '/ruche/v1/volume-records': records,
+    '/ruche/v1/nodes/old/data-replicas': ['db', 'files'].map((Name) => ({ Name, ServiceID: Name, Volumes: [Name] })),
+  };
+  const server = createServer(async (request, response) => {
+    const move = request.method === 'POST' ? ((await json(request)) as { Service: string }) : undefined;
+    const isRefused = move?.Service === 'files';
+    response.writeHead(isRefused ? 400 : 200, { 'Content-Type': 'application/json' });
+    response.end(JSON.stringify(isRefused ? { message } : (responses[request.url ?? ''] ?? [])));
+  });
+  onTestFinished(() => void server.close());
+  const socket = join(tmpdir(), `ruche-remove-${randomUUID()}`);
+  await once(server.listen(socket), 'listening');
+  const options = {
+    force: false,
+    moveTo: 'other',
+    moveData: () => expect.unreachable(),
+    confirmRemoval: () => expect.unreachable(),
+  };
+  await expect(removeNode({} as SshSession, socket, 'old', options)).rejects.toThrow(message);
+});

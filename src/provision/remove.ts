@@ -50,7 +50,12 @@ export async function removeNode(
   const targetOf = ({ Volumes }: DataReplica) =>
     moveTo ?? records.find(({ Name }) => Volumes.includes(Name))?.StandbyID;
   const moving = (await dataReplicas(cluster, node)).filter((replica) => targetOf(replica) !== undefined);
-  if (!force && moveTo === undefined) await requireNoData(cluster, node, moving);
+  if (!force) await requireNoData(cluster, node, moving);
+  // A move stops its services, so none starts if a later one would be refused.
+  for (const replica of moving) {
+    const body = { Service: replica.ServiceID, Slot: replica.Slot, Node: targetOf(replica) ?? '', DryRun: true };
+    await fetchApi(cluster, v1('POST /volume-operations/move', { body }), { timeoutMs: 0 });
+  }
   if (!force) await waitForImageCopies(cluster, node, (message) => session.report(name, message));
   const connection = (await hasJoinedAgain(cluster, node)) ? undefined : connectToMember(session, node);
   const machine = await connection?.catch((error) => {
@@ -178,9 +183,9 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
   const isRebuilt = (volume: string) =>
     node.Status.State === 'down' && records.some(({ Name, CanRebuild }) => Name === volume && CanRebuild);
   const survives = (volume: string) => isRebuilt(volume) || moving.some(({ Volumes }) => Volumes.includes(volume));
-  const replicas = (await dataReplicas(cluster, node)).filter(
-    ({ Volumes }) => Volumes.length === 0 || !Volumes.every(survives),
-  );
+  const replicas = (await dataReplicas(cluster, node))
+    .filter(({ Name }) => !moving.some((other) => other.Name === Name))
+    .filter(({ Volumes }) => Volumes.length === 0 || !Volumes.every(survives));
   if (replicas.length > 0 && node.Status.State === 'down')
     throw machineError(
       name,
