@@ -88,6 +88,7 @@ const SIMULATIONS: Readonly<Record<string, Simulation>> = {
   'sim-lifecycle': { args: '--plan lifecycle', soakSeeds: 30 },
   'sim-automation': { args: '--plan automation', soakSeeds: 20 },
   'sim-budget': { args: '--plan budget', soakSeeds: 10 },
+  'sim-network-writer': { args: '--plan network-writer', soakSeeds: 20 },
   'sim-single-writer': { args: '--plan single-writer', soakSeeds: 20 },
   'sim-stacks': { args: '--plan stacks', soakSeeds: 20 },
   'sim-data': { args: '--plan data', soakSeeds: 40 },

@@ -1,10 +1,10 @@
 import { WAITING_MESSAGE } from '../../../src/control/index.ts';
-import { compareStates, isExclusive, isTerminal, type Task, type TaskId } from '../../../src/model/index.ts';
+import { compareStates, isTerminal, type Task, type TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
-import { slotName } from './slots.ts';
+import { isFenced, slotName } from './slots.ts';
 
 /**
  * How long a task may stay in one state while no fault affects its node or the managers. An agent may have to wait for
@@ -47,7 +47,7 @@ export const noStuckTask: Invariant = {
 
 /** An exclusive task waits for the earlier tasks of its slot, which have time limits of their own. */
 function awaitsEarlierWriter(view: View, task: Task): boolean {
-  if (task.DesiredState !== 'ready' || !isExclusive(view.get('service', task.ServiceID)?.Spec.Labels)) return false;
+  if (task.DesiredState !== 'ready' || !isFenced(view, task)) return false;
   return [...view.tasksOfSlot(task.ServiceID, task.Slot)].some(
     (other) => other.ID !== task.ID && !isTerminal(other.Status.State),
   );

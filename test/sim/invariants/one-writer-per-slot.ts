@@ -1,9 +1,9 @@
-import { isExclusive, TASK_ID_LABEL } from '../../../src/model/index.ts';
+import { TASK_ID_LABEL } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { OVERLAPPER } from '../workload/data.ts';
 import type { Host } from '../world/host.ts';
 import type { Invariant } from './invariant.ts';
-import { slotName } from './slots.ts';
+import { isFenced, slotName } from './slots.ts';
 
 /**
  * Checks the containers themselves, whatever the store says about them. It excuses no fault, so a plan with exclusive services must
@@ -12,7 +12,7 @@ import { slotName } from './slots.ts';
 export const oneWriterPerSlot: Invariant = {
   name: 'one-writer-per-slot',
   description:
-    'a slot of a service with ruche.unreachable.action=stop never has two running containers, except on one host if it starts first',
+    'a slot of a service with ruche.unreachable.action=stop or a network volume never has two running containers, except on one host if it starts first',
   observe: (world) => {
     /** The slot of each exclusive task. It stays known after the task has been deleted. */
     const slots = new Map<string, { readonly key: string; readonly name: string }>();
@@ -20,7 +20,7 @@ export const oneWriterPerSlot: Invariant = {
     const learn = (view: View, taskId: string) => {
       const task = view.get('task', taskId);
       if (task === undefined || slots.has(taskId)) return;
-      if (isExclusive(view.get('service', task.ServiceID)?.Spec.Labels))
+      if (isFenced(view, task))
         slots.set(taskId, { key: `${task.ServiceID}#${task.Slot}`, name: slotName(view, task) });
     };
     return {

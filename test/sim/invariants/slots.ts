@@ -1,5 +1,6 @@
-import { drainPolicy, type Service, type Task } from '../../../src/model/index.ts';
+import { drainPolicy, isExclusive, type Service, type Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { paramsOf } from '../workload/service-spec.ts';
 
 /** Returns all tasks in the same slot. For a global service, the slot is the node. */
 export function tasksInSameSlot(view: View, task: Task): readonly Task[] {
@@ -27,4 +28,10 @@ export function mayStartFirst({ Spec, PreviousSpec, Internal }: Service): boolea
   return [Spec.UpdateConfig, Spec.RollbackConfig, PreviousSpec?.UpdateConfig, PreviousSpec?.RollbackConfig].some(
     (config) => config?.Order === 'start-first',
   );
+}
+
+/** Reports whether the slot of a task must never have two running containers. */
+export function isFenced(view: View, { ServiceID }: Task): boolean {
+  const { Spec = {} } = view.get('service', ServiceID) ?? {};
+  return isExclusive(Spec.Labels) || paramsOf(Spec).networkVolume === true;
 }

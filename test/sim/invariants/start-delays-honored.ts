@@ -4,7 +4,7 @@ import type { Commit, View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
-import { slotName } from './slots.ts';
+import { isFenced, slotName } from './slots.ts';
 
 /** How late a delayed task may start, in milliseconds. The loop sets a timer for the deadline. */
 const MAX_LATENESS_MS = 2_000;
@@ -35,7 +35,7 @@ export const startDelaysHonored: Invariant = {
       const templates = Array.from(view.tasksOfService(after.ServiceID), ({ ServiceID, Internal }) =>
         view.template(ServiceID, Internal.SpecVersion),
       );
-      const mayWait = templates.some((template) => isExclusive(template?.ServiceLabels));
+      const mayWait = isFenced(view, after) || templates.some((template) => isExclusive(template?.ServiceLabels));
       const due = mayWait ? undefined : earliestStart(view, after);
       if (due !== undefined && isLate(world, due, storeTime, commitTimes))
         world.fail('start-delays-honored', `${slot} started ${storeTime - due} ms late`);

@@ -127,7 +127,8 @@ function isSameHost(node: Node, other: Node | undefined): boolean {
 function hasVolume(view: View, task: Task): boolean {
   const service = view.get('service', task.ServiceID);
   if (service === undefined || serviceModeKind(service.Spec).startsWith('global')) return false;
-  return templateOf(view, task)?.Spec.ContainerSpec?.Mounts !== undefined;
+  const { Mounts = [] } = templateOf(view, task)?.Spec.ContainerSpec ?? {};
+  return Mounts.some(({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.type !== 'nfs');
 }
 
 /** Returns the only node that may currently accept a pending task because of its volume, if there is such a node. */

@@ -117,6 +117,13 @@ export const singleWriterPlan: Plan = {
   ],
 };
 
+/** The same faults, for services that are fenced by default. */
+const networkWriterPlan: Plan = {
+  ...singleWriterPlan,
+  name: 'network-writer',
+  workload: { everyMs: 10_000, services: 4, hasNetworkVolumes: true },
+};
+
 /** A database with required data is renamed, scaled, moved and restored, while nodes are drained and nodes and leaders fail. */
 export const dataPlan: Plan = {
   ...basePlan,
@@ -220,6 +227,7 @@ export const namedPlans: readonly Plan[] = [
   affinityPlan,
   automationPlan,
   singleWriterPlan,
+  networkWriterPlan,
   {
     ...clusterPlan(3),
     name: 'slow-heartbeats',

@@ -114,6 +114,8 @@ export const planSchema = Type.Object(
         hasAffinity: Type.Optional(Type.Boolean()),
         /** Whether replicated services have the label `ruche.unreachable.action=stop`. */
         isExclusive: Type.Optional(Type.Boolean()),
+        /** Whether replicated services have one replica with a network volume, and no label that fences them. */
+        hasNetworkVolumes: Type.Optional(Type.Boolean()),
         /** Whether replicated services have an availability budget, and some of them a primary. */
         hasBudgets: Type.Optional(Type.Boolean()),
       },

@@ -48,6 +48,8 @@ export const paramsSchema = Type.Object(
     unreachableMs: Type.Optional(Type.Integer({ minimum: 0 })),
     /** Whether the service has the label `ruche.unreachable.action=stop`. */
     exclusive: Type.Optional(Type.Boolean()),
+    /** Whether the service writes to a volume on an NFS server. */
+    networkVolume: Type.Optional(Type.Boolean()),
     /** The values of `ruche.placement.with` and `ruche.placement.apart`. */
     together: Type.Optional(Type.String()),
     apart: Type.Optional(Type.String()),

@@ -67,6 +67,7 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
       canaryRandom,
     );
     if (workload.isExclusive === true) return withExclusiveTasks(placed, mode);
+    if (workload.hasNetworkVolumes === true) return withNetworkVolume(placed, mode);
     if (workload.hasBudgets === true) return withBudget(placed, mode, probeRandom);
     if (workload.hasAutomation === true) return withAutomation(placed, probeRandom);
     return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
@@ -115,6 +116,16 @@ function withExclusiveTasks(request: Request, mode: ServiceParams['mode'] | unde
   const settings = { exclusive: true, order: 'stop-first', drainOrder: 'stop-first', unreachableMs: 0 } as const;
   if (request.kind === 'create') return { ...request, defaultSpec: { ...request.defaultSpec, ...settings } };
   return request.kind === 'update' ? { ...request, defaultSpec: { ...request.defaultSpec, ...settings } } : request;
+}
+
+/** Makes a replicated service the only writer of a network volume, and removes the settings that would allow a second one. */
+function withNetworkVolume(request: Request, mode: ServiceParams['mode'] | undefined): Request {
+  if (mode !== 'replicated') return request;
+  if (request.kind === 'scale') return { ...request, replicas: Math.min(request.replicas, 1) };
+  if (request.kind !== 'create' && request.kind !== 'update') return request;
+  const { volume: _volume, unreachableMs: _timeout, canary: _canary, ...rest } = request.defaultSpec;
+  const settings = { networkVolume: true, replicas: 1, order: 'stop-first', drainOrder: 'stop-first' } as const;
+  return { ...request, defaultSpec: { ...rest, ...settings } } as Request;
 }
 
 /** Gives a replicated service a budget. Its tasks always restart, because a replica that has ended would block it forever. */

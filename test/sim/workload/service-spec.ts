@@ -45,6 +45,7 @@ export function buildSpec(name: string, params: ServiceParams, request: number, 
           }),
           ...secretsOf(params),
           ...(params.volume && { Mounts: [{ Type: 'volume', Source: `${name}-{{.Task.Slot}}`, Target: '/data' }] }),
+          ...(params.networkVolume && { Mounts: [nfsMount(name)] }),
         },
         RestartPolicy: {
           Condition: params.condition,
@@ -67,6 +68,11 @@ export function buildSpec(name: string, params: ServiceParams, request: number, 
     },
     API_MINOR,
   );
+}
+
+function nfsMount(Source: string) {
+  const Options = { type: 'nfs', device: `:/${Source}` };
+  return { Type: 'volume', Source, Target: '/data', VolumeOptions: { DriverConfig: { Options } } } as const;
 }
 
 function placementOf({ constraint = '', spread, maxPerNode = 0 }: ServiceParams): Placement {
