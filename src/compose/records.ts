@@ -29,3 +29,7 @@ export function cut(text: string, separator: string): readonly [string, string |
   const index = text.indexOf(separator);
   return index === -1 ? [text, undefined] : [text.slice(0, index), text.slice(index + separator.length)];
 }
+
+export function withUnixLineEnds(text: string): string {
+  return text.replaceAll(/\r\n?/g, '\n');
+}

@@ -1,5 +1,5 @@
 import { fail, type Location } from '../diagnostics.ts';
-import { cut } from '../records.ts';
+import { cut, withUnixLineEnds } from '../records.ts';
 import { interpolate } from './interpolate.ts';
 import { templateOf } from './templates.ts';
 import type { Scope } from './tree.ts';
@@ -48,8 +48,8 @@ export function parseDotenv(
   peek = lookup,
 ): VariableMap {
   const variables = new Map<string, Variable>();
-  const { text, path } = file;
-  const source = { kind: 'file', path } as const;
+  const text = withUnixLineEnds(file.text);
+  const source = { kind: 'file', path: file.path } as const;
   const earlierLine: Lookup = (name) => variables.get(name) ?? earlier.get(name);
   const substitute = (written: string, at: Location): Variable => {
     const read = new Set<string>();
@@ -110,7 +110,7 @@ export function parseDotenv(
 /** Returns the variables of a file with `format: raw`, in which quotes and dollar signs have no meaning. */
 export function parseRawEnv(file: TextFile, lookup: Lookup, scope: Scope): VariableMap {
   const variables = new Map<string, Variable>();
-  for (const [index, line] of file.text.split(/\r?\n/).entries()) {
+  for (const [index, line] of withUnixLineEnds(file.text).split('\n').entries()) {
     const at = { file: file.name, line: index + 1, key: '' };
     scope.budget.spend('values', 1, at);
     const statement = line.trimStart();

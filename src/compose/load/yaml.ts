@@ -1,6 +1,7 @@
 import { Composer, CST, isAlias, isMap, isScalar, Lexer, type ParsedNode, Parser, type Scalar } from 'yaml';
 import { type Budget, MAX_DEPTH } from '../budget.ts';
 import { fail, type Location, quote, suggestion } from '../diagnostics.ts';
+import { withUnixLineEnds } from '../records.ts';
 import { plainScalar } from './plain-scalar.ts';
 import { charge, listTree, mappingTree, scalarTree, type Tree } from './tree.ts';
 
@@ -19,12 +20,16 @@ const tags: ReadonlyMap<string | undefined, 'reset' | 'override'> = new Map([
  * @param file The name of the file in locations.
  */
 export function parseYaml(text: string, file: string, budget: Budget): Tree[] {
-  let result = tokenize(text.replaceAll(/\r\n?/g, '\n'), file, budget);
+  const source = withUnixLineEnds(text);
+  let result = tokenize(source, file, budget);
   while (typeof result === 'string') result = tokenize(result, file, budget);
   const { tokens, lineAt } = result;
   const composer = new Composer({ schema: 'failsafe', uniqueKeys: false, strict: false, resolveKnownTags: false });
-  const reject = (offset: number, message: string) =>
-    fail({ file, line: lineAt(offset), key: '' }, `invalid YAML: ${message}`);
+  const reject = (offset: number, message: string) => {
+    const line = lineAt(offset);
+    const cause = pastingMistake(source.split('\n', line).at(-1) ?? '') ?? message;
+    return fail({ file, line, key: '' }, `invalid YAML: ${cause}`);
+  };
   stopAtFirstError(composer, reject);
   const trees: Tree[] = [];
   for (const { errors, contents } of composer.compose(tokens)) {
@@ -279,4 +284,11 @@ function buildScalar(node: Scalar.Parsed, at: Location): Tree {
   if (node.tag === `${STANDARD_TAG}binary`) fail(at, 'the tag !!binary is not supported', 'unsupported');
   if (isString || (node.type !== 'PLAIN' && !hasTypeTag)) return scalarTree(at, node.source);
   return { kind: 'scalar', at, ...plainScalar(node.source) };
+}
+
+/** Explains what a line has brought along from a web page, because the parser's message would point elsewhere. */
+function pastingMistake(line: string): string | undefined {
+  if (line.includes('\u00a0')) return 'this line has a no-break space (U+00A0); replace it with a space';
+  if (line.startsWith('```')) return 'this line is a code fence of Markdown; remove it';
+  return undefined;
 }

@@ -9,6 +9,25 @@ const serviceOf = (keys: string) =>
   stackOf(serviceCase(keys)).services.find(({ key }) => key === 'app') ?? expect.unreachable();
 const messages = (keys: string) => problemsIn(() => serviceOf(keys)).map(({ message }) => message);
 
+test.each(['\n', '\r\n', '\r'])('reads files whose lines end with %j', (end) => {
+  const files = {
+    'compose.yaml': ['services:', '  app:', '    image: app', '    env_file: [a.env, {path: b.env, format: raw}]'],
+    'a.env': ['A=1', '# comment', 'B="two', 'lines"', ''],
+    'b.env': ['C=3', 'D=4', ''],
+  };
+  const saved = Object.fromEntries(Object.entries(files).map(([name, lines]) => [name, lines.join(end)]));
+  const [app] = stackOf({ files: saved }).services;
+  expect(app?.spec.TaskTemplate?.ContainerSpec?.Env).toEqual(['A=1', 'B=two\nlines', 'C=3', 'D=4']);
+});
+
+test.each([
+  ['name:\u00a0shop\nservices: {app: {image: app}}', 'no-break space'],
+  ['```yaml\nservices: {app: {image: app}}\n```', 'code fence'],
+])('names what %j has kept from a web page', (text, cause) => {
+  const [problem] = problemsIn(() => stackOf({ files: { 'compose.yaml': text } }));
+  expect(problem?.message).toContain(cause);
+});
+
 function withBridgeOption(option: string, value: string) {
   const networks = { default: { driver: 'bridge', driver_opts: { [`com.docker.network.${option}`]: value } } };
   return stackOf({ files: { 'compose.yaml': JSON.stringify({ services: { app: { image: 'app' } }, networks }) } });

@@ -157,3 +157,18 @@ test('a build reaches a service of its stack, and --no-cache runs its steps agai
   });
   expect(ofOtherStack.stderr).toContain('not manually attachable');
 });
+
+test('deploys durations of a year, and finds them unchanged', async () => {
+  const service = {
+    image: 'busybox',
+    command: 'sleep 1000',
+    stop_signal: 'SIGKILL',
+    stop_grace_period: '365d',
+    healthcheck: { test: 'true', interval: '1s', timeout: '52w', start_period: '8760h' },
+    deploy: { restart_policy: { window: '365d' }, update_config: { delay: '365d' } },
+  };
+  await writeFile(join(directory, 'chat/year.yaml'), JSON.stringify({ name: 'year', services: { app: service } }));
+  const tasks = () => ok('ruche deploy --yes --pull never -f year.yaml >&2; docker service ps -q year_app', asRoot());
+  expect(await tasks()).toBe(await tasks());
+  expect(await ok('docker service inspect year_app', asRoot())).toContain('"StopGracePeriod": 31536000000000000');
+});
