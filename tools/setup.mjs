@@ -161,9 +161,11 @@ function installNpmPackages() {
   if (isInstalled('.') && existsSync('node_modules/.bin/node')) return;
   log('installing npm packages');
   const selection = needsDevTools ? '--include=dev' : '--omit=dev';
-  run('npm', ['ci', selection, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+  // A global installation from Git runs this script, and passes its own location on through the environment.
+  const options = ['--global=false', '--location=project', '--ignore-scripts', '--loglevel=error'];
+  run('npm', ['ci', selection, '--no-audit', '--no-fund', ...options]);
   // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
-  if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', '--ignore-scripts', '--loglevel=error']);
+  if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', ...options]);
   if (!existsSync('node_modules/.bin/node')) linkRunningNode();
 }
 

@@ -23,6 +23,7 @@ function asUser(prefix: string, line: string): string[] {
     `PATH=${home}/${prefix}/bin:${home}/system:/usr/bin:/bin`,
     `npm_config_prefix=${home}/${prefix}`,
     `npm_config_userconfig=${home}/npmrc`,
+    `NODE_EXTRA_CA_CERTS=${process.env.RUCHE_TEST_HOST_CA_CERTS ?? ''}`,
   ];
   const user = ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'];
   return [...user, 'env', '-i', '-C', home, ...variables, 'sh', '-ec', line];
