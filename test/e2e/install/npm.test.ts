@@ -7,12 +7,14 @@ import { version } from '../../../src/cli/version.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, succeedOnline } from '../../support/command.ts';
 import { INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';
+import { providePool } from '../../support/machines/pool.ts';
 
 const NOBODY = 65_534;
 const SERVERS = [1, 2, 3];
 const { address } = Machines;
 const slow = { timeout: INSTALL_TIMEOUT_MS };
 
+const cleanup = new AsyncDisposableStack();
 let machines: Machines;
 let home: string;
 
@@ -37,7 +39,8 @@ function online(prefix: string, line: string): Promise<string> {
 const onWorkstation = (prefix: string, line: string) => machines.succeed(asUser(prefix, line));
 
 beforeAll(async () => {
-  machines = await Machines.start(SERVERS.length);
+  machines = cleanup.adopt(await Machines.start(SERVERS.length), (each) => each.stop());
+  for (const server of SERVERS) await providePool(machines, server, cleanup);
   home = await mkdtemp(join(tmpdir(), 'ruche-npm-'));
   for (const name of ['system', 'checkout']) await mkdir(join(home, name));
   const ssh = `ssh -i ${home}/key -o BatchMode=yes -o UserKnownHostsFile=${home}/hosts -o StrictHostKeyChecking=accept-new`;
@@ -56,7 +59,7 @@ beforeAll(async () => {
   );
 }, INSTALL_TIMEOUT_MS);
 afterAll(async () => {
-  await machines?.stop();
+  await cleanup.disposeAsync();
   if (home !== undefined) await rm(home, { recursive: true });
 });
 
@@ -72,6 +75,8 @@ test("installs from a Git URL with the README's command, and from the tarball of
     `cd checkout; npm pack --pack-destination ..; cd ..; npm install --global ./ruche-${version}.tgz`,
   );
   await rm(join(home, 'checkout'), { recursive: true });
+  // npm can lose dependencies in an installation from Git.
+  await rm(join(home, 'git/lib/node_modules/ruche/node_modules'), { recursive: true, force: true });
   for (const prefix of ['git', 'tarball']) expect(await onWorkstation(prefix, 'ruche --version')).toContain(version);
 });
 
