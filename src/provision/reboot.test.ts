@@ -14,6 +14,8 @@ import { RESTART_GRACE_MS } from './upgrade.ts';
 class FakeCluster {
   readonly events: string[] = [];
   readonly predictedServices: object[] = [];
+  /** The states that the proxy of `a` reports, one for each request while `a` is not drained. */
+  readonly proxyStates: string[] = [];
   readonly nodes = ['a', 'b'].map((ID) => ({
     ID,
     Version: { Index: 1 },
@@ -67,6 +69,11 @@ class FakeCluster {
     if (path.includes('/what-if')) return { Services: this.predictedServices, Risks: [] };
     if (path.endsWith('/drain-preview')) return [];
     if (path.endsWith('/unstable-services')) return this.#unstable();
+    if (path.endsWith('/ingress')) {
+      const State = this.nodes[0]?.Spec.Availability === 'drain' ? undefined : this.proxyStates.shift();
+      if (State !== undefined) this.events.push(`proxy ${State}`);
+      return { Nodes: State === undefined ? [] : [{ ID: 'a', State }] };
+    }
     if (collection === 'swarm') return { UnlockKey: '' };
     if (collection === 'tasks')
       return [
@@ -107,6 +114,17 @@ test.each([
   await cluster.reboot([]);
   expect(cluster.events).toEqual(['reboot b', 'active b', 'db ready', 'drain a', 'reboot a', 'active a']);
   expect(cluster.nodes).toEqual(before);
+});
+
+test.each([
+  ['waits for the proxy of a rebooted node', ['running', 'starting', 'failing', 'running'], 4],
+  ['does not wait for a proxy that was already failing', ['failing', 'failing'], 1],
+])('a run %s', async (_title, states, requests) => {
+  const cluster = await new FakeCluster().start();
+  cluster.proxyStates.push(...states);
+  await cluster.reboot(['a']);
+  const [before, ...after] = states.slice(0, requests).map((state) => `proxy ${state}`);
+  expect(cluster.events).toEqual([before, 'drain a', 'reboot a', 'active a', ...after]);
 });
 
 test('the plan names a node that an interrupted run has left drained', async () => {

@@ -129,6 +129,7 @@ async function rebootNode(step: Step): Promise<void> {
   const name = nameOf(node);
   const { UnlockKey } = await fetchApi<{ UnlockKey: string }>(cluster, '/swarm/unlockkey');
   const brokenBefore = await countBrokenReplicas(step);
+  const wasProxyFailing = (await findProxy(step))?.State === 'failing';
   if (isManager(node)) await waitForOtherManagers(cluster, node);
   await wait(step, `${name} cannot be drained`, async () => {
     const { Risks } = await predictDrain(step);
@@ -153,7 +154,23 @@ async function rebootNode(step: Step): Promise<void> {
   await wait(step, `the services did not recover after the reboot of ${name}`, async () =>
     describeUnstable(await listUnstable(cluster), brokenBefore),
   );
+  if (!wasProxyFailing) await waitForProxy(step);
   machine.report(`${name} was rebooted`);
+}
+
+/** Returns the status of the node's HTTP proxy, unless it is no ingress node. */
+async function findProxy({ cluster, node }: Step) {
+  const { Nodes } = await fetchApi(cluster, v1('GET /ingress'));
+  return Nodes.find(({ ID }) => ID === node.ID);
+}
+
+/** The proxy starts a few seconds after its node is ready. Without this wait, two ingress nodes would be down at once. */
+function waitForProxy(step: Step): Promise<void> {
+  return wait(step, `the HTTP proxy did not start after the reboot of ${nameOf(step.node)}`, async () => {
+    const proxy = await findProxy(step);
+    if (proxy === undefined || proxy.State === 'running') return undefined;
+    return proxy.Problem ?? 'its HTTP proxy is starting';
+  });
 }
 
 /**
