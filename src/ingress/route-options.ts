@@ -78,8 +78,9 @@ function taskPortLines(): readonly string[] {
   const hasPort = `{ ${location} -i -m reg '^https?://[^/:@]+:[0-9]+([/?#]|$)' }`;
   const hasTaskPort = `{ var(res.task_port) -m found } { ${location},field(3,:),sub(res.task_port) eq 0 }`;
   const hasOwnHost = `{ ${location},field(3,/),field(1,:),lower,strcmp(txn.host) eq 0 }`;
-  const origin = '%[var(txn.scheme)]://%[var(txn.host)]%[var(txn.port),regsub(^,:)]';
+  const origin = '%[var(txn.scheme)]://%[var(txn.authority)]';
   return [
+    'http-request set-var(txn.authority) req.fhdr(host)',
     `http-response set-var(res.task_port) bc_dst_port if ${hasPort}`,
     `http-response replace-header Location '^[^/]+//[^:]+:[0-9]+(.*)' '${origin}\\1' if ${hasTaskPort} ${hasOwnHost}`,
   ];
