@@ -765,6 +765,7 @@ export {
   blocksMetadata,
   describeIpv6Choice,
   IPV6_LABEL,
+  METADATA_ADDRESSES,
   METADATA_LABEL,
   portsOnAllAddresses,
 } from './service/network-limits.ts';

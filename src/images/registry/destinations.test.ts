@@ -148,6 +148,10 @@ test.each([
   ['[64:ff9b::169.254.169.254]', true, 'link-local'],
   ['[fe80::1]', false, 'link-local'],
   ['[fd00:ec2::254]', false, 'metadata'],
+  ['192.0.0.192', true, 'metadata'],
+  ['[fd00:42::42]', true, 'metadata'],
+  ['203.0.113.80', false, 'metadata'],
+  ['[::ffff:203.0.113.80]', true, 'metadata'],
   ['[::1]', true, 'loopback'],
   ['[::]', true, 'loopback'],
   ['a.localhost.', true, 'loopback'],
@@ -165,5 +169,6 @@ test.each([
     { device: 'ruche.abc', cidr: '198.51.100.0/24' },
     { device: 'eth0', cidr: '198.51.100.128/25' },
   ];
-  expect(await failureOf(checkDestination(destination, { ...NO_REGISTRIES, readRoutes }))).toContain(outcome);
+  const settings = { ...NO_REGISTRIES, readRoutes, metadataAddresses: ['203.0.113.80'] };
+  expect(await failureOf(checkDestination(destination, settings))).toContain(outcome);
 });

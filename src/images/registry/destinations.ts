@@ -5,6 +5,7 @@
 import { lookup as lookupAll } from 'node:dns/promises';
 import { BlockList, isIP, type LookupFunction } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { METADATA_ADDRESSES } from '../../model/index.ts';
 import { isRoutedToContainer } from '../../os/index.ts';
 import { imageError } from '../errors.ts';
 import { matchesHostList, type RegistrySettings } from './settings.ts';
@@ -29,8 +30,6 @@ function ranges(cidrs: readonly string[]): BlockList {
 /** Linux treats the unspecified addresses as loopback. The last range is 127.0.0.0/8 behind NAT64 (RFC 6052). */
 const loopback = ranges(['127.0.0.0/8', '0.0.0.0/8', '::/96', '64:ff9b::7f00:0/104']);
 const linkLocal = ranges(['169.254.0.0/16', 'fe80::/10', '64:ff9b::a9fe:0/112']);
-/** The metadata services of AWS, Google Cloud, Alibaba Cloud and Azure that are not link-local. */
-const metadata = ranges(['fd00:ec2::254/128', 'fd20:ce::254/128', '100.100.100.200/32', '168.63.129.16/32']);
 
 /** Reports whether a URL names the same server as a registry's base URL, whatever the path. */
 export function isSameServer(url: URL, registry: URL): boolean {
@@ -84,7 +83,7 @@ async function findObjection(
 ): Promise<string | undefined> {
   const isIn = (list: BlockList) => list.check(address, familyOf(address));
   if (isIn(linkLocal)) return 'it is a link-local address';
-  if (isIn(metadata)) return "it is a cloud's metadata service";
+  if (isIn(listOf([...METADATA_ADDRESSES, ...settings.metadataAddresses]))) return "it is a cloud's metadata service";
   if (isReferred && isIn(loopback)) return 'it is a loopback address that a registry or a preview refers to';
   const isThisHost = isIn(loopback) || isIn(ownAddresses());
   if ((isReferred || !isThisHost) && isRoutedToContainer(address, await settings.readRoutes()))
@@ -94,9 +93,13 @@ async function findObjection(
 }
 
 function ownAddresses(): BlockList {
+  const entries = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
+  return listOf(entries.map(({ address }) => address));
+}
+
+function listOf(addresses: readonly string[]): BlockList {
   const list = new BlockList();
-  for (const entries of Object.values(networkInterfaces()))
-    for (const { address } of entries ?? []) list.addAddress(address, familyOf(address));
+  for (const address of addresses) list.addAddress(address, familyOf(address));
   return list;
 }
 

@@ -5,6 +5,7 @@ import { parseChallenge } from './token.ts';
 
 const settings: RegistrySettings = {
   allowedAddresses: [],
+  metadataAddresses: [],
   isDaemonPort: async () => false,
   readRoutes: async () => [],
   insecureRegistries: ['plain.local:5000', '10.1.0.0/16', 'fd00::/8'],

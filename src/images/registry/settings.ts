@@ -10,6 +10,8 @@ export interface RegistrySettings {
   readonly mirrors: readonly string[];
   /** Servers (`host:port`) and CIDR ranges that are exempt from the restrictions in `destinations.ts`. */
   readonly allowedAddresses: readonly string[];
+  /** The addresses of the cloud's metadata service, in addition to the well-known ones. */
+  readonly metadataAddresses: readonly string[];
   /** Reports whether the daemon itself listens on a TCP port. */
   readonly isDaemonPort: (port: number) => Promise<boolean>;
   /** Returns the host's routes, with destinations such as `10.0.0.0/24`. */

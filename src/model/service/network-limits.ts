@@ -16,6 +16,22 @@ import type { PortConfig, ServiceSpec } from './service-spec.ts';
 export const METADATA_LABEL = 'ruche.network.metadata';
 export const IPV6_LABEL = 'ruche.ports.ipv6';
 
+/**
+ * The address that most clouds use, and those of Amazon ECS, Scaleway, Alibaba Cloud, Azure and Oracle Cloud. The IPv6 addresses are
+ * those of AWS, Google Cloud and Scaleway.
+ */
+export const METADATA_ADDRESSES: readonly string[] = [
+  '169.254.169.254',
+  '169.254.170.2',
+  '169.254.42.42',
+  '100.100.100.200',
+  '168.63.129.16',
+  '192.0.0.192',
+  'fd00:ec2::254',
+  'fd20:ce::254',
+  'fd00:42::42',
+];
+
 interface ClusterView {
   cluster(): Cluster | undefined;
 }

@@ -1,5 +1,5 @@
 /** Keeps containers from a cloud's metadata service or from the whole outside, and IPv6 clients from the ports that would hide their addresses. */
-import { NO_SERVICE, type TaskId, type TaskInNetwork } from '../../model/index.ts';
+import { METADATA_ADDRESSES, NO_SERVICE, type TaskId, type TaskInNetwork } from '../../model/index.ts';
 import type { DefaultBridgeTask, DesiredNetworks } from './desired-state.ts';
 import { isIpv4, LINK_PREFIX, stripPrefixLength } from './names.ts';
 import type { NftSet } from './rules.ts';
@@ -10,22 +10,6 @@ export interface TaskLimits {
   readonly BlocksIpv6Clients?: boolean;
   readonly BlocksOutbound?: boolean;
 }
-
-/**
- * The address that most clouds use, and those of Amazon ECS, Scaleway, Alibaba Cloud, Azure and Oracle Cloud. The IPv6 addresses are
- * those of AWS, Google Cloud and Scaleway.
- */
-const METADATA_ADDRESSES = [
-  '169.254.169.254',
-  '169.254.170.2',
-  '169.254.42.42',
-  '100.100.100.200',
-  '168.63.129.16',
-  '192.0.0.192',
-  'fd00:ec2::254',
-  'fd20:ce::254',
-  'fd00:42::42',
-];
 
 /** Some clouds serve DNS and NTP at the same address, so only this port is blocked. */
 const METADATA_PORT = 80;

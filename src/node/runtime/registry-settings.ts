@@ -8,6 +8,7 @@ export function registrySettings(configuration: EngineContext['configuration']):
     insecureRegistries: configuration.insecureRegistries,
     mirrors: configuration.registryMirrors,
     allowedAddresses: configuration.registryAllowedAddresses,
+    metadataAddresses: configuration.metadataAddresses,
     isDaemonPort: isListeningOn,
     readRoutes,
     certificateDirectories: ['/etc/ruche/certs.d', '/etc/docker/certs.d'],

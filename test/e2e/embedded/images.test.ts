@@ -188,7 +188,7 @@ const importer = `
   const clock = { now: () => Date.now(), after: () => () => undefined };
   const log = { info() {}, warn(fields) { console.error(fields); } };
   const registries = { insecureRegistries: [], mirrors: [], allowedAddresses: [], isDaemonPort: async () => false,
- readRoutes: async () => [], certificateDirectories: [], proxy: {} };
+ metadataAddresses: [], readRoutes: async () => [], certificateDirectories: [], proxy: {} };
   const images = await openImages({ directory, registries, clock, log, isRunning: () => false });
   async function* once(bytes) { yield bytes; }
   for (let at = 0; at < 200; at++) {

@@ -34,6 +34,7 @@ export const NO_REGISTRIES: RegistrySettings = {
   mirrors: [],
   allowedAddresses: [],
   // Test registries listen in the process of the test.
+  metadataAddresses: [],
   isDaemonPort: async () => false,
   readRoutes: async () => [],
   certificateDirectories: [],
