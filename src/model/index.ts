@@ -215,6 +215,7 @@ export {
   zoneReportOf,
 } from './ingress/dns-zone.ts';
 export { candidateNodes, checkFloatingAddress, MAX_CANDIDATES } from './ingress/floating-address.ts';
+export { isRouteHost, parseRouteHost } from './ingress/host-name.ts';
 export {
   accessLogType,
   type CertificateSource,
@@ -223,11 +224,9 @@ export {
   exactHostListType,
   floatingAddressType,
   isPrivateName,
-  isRouteHost,
   MAX_ROUTE_HOSTS,
   MAX_ROUTE_TIMEOUT_MS,
   PAGE_PLACEHOLDER,
-  parseRouteHost,
   publicAddressesType,
   secretNameOf,
 } from './ingress/label-types.ts';

@@ -1,4 +1,5 @@
 // The dashboard imports this file, so it must import only types and files with the same rule.
+import { parseRouteHost } from '../ingress/host-name.ts';
 import { parentStackOf } from '../stack/preview-name.ts';
 import type { Grant, Privilege } from './grant.ts';
 
@@ -72,7 +73,12 @@ function implies(allowed: string, privilege: Privilege): boolean {
     const port = Number(privilege.slice('port:'.length));
     return Number(first) <= port && port <= Number(last);
   }
-  // `host:*.example.com` covers all names below example.com, at any depth, but not example.com itself.
-  const domain = allowed.startsWith('host:*.') ? allowed.slice('host:*'.length) : undefined;
-  return domain !== undefined && privilege.startsWith('host:') && privilege.endsWith(domain);
+  if (!allowed.startsWith('host:') || !privilege.startsWith('host:')) return false;
+  return coversHost(allowed.slice('host:'.length), privilege.slice('host:'.length));
+}
+
+/** `*.example.com` covers all names below example.com, at any depth, but not example.com itself. */
+function coversHost(written: string, host: string): boolean {
+  const pattern = parseRouteHost(written) ?? written;
+  return pattern.startsWith('*.') ? host.endsWith(pattern.slice(1)) : host === pattern;
 }

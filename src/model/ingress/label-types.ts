@@ -3,41 +3,19 @@
 import { durationType, type LabelType } from '../labels/value-types.ts';
 import { formatAddress, formatPrefix, parseAddress, parsePrefix, prefixContains } from '../network/address.ts';
 import { unicastAddress } from '../node/data-path.ts';
+import { isRouteHost, parseRouteHost } from './host-name.ts';
 
 /** These limits keep the routes of one service, which every node receives, below about 200 kB. */
 export const MAX_ROUTE_HOSTS = 20;
 const MAX_ADDRESS_RANGES = 100;
 const MAX_PATH_LENGTH = 200;
 
-const MAX_HOST_LENGTH = 253;
 const MAX_PORT = 65_535;
 
 /** The longest time that a route may wait for a task, in milliseconds. */
 export const MAX_ROUTE_TIMEOUT_MS = 3_600_000;
 
-const DNS_LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const PATH_SEGMENT = /^[\w.~-]+$/;
-
-/** Whether a text is a lowercase DNS label. */
-export const isDnsLabel = (text: string): boolean => DNS_LABEL.test(text);
-
-/** Whether a text is a lowercase DNS name, optionally with `*` as its first label. IP addresses are not host names. */
-export function isRouteHost(text: string): boolean {
-  if (text.length > MAX_HOST_LENGTH) return false;
-  const labels = text.replace(/^\*\./, '').split('.');
-  return labels.every(isDnsLabel) && !/^\d+$/.test(labels.at(-1) ?? '');
-}
-
-/** Converts a host name with capitals or accents to the form that a browser sends. Returns `undefined` if it is invalid. */
-export function parseRouteHost(text: string): string | undefined {
-  if (isRouteHost(text)) return text;
-  // A URL would also accept a port, a path, a user or an escape.
-  if (text.length > MAX_HOST_LENGTH || !/^(\*\.)?([a-z\d.-]|\P{ASCII})+$/iu.test(text)) return undefined;
-  const wildcard = text.startsWith('*.') ? '*.' : '';
-  const hostname = URL.parse(`http://${text.slice(wildcard.length)}`)?.hostname;
-  if (hostname === undefined || hostname.includes('*')) return undefined;
-  return isRouteHost(wildcard + hostname) ? wildcard + hostname : undefined;
-}
 
 /** Parses a comma-separated list and removes its duplicates. Returns `undefined` if it is too long or an item is invalid. */
 function parseList(text: string, maxItems: number, parseItem: (item: string) => string | undefined) {

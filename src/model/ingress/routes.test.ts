@@ -95,3 +95,12 @@ test.each([
   for (const label of ['ruche.http.host', 'ruche.http.admin.host'])
     expect(labelPrivileges(label, hosts).every((privilege) => permissions.allowsIn('shop', privilege))).toBe(isAllowed);
 });
+
+test('a grant can spell a host name as the Compose file does', () => {
+  const Allow = ['host:Shop.Test', 'host:*.Bücher.test'];
+  const permissions = new Permissions([{ Role: 'operator', Stack: 'shop', Allow }]);
+  const allows = (host: string) =>
+    labelPrivileges('ruche.http.host', host).every((privilege) => permissions.allowsIn('shop', privilege));
+  expect(['Shop.Test', 'shop.test', 'a.Bücher.test'].map(allows)).toEqual([true, true, true]);
+  expect(['a.shop.test', 'bücher.test', 'a.bucher.test'].map(allows)).toEqual([false, false, false]);
+});

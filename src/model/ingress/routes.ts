@@ -2,12 +2,12 @@ import { STACK_LABEL } from '../access/grant.ts';
 import { modelError } from '../errors.ts';
 import { type Labels, labelGroups, labelInGroup, labelValue } from '../labels/lookup.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
+import { isDnsLabel } from './host-name.ts';
 import {
   addressListType,
   type CertificateSource,
   exactHostListType,
   hostListType,
-  isDnsLabel,
   pathPrefixType,
   portType,
   routeTimeoutType,
