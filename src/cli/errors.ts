@@ -465,7 +465,7 @@ export const cliError = defineErrors({
   'override-file-ignored': {
     kind: 'invalid',
     message: ({ reason, main, override }: { reason: string; main: string; override: string }) =>
-      `nothing was changed, because ${reason}. To deploy without that file, add: -f ${main}\nTo deploy with it, add: -f ${main} -f ${override}`,
+      `nothing was changed, because ${reason}. To deploy without that file, add: -f ${main}\nTo deploy with it, add: -f ${main} -f ${override}\nFor "ruche run", name the files in a variable instead: COMPOSE_FILE=${main}`,
   },
   'stack-plan-unconfirmed': {
     kind: 'invalid',

@@ -44,7 +44,7 @@ const ignoring = { 'compose.yaml': MAIN, '.gitignore': 'compose.override.yaml\n.
 test('refuses an override file that Git ignores, and both printed commands work', async () => {
   await checkOut(ignoring, { 'compose.override.yaml': OVERRIDE, '.env': 'A=1' });
   await expect(read()).rejects.toThrow(
-    /Git ignores compose.override.yaml.*add: -f compose.yaml\n.*add: -f compose.yaml -f compose.override.yaml$/,
+    /Git ignores compose.override.yaml.*add: -f compose.yaml\n.*add: -f compose.yaml -f compose.override.yaml\n.*COMPOSE_FILE=compose.yaml$/,
   );
   expect(await read({ file: ['compose.yaml'] })).toEqual({
     environment: ['AUTH=password'],

@@ -148,6 +148,7 @@ describe('errors', () => {
     ['ports:\n- 80\n- 99999', '6: services.app.ports[1]: invalid port "99999"'],
     ['ports:', '4: services.app.ports: the value is missing'],
     ['volumes: [{type: tmpfs, target: /a, tmpfs: {mode: "1777"}}]', 'tmpfs.mode: expected an octal number'],
+    ['mem_limit: 0.5', '4: services.app.mem_limit: expected a size'],
     ['mem_limit: lots', '4: services.app.mem_limit: expected a size'],
     ['volumes: [dat:/a]', '4: services.app.volumes[0]: "dat" is not under the top-level key "volumes"; did you mean'],
     ['depends_on: {other: {condition: service_healty}}', 'did you mean "service_healthy"?'],

@@ -73,6 +73,7 @@ test('a scheduled job whose TZ is not UTC must name the zone of its schedule', (
 test('refuses an abbreviation that stands for several time zones', () => {
   expect(messages(job('', `${DAILY}, ruche.cron.timezone: BST`))).toEqual([expect.stringContaining('Asia/Dhaka')]);
   expect(messages(job('', 'ruche.cron.schedule: "CRON_TZ=IST @daily"'))).toEqual([expect.stringContaining('several')]);
+  expect(messages(job('EST', DAILY))).toEqual([expect.stringContaining('name the zone in full')]);
 });
 
 test('a route serves host names with capitals and accents as a browser sends them', () => {

@@ -24,6 +24,8 @@ export function parseSize(text: string): number | undefined {
   const [, amount, unit = ''] = /^(\d+(?:\.\d*)?|\.\d+) ?(?:([kmgtp])(?:i?b)?|b)?$/i.exec(text) ?? [];
   const power = unit === '' ? 0 : 'kmgtp'.indexOf(unit.toLowerCase()) + 1;
   const bytes = Math.floor(Number(amount) * 1024 ** power);
+  // A fraction of a byte would become 0, which means no limit.
+  if (bytes === 0 && Number(amount) > 0) return undefined;
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 

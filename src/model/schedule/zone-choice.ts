@@ -38,5 +38,6 @@ export function unclearTimeZone({ Labels = {}, TaskTemplate }: ServiceSpec): Zon
   if (ownZone === undefined || UTC_NAMES.test(ownZone)) return undefined;
   const reason = 'the job sets TZ, but its schedule is in UTC';
   const line = `${ZONE_LABEL}: UTC`;
-  return isTimeZone(ownZone) ? { reason, line, suggestion: `${ZONE_LABEL}: ${ownZone}` } : { reason, line };
+  const isUsable = isTimeZone(ownZone) && !isAmbiguous(ownZone);
+  return isUsable ? { reason, line, suggestion: `${ZONE_LABEL}: ${ownZone}` } : { reason, line };
 }
