@@ -54,7 +54,7 @@ export async function planPreviewData(
   const preview = parsePreviewStack(stack);
   if (preview === undefined) throw unavailable(`${stack} is not a preview`);
   if (view.get('stack', stackId(stack))?.Preview?.IsComplete) {
-    const message = 'the preview keeps its data; for a new copy, remove it first with "ruche stack rm --preview"';
+    const message = 'The preview keeps its data. For a new copy, remove it first with "ruche stack rm --preview".';
     return { steps: [], findings: [finding('note', 'data', stack, message)] };
   }
   if (exchange.identity?.permissions.operates(preview.parent) === false)
