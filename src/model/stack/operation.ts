@@ -17,6 +17,8 @@ export interface OperationMember {
   readonly MustComplete?: true;
   /** The version of the secret or config that the service had before a rotation. */
   readonly Previous?: { readonly ID: string; readonly Name: string };
+  /** Set if no replica of the service worked before a rotation, so the new content cannot have broken it. */
+  readonly WasDown?: true;
 }
 
 export interface RotationSubject {

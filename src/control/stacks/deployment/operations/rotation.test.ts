@@ -186,6 +186,43 @@ test.each([
   expect(mounted(world)).toBe('wrong');
 });
 
+const threeReplicas = service('web', 'web:1', { container, Mode: { Replicated: { Replicas: 3 } } });
+
+test('a rotation that breaks a service is rolled back even if one of its replicas had just crashed', () => {
+  const world = new StackWorld();
+  world.deploy([threeReplicas], file('one'));
+  world.agents.exit(world.assignedTask(world.named('web').ID), 1);
+  world.run(2);
+  world.startRotation('wrong');
+  expect([finishWithWrongContent(world).State, mounted(world)]).toEqual(['rolled-back', 'one']);
+  expect(world.running(world.named('web').ID)).toHaveLength(3);
+});
+
+test('a rotation keeps its content if the node with the data of a service was down before', () => {
+  const world = new StackWorld();
+  const Mounts = [{ Type: 'volume' as const, Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }];
+  world.deploy([service('db', 'db:1', { container: { ...container, Mounts } }), web()], file('leaked'));
+  world.loseNode(world.assignedTask(world.named('db').ID).NodeID);
+  world.run(60);
+  world.startRotation('two');
+  expect(world.finishOperation()).toMatchObject({ State: 'failed', Failure: { Service: 'shop_db' } });
+  expect([mounted(world), mounted(world, 'db')]).toEqual(['two', 'two']);
+});
+
+test('a rotation that has stopped halfway says so, and its repetition succeeds only once all tasks have the content', () => {
+  const world = new StackWorld();
+  world.deploy([threeReplicas], file('leaked'));
+  const oldTasks = world.taskIds('web');
+  world.startRotation('wrong', true);
+  expect(finishWithWrongContent(world).Notes).toContain('Some tasks of shop_web still run with the old value.');
+  world.startRotation('wrong');
+  expect([finishWithWrongContent(world).State, mounted(world)]).toEqual(['failed', 'wrong']);
+  world.agents.setBehavior('web:1', {});
+  world.run(120);
+  rotate(world, 'wrong');
+  expect(world.running(world.named('web').ID).map(({ ID }) => oldTasks.includes(ID))).toEqual([false, false, false]);
+});
+
 test('a rotation updates dependencies first, restarts their dependents, and survives new leaders', () => {
   const world = new StackWorld();
   const proxy = {

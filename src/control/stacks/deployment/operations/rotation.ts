@@ -3,10 +3,11 @@
  * updates the services that use an older one.
  */
 
-import { assert, compareText, reachable } from '../../../../base/index.ts';
+import { assert, compareText, type Instant, reachable } from '../../../../base/index.ts';
 import {
   type Author,
   configReferences,
+  isJob,
   type PayloadKind,
   payloadOf,
   type Rotation,
@@ -33,6 +34,7 @@ import { operationsInProgress } from '../revisions/deployments.ts';
 import { about } from '../revisions/errors.ts';
 import { contentOf, nameOfSpec, stackOfSpec } from '../revisions/lookup.ts';
 import { nextVersionName, seriesName } from '../revisions/payload-versions.ts';
+import { assessService } from '../revisions/readiness.ts';
 import { updateWithoutRun } from '../rollout/operation-members.ts';
 import { restartMembers } from './restart.ts';
 import type { MemberPlan, OperationRequest } from './submit-operation.ts';
@@ -67,7 +69,7 @@ export interface RotationPlan {
 
 /**
  * Plans a rotation. It creates the next version of a secret or config, and moves the services of all earlier versions to
- * it. The same request again creates nothing, and only moves the services that remain.
+ * it. The same request again creates nothing. It moves the services that remain, and verifies those whose update has not succeeded.
  *
  * @param member Any version of the secret or config.
  * @param data The new content in base64.
@@ -94,6 +96,7 @@ export function planRotation(
 
   const outdated = updatableUsersOf(view, kind, replaced);
   const users = updatableUsersOf(view, kind, versions);
+  const unfinished = users.filter((service) => !outdated.includes(service) && isUnfinished(view, service, options.now));
   const services = users.map((service) => ({ service, isMounted: mounts(service, kind, versions) }));
   const kept = keptUses(view, kind, replaced, rewrite);
   const keptSpecs = [...kept.flatMap(({ specs }) => specs), ...previousUses(view, outdated, rewrite)];
@@ -115,7 +118,8 @@ export function planRotation(
     Successor: referenceTo(successor),
     Replaced: replaced.map(referenceTo),
     Rotation: rotation,
-    ...(options.skipsRollback && { SkipsRollback: true }),
+    // A service that already has the content has no earlier one to return to.
+    ...((options.skipsRollback || unfinished.length > 0) && { SkipsRollback: true }),
   };
   const updates = outdated.map((service): MemberPlan => {
     const previous = replaced.find((version) => usersOf(view, kind, [version]).includes(service));
@@ -127,9 +131,15 @@ export function planRotation(
       Previous: referenceTo(previous),
     };
   });
+  const retries = unfinished.map((service): MemberPlan => ({ service, action: 'update', DependsOn: [] }));
+  const members = [...updates, ...retries, ...restarts.filter(({ service }) => !unfinished.includes(service))];
   const stacks = [...kept.map(({ stack }) => stack.Spec.Name), ...[stackOfSpec(successor.Spec) ?? []].flat()];
-  const operation = { subject, members: [...updates, ...restarts], stacks, preparation: creation?.transaction };
+  const operation = { subject, members, stacks, preparation: creation?.transaction };
   return { successor, services, warnings, operation };
+}
+
+function isUnfinished(view: View, service: Service, now: Instant): boolean {
+  return !isJob(service.Spec) && assessService(view, service, now).state !== 'settled';
 }
 
 /** Finds the operation that is rotating to a content, so that a client which has lost its response can repeat the request. */

@@ -23,6 +23,7 @@ import { nextOperationNumber, operationsInProgress } from '../revisions/deployme
 import { busyStack } from '../revisions/errors.ts';
 import { nameOfSpec, servicesOfStack, stackOfSpec } from '../revisions/lookup.ts';
 import { findFaults } from '../revisions/readiness.ts';
+import { hasNoWorkingReplica } from '../rollout/health-baseline.ts';
 import { initialProgress } from '../rollout/progress.ts';
 
 /** How long an operation may make no progress unless the user says otherwise. */
@@ -31,7 +32,7 @@ const DEFAULT_TIMEOUT_MS = 300_000;
 const KEPT_OPERATIONS = 100;
 
 /** What an operation does to one service. */
-export interface MemberPlan extends Omit<OperationMember, 'ID' | 'Name'> {
+export interface MemberPlan extends Omit<OperationMember, 'ID' | 'Name' | 'WasDown'> {
   readonly service: Service;
   readonly action: Extract<ServiceAction, 'none' | 'update' | 'restart' | 'run'>;
   /** The dependency with `restart: true` that causes this restart. */
@@ -82,7 +83,8 @@ export function submitOperation(view: View, request: OperationRequest, inputs: O
     return { ...progress, ...(Baseline && { Baseline }) };
   });
   const Members = members.map(({ service, action: _action, trigger: _trigger, ...member }) => {
-    return { ...member, ID: service.ID, Name: nameOfSpec(service.Spec) };
+    const wasDown = subject.Kind === 'rotation' && hasNoWorkingReplica(view, service, now);
+    return { ...member, ID: service.ID, Name: nameOfSpec(service.Spec), ...(wasDown && { WasDown: true as const }) };
   });
 
   const number = nextOperationNumber(view);

@@ -1,16 +1,17 @@
 /** The last step of a restart, a rotation or a restore. */
 
 import { assert, formatList, type Instant } from '../../../../base/index.ts';
-import type { RotationSubject, StackOperation, StoredStack } from '../../../../model/index.ts';
+import { isJob, type RotationSubject, type StackOperation, type StoredStack } from '../../../../model/index.ts';
 import type { Change, View } from '../../../../store/index.ts';
 import { timeOfDay } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
 import type { Payload } from '../../../services/rotated/index.ts';
 import { payloadRemoval } from '../../../services/writes/index.ts';
-import { latestRecord, withLatestRecord } from '../revisions/lookup.ts';
+import { latestRecord, nameOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { withNote } from './fail-deployment.ts';
 import { withKillNotes } from './kill-notes.ts';
 import { withDeployment } from './progress.ts';
+import { hasOldTask } from './release-checks.ts';
 import { removeUnlessUsed } from './remove-and-clean-up.ts';
 import type { Batch } from './write-batch.ts';
 
@@ -64,5 +65,17 @@ function endRotation(view: View, operation: StackOperation, rotation: RotationSu
   for (const version of older.filter(({ Internal }) => Internal.VersionOf !== undefined))
     removeUnlessUsed(batch, () => payloadRemoval(view, kind, version));
   const hasFailed = latestRecord(operation).Failure !== undefined || Services.some(({ State }) => State === 'failed');
-  return hasFailed ? [`The rotation was not rolled back, so the new value of ${subject} is in use.`] : [];
+  if (!hasFailed) return [];
+  const notes = [`The rotation was not rolled back, so the new value of ${subject} is in use.`];
+  const behind = servicesWithOldTasks(view, operation);
+  if (behind.length > 0) notes.push(`Some tasks of ${formatList(behind)} still run with the old value.`);
+  return notes;
+}
+
+/** Returns the names of the services whose update has stopped halfway, as it does by default when a new task fails. */
+function servicesWithOldTasks(view: View, operation: StackOperation): string[] {
+  const updated = operation.Deployment.Services.filter(({ Action }) => Action === 'update');
+  const services = updated.flatMap(({ Name }) => view.byName('service', Name));
+  const behind = services.filter((service) => !isJob(service.Spec) && hasOldTask(view, service));
+  return behind.map(({ Spec }) => nameOfSpec(Spec));
 }

@@ -128,7 +128,7 @@ function isOutOfOrder(view: View, service: Service, now: Instant): boolean {
   return hasNoWorkingReplica(view, service, now) || hasDeadRoute(view, service) || hasUpdateWithBudget(service);
 }
 
-function hasNoWorkingReplica(view: View, service: Service, now: Instant): boolean {
+export function hasNoWorkingReplica(view: View, service: Service, now: Instant): boolean {
   const { lost, failing } = findFaults(view, service, now);
   const { desired } = assessService(view, service, now);
   return !isJob(service.Spec) && desired > 0 && lost + failing >= desired;

@@ -47,7 +47,7 @@ function remainingCheck(view: View, service: Service, check: ReleaseCheck, { Bas
   return AcceptedStatus === undefined ? check : { ...check, AcceptedStatus };
 }
 
-function hasOldTask(view: View, service: Service): boolean {
+export function hasOldTask(view: View, service: Service): boolean {
   for (const task of view.tasksOfService(service.ID))
     if (isLive(task) && task.Status.State === 'running' && isOutdated(view, service, task)) return true;
   return false;

@@ -115,14 +115,16 @@ export function desiredOf({ desired }: RolloutState, name: string): RevisionServ
 
 /**
  * Reports whether the deployment continues if a service fails. That is so for a job that has been started, and that others
- * wait for only with `required: false`. A rotation continues past a service that was failing before, because a rollback
- * would only bring back a value that may have leaked.
+ * wait for only with `required: false`. A rotation continues past a service that was down before, because a rollback
+ * would only bring back a value that may have leaked. Its rollback cannot repair a replica that was failing before.
  */
 export function isOptional(state: RolloutState, name: string): boolean {
   const { Operation } = state.stack;
   if (Operation !== undefined) {
+    if (Operation.Kind !== 'rotation') return false;
+    if (Operation.SkipsRollback || Operation.Members.some(({ Name, WasDown }) => Name === name && WasDown)) return true;
     const { FailingBefore = 0 } = state.entries.get(name) ?? {};
-    return Operation.Kind === 'rotation' && (Operation.SkipsRollback === true || FailingBefore > 0);
+    return state.kind === 'automatic-rollback' && FailingBefore > 0;
   }
   if (state.entries.get(name)?.StartedAt === undefined || !isJob(desiredOf(state, name).Spec)) return false;
   const waits = [...state.desired.values()].flatMap(({ DependsOn }) => DependsOn.filter((on) => on.Service === name));
