@@ -184,6 +184,29 @@ test('the secrets and the last revision stay for as long as the volumes, and a r
   expect(world.credentials).toEqual(['leaked', 'new key']);
 });
 
+test('a retired content is refused after a removal too, if a file has replaced its rotation', () => {
+  const world = new TrashWorld();
+  world.deployWith('leaked');
+  world.startRotation('new key');
+  world.finishOperation();
+  world.deployWith('edited');
+  for (const _time of ['first', 'second']) world.remove();
+  expect(() => world.release([database], 'leaked')).toThrow('content that a rotation has retired');
+  expect(world.release([database], 'edited')).toBe('succeeded');
+});
+
+test('a rotation outlives the removal of a failed release that did not use its secret', () => {
+  const world = new TrashWorld();
+  world.deployWith('leaked');
+  world.startRotation('new key');
+  world.finishOperation();
+  world.remove();
+  expect(world.deploy([service('other', 'crash:1')]).State).toBe('failed');
+  world.remove();
+  expect(world.release([database], 'leaked')).toBe('succeeded');
+  expect(world.credentials).toEqual(['leaked', 'new key']);
+});
+
 test('volumes that are removed long after their stack go to the trash with its secrets', () => {
   const world = new TrashWorld();
   world.deployWith('first');

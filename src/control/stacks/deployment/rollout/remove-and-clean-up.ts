@@ -124,8 +124,7 @@ function cleanUpRemoval(
   const hasProblems = VolumeRemoval?.State === 'done' && VolumeRemoval.Problems.length > 0;
   const hasVolumes = hasProblems || stackVolumeLocations(view, stack.Spec.Name).length > 0;
   const keepsData = hasVolumes && forgotten === undefined && !isPreview;
-  const release = keepsData ? lastRunningRecord(stack) : undefined;
-  const History = [...(release === undefined ? [] : [release]), latestRecord(ended)];
+  const History = [...(keepsData ? recordsForData(view, stack) : []), latestRecord(ended)];
   const all = contentsOf(view, stack, stack.History);
   removeNetworks(stack, all, contentOf(view, stack, latestRecord(stack).Number), true, batch, now);
   removePayloads(stack, { all, kept: contentsOf(view, stack, History) }, !keepsData, batch);
@@ -143,6 +142,22 @@ function cleanUpRemoval(
   }
   const { Current: _removed, ...rest } = ended;
   return remains ? { ...rest, History } : undefined;
+}
+
+/**
+ * Returns the revisions that a removed stack keeps with its volumes: the one that last used them, and one for each rotated
+ * version that this one lacks. Only such a version knows the contents that must not return.
+ */
+function recordsForData(view: View, stack: StoredStack): RevisionRecord[] {
+  const release = lastRunningRecord(stack);
+  if (release === undefined) return [];
+  const keeperByVersion = new Map<string, RevisionRecord>();
+  for (const record of [...stack.History, release]) {
+    const payloads = contentOf(view, stack, record.Number).Payloads.filter(({ External }) => !External);
+    for (const { Kind, ID } of payloads) if (view.get(Kind, ID)?.Internal.Rotation) keeperByVersion.set(ID, record);
+  }
+  const kept = new Set([release, ...keeperByVersion.values()]);
+  return stack.History.filter((record) => kept.has(record));
 }
 
 function contentsOf(view: View, stack: StoredStack, records: readonly RevisionRecord[]): RevisionContent[] {

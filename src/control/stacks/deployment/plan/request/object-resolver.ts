@@ -20,7 +20,7 @@ import { isReplaced, type Payload, payloadsOf, successorOf } from '../../../../s
 import { acceptSwarmNetwork, findNetworkExact, networkCreation } from '../../../../services/writes/index.ts';
 import { about, invalidStack } from '../../revisions/errors.ts';
 import { describeNetwork } from '../../revisions/live-content.ts';
-import { servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
+import { baseRevision, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../../revisions/payload-versions.ts';
 import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
 import type { AcceptedRequest } from '../request/accept-request.ts';
@@ -102,7 +102,9 @@ export class Resolver {
    */
   #checkRotationIsCurrent(kind: PayloadKind, name: string, rotatedId: string, versions: readonly Payload[]): void {
     const services = [...servicesOfStack(this.#view, this.#stack).values()];
-    const used = new Set(services.flatMap(({ Spec }) => payloadsOf(this.#view, Spec)).map(({ ID }) => ID));
+    // A removed stack has no services, but it keeps their last revision with its volumes.
+    const latest = services.length > 0 ? services : (baseRevision(this.#view, this.#stack)?.content.Services ?? []);
+    const used = new Set(latest.flatMap(({ Spec }) => payloadsOf(this.#view, Spec)).map(({ ID }) => ID));
     const hasOtherContent = versions.some(({ ID }) => used.has(ID) && !isReplaced(this.#view, kind, ID));
     if (used.has(rotatedId) || !hasOtherContent) return;
     throw conflict(
