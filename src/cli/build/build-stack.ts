@@ -12,7 +12,7 @@ import { callApi, type DaemonAddress, fetchApi, responseError } from '../../clie
 import { type Stack, stackRequestOf } from '../../compose/index.ts';
 import { v1 } from '../../contract/index.ts';
 import type { SavedImage, SavedLayer } from '../../images/index.ts';
-import { imageReferenceOf, isInProgress, normalImageTag, type Service } from '../../model/index.ts';
+import { imageReferenceOf, isInProgress, normalImageTag, parentStackOf, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
@@ -437,9 +437,12 @@ async function publish(session: Session, target: Target, ids: readonly string[])
   });
 }
 
-/** The managers copy an image from one of their engines, unless it is in Docker's containerd image store. */
-async function isDistributedByCluster({ builder, cluster, signal }: Session): Promise<boolean> {
-  if (!builder.isCluster) return false;
+/**
+ * The managers copy an image from one of their engines, unless it is in Docker's containerd image store. A preview may run
+ * only the builds that are known to be its own, and only an upload records that.
+ */
+async function isDistributedByCluster({ builder, cluster, stack, signal }: Session): Promise<boolean> {
+  if (!builder.isCluster || parentStackOf(stack) !== undefined) return false;
   const info = await fetchApi<{ DriverStatus?: string[][] | null }>(cluster, '/info', { signal });
   return !(info.DriverStatus ?? []).flat().some((text) => text.startsWith('io.containerd.snapshotter'));
 }
