@@ -41,6 +41,8 @@ export interface LocalVolumes {
   inspect(name: string): LocalVolume;
   /** Returns the directory that a local volume has or will have. A new volume accepts a link that is already there. */
   dataPath(name: string): string;
+  /** Returns the name of a plugin that responds and has a volume of this name. */
+  findPlugin(name: string): Promise<string | undefined>;
   /** Creates the volume, or returns the existing volume with that name. */
   create(options: VolumeCreate): Promise<LocalVolume>;
   /** Throws if a container uses the volume, even with `force`, which ignores a missing volume and a plugin's errors. */

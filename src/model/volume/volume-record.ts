@@ -131,6 +131,8 @@ export interface ExpectedVolume
   extends Pick<VolumeRecord, 'ID' | 'Name' | 'Generation' | 'State' | 'IsRequired' | 'StartsEmpty'> {
   /** The task is about to load a dump, so it must initialize its data instead of waiting for other members. */
   readonly AwaitsDump?: true;
+  /** The volume was network storage on the task's last node, so a local volume of that name would lack the data. */
+  readonly IsShared?: true;
   /** If the node creates the volume, it does so in its pool. */
   readonly IsPooled?: true;
   /** The result of `formatReplicaHostnames`. The node stores it with the volume, and with each of its snapshots. */

@@ -27,6 +27,8 @@ export interface VolumeEngine {
   mountPoint(name: string, signal: AbortSignal): Promise<string>;
   /** Returns the directory that a local volume has or will have. Only the embedded engine accepts a link there. */
   readonly dataPath?: (name: string) => string;
+  /** Returns the plugin that has a volume which the engine does not know. A Docker Engine asks its plugins by itself. */
+  readonly findPlugin?: (name: string) => Promise<string | undefined>;
   create(name: string, labels: Readonly<Record<string, string>>): Promise<void>;
   /** Succeeds if the volume does not exist. */
   remove(name: string): Promise<void>;
@@ -62,6 +64,7 @@ export function embeddedVolumeEngine(engine: LocalEngine): VolumeEngine {
     usage: (signal) => volumes.usage(signal),
     mountPoint: async (name) => volumes.inspect(name).Mountpoint,
     dataPath: (name) => volumes.dataPath(name),
+    findPlugin: (name) => volumes.findPlugin(name),
     create: async (name, labels) => void (await volumes.create({ name, driver: 'local', options: {}, labels })),
     remove: (name) => volumes.remove(name, { force: true }),
     // The Engine API defines this shape.

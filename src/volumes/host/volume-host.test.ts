@@ -429,6 +429,21 @@ test(
   },
 );
 
+test('a task whose volume was network storage gets no local volume in its place', async () => {
+  const { host, engines } = await open();
+  const check = (Name: string) =>
+    host.checkForTask({ ID: 'r', Name, Generation: 1, State: 'new', IsRequired: true, IsShared: true } as never, never);
+  await expect(check('media')).rejects.toThrow('create it here too, or start its plugin');
+  await expect(check(volume.Name)).rejects.toThrow('replace the local volume');
+
+  Object.assign(engines.volumes, { findPlugin: async () => 'rclone' });
+  expect(await check('media')).toEqual({ problem: 'missing' });
+  await expect(check(volume.Name)).rejects.toThrow('replace the local volume');
+
+  Object.assign(engines.engine, { findVolume: async () => ({ driver: 'local', options: { type: 'nfs' } }) });
+  await expect(check(volume.Name)).resolves.toEqual({});
+});
+
 test.each([
   'dump',
   'load',

@@ -199,6 +199,7 @@ export class VolumeHost {
 
   /** Compares a volume with what a starting task expects. If it must start empty, its former data is set aside first. */
   async checkForTask(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
+    if (expectedVolume.IsShared) await this.#requireNetworkStorage(expectedVolume.Name, signal);
     if (expectedVolume.State === 'new' && expectedVolume.StartsEmpty)
       await resultOf(
         this.#step(expectedVolume.ID, signal, (inner) =>
@@ -298,6 +299,18 @@ export class VolumeHost {
   async #isNetworkStorage(name: string, signal: AbortSignal): Promise<boolean> {
     const volume = VOLUME_NAME.test(name) ? await this.#engines.engine.findVolume(name, signal) : undefined;
     return volume !== undefined && isNetworkStorage(volume.driver, volume.options);
+  }
+
+  /** The engine would otherwise give the task an empty local volume. */
+  async #requireNetworkStorage(name: string, signal: AbortSignal): Promise<void> {
+    const { engine, volumes } = this.#engines;
+    const volume = await engine.findVolume(name, signal);
+    if (volume !== undefined && isNetworkStorage(volume.driver, volume.options)) return;
+    if (volume === undefined && (await volumes.findPlugin?.(name)) !== undefined) return;
+    const remedy = volume === undefined ? 'create it here too, or start its plugin' : 'replace the local volume here';
+    throw refused(
+      `volume ${name} was network storage on the task's last node, but is not on this one: ${remedy}; to start without its data, set the label ruche.volume.affinity=none`,
+    );
   }
 
   #dataPath(name: string): string | undefined {

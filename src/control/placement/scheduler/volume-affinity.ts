@@ -90,7 +90,24 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
     return afterFormerWriters(view, query, records, planForDeclaredLocation(view, query, declared));
   }
   if (volumeAffinityOf(service.Spec) === 'none') return undefined;
-  return planForRecords(view, query) ?? planForStartingLocation(view, query);
+  return (
+    planForRecords(view, query) ?? planForStartingLocation(view, query) ?? planForNetworkVolumes(view, query, location)
+  );
+}
+
+/**
+ * A service that only names a network volume can run on any node that has a volume of that name, and its last node is
+ * known to have one. The task returns there if it can, but does not wait for that node.
+ */
+function planForNetworkVolumes(
+  view: View,
+  query: VolumeQuery,
+  location: VolumeLocation | undefined,
+): VolumePlan | undefined {
+  if (location === undefined) return undefined;
+  const isShared = location.Volumes.some((name) => findVolumeRecord(view, location.NodeID, name)?.IsShared);
+  const plan = isShared ? planForLocation(view, query, location) : undefined;
+  return plan?.kind === 'stay' || plan?.kind === 'await-stop' ? plan : undefined;
 }
 
 function planForRestore(restore: VolumeOperation): VolumePlan {

@@ -54,6 +54,33 @@ test.each(volumes)('with one manager, one replica with %s waits until its node i
   expect(runsElsewhere()).toBe(true);
 });
 
+test('a task returns to the node that is known to have its network volume, although another is idle', () => {
+  const world = new FailoverWorld({ managers: 3 });
+  const TaskTemplate = { ContainerSpec: { Image: 'app:1', Mounts: [named] } };
+  const { ID } = world.createService(web(1, { Name: 'app', TaskTemplate }));
+  world.run(10);
+  const { NodeID: home, ID: first } = world.assignedTask(ID);
+  reportNetworkStorage(world, home);
+  const Placement = { Constraints: [`node.id==${home}`] };
+  world.createService(web(8, { Name: 'load', TaskTemplate: { ContainerSpec: { Image: 'app:1' }, Placement } }));
+  world.run(10);
+  for (const Replicas of [0, 1]) {
+    world.updateService(ID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } }));
+    world.run(30);
+  }
+  expect(world.running(ID).map((task) => [task.ID === first, task.NodeID])).toEqual([[false, home]]);
+});
+
+test.each([
+  [{}, true],
+  [{ 'ruche.volume.affinity': 'none' }, undefined],
+])('with the labels %j, a new node must have a named volume as network storage too: %s', (Labels, expected) => {
+  const { world, ID, runsElsewhere } = loseWriter(3, named, { Labels });
+  world.run(120);
+  expect(runsElsewhere()).toBe(true);
+  expect(world.assignedTask(ID).Internal.Volumes?.map(({ IsShared }) => IsShared)).toEqual([expected]);
+});
+
 test.each<[string, Mount, ServiceSpec]>([
   ['start-first', nfs, { UpdateConfig: { Order: 'start-first' } }],
   ['the action keep', nfs, { Labels: { 'ruche.unreachable.action': 'keep' } }],

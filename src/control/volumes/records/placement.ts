@@ -81,8 +81,9 @@ export function locateData(view: View, query: DataQuery): DataPlacement {
     // A volume's name can be a template that depends on the node, which cannot be expanded for a removed node.
     return node === undefined || query.mountsOn(node).some(({ name }) => name === Name);
   };
-  const own = recordsOfSlot(view, query.key).filter((record) => isMounted(record) && attracts(query.spec, record));
-  const unclaimed = query.mountsOn(undefined).filter(({ name }) => !own.some(({ Name }) => Name === name));
+  const claimed = recordsOfSlot(view, query.key).filter(isMounted);
+  const own = claimed.filter((record) => attracts(query.spec, record));
+  const unclaimed = query.mountsOn(undefined).filter(({ name }) => !claimed.some(({ Name }) => Name === name));
   const copies = unclaimed.map((mount) => availableCopies(view, query, mount)).filter((list) => list.length > 0);
   const missingOn = (nodeId: NodeId) =>
     copies.find((list) => !list.some((copy) => copy.NodeID === nodeId || hasUsedCopy(view, nodeId, copy.Name)))?.[0];
@@ -272,11 +273,19 @@ export function claimVolumes(
       IsRequired,
       ...storage,
       ...(AwaitsDump && { AwaitsDump }),
+      ...sharingOf(view, task, node, mount),
     });
   }
   const Hostname = assignHostname(writes, task, written, context.random);
   const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
   return { task: { ...task, Internal: { ...task.Internal, Volumes, ...(Hostname && { Hostname }) } }, transaction };
+}
+
+/** Makes a node require network storage for a mount, if the task's slot has last used that on another node. */
+function sharingOf(view: View, task: Task, node: Node, { name }: ExpandedMount): Pick<ExpectedVolume, 'IsShared'> {
+  const spec = effectiveSpec(view, task);
+  const elsewhere = recordsOfSlot(view, slotKeyOf(task)).filter(({ NodeID }) => NodeID !== node.ID);
+  return elsewhere.some((record) => record.Name === name && !attracts(spec, record)) ? { IsShared: true } : {};
 }
 
 /** Returns where a node creates the volume of a mount. If the volume exists already, the node's next check corrects the record. */

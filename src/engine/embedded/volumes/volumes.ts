@@ -119,7 +119,7 @@ export class Volumes implements LocalVolumes {
     const name = claim.name ?? this.#newName();
     const labels = isNamed ? claim.labels : { ...claim.labels, [ANONYMOUS_LABEL]: '' };
     const definition = { name, labels, options: claim.options, ...(!isNamed && { owner: container }) };
-    const { driver } = await this.#ensure(definition, claim.driver || (await this.#findPlugin(claim)), container);
+    const { driver } = await this.#ensure(definition, claim.driver || (await this.#pluginOfNamed(claim)), container);
     if (driver === undefined) return { name, path: this.#store.path(name) };
     return { name, path: this.#pluginVolumes.source(name, container), driver };
   }
@@ -128,9 +128,13 @@ export class Volumes implements LocalVolumes {
    * Returns the plugin that has a volume which a container only names and this host does not know, as Docker does. The
    * container would otherwise get an empty local volume.
    */
-  async #findPlugin({ name, labels, options }: RequestedVolume): Promise<string | undefined> {
+  async #pluginOfNamed({ name, labels, options }: RequestedVolume): Promise<string | undefined> {
     const isDeclared = Object.keys({ ...labels, ...options }).length > 0;
     if (name === undefined || isDeclared || this.#store.find(name) !== undefined) return undefined;
+    return await this.findPlugin(name);
+  }
+
+  async findPlugin(name: string): Promise<string | undefined> {
     for (const driver of await this.#plugins.list()) if (await this.#pluginVolumes.exists(driver, name)) return driver;
     return undefined;
   }
