@@ -119,7 +119,6 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
   const snapshots = state?.record?.Snapshots ?? [];
   const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);
   const partial = snapshots.find(({ OmittedPath }) => OmittedPath !== undefined);
-  const unchecked = snapshots.find(({ HasUncheckedPipeline }) => HasUncheckedPipeline);
   const dump = snapshots.find(({ Kind, Volumes }) => Kind === 'dump' && Volumes.length > 0);
   const hasRestoreCommand = labelValue(state?.service?.Spec ?? {}, 'ruche.backup.restore-command') !== undefined;
   const service = state?.service;
@@ -163,9 +162,6 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
     omission:
       partial &&
       `the backup of ${name} lacks the paths that are too long to be restored, such as the one in ${describeVolumes(partial.Volumes)} that starts with ${partial.OmittedPath}; rename or remove them`,
-    pipeline:
-      unchecked &&
-      `the backup of ${name} may be incomplete, because its image has no shell that detects a failure in a pipeline; remove the pipeline from ruche.backup.command`,
   };
 }
 
@@ -248,7 +244,7 @@ function findingsOf(view: View, status: BackupStatus, now: Instant) {
     state &&
     mayBePaused(view, state, now) &&
     `a backup of ${Name} is due or in progress, and pauses its tasks while it copies their files`;
-  const notes = [pause, doubts.pipeline, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
+  const notes = [pause, hasFiles && doubts.smallDump, ...ofSchedule].flatMap((note) => note || []);
   return { problems, notes };
 }
 

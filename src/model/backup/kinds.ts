@@ -116,8 +116,6 @@ export interface SavedSnapshot {
   readonly VolumeBytes?: number;
   /** The size that the volume had when a user accepted so small a dump. */
   readonly AcceptedVolumeBytes?: number;
-  /** It is the output of a pipeline, and the image has no shell that notices a failure in the middle of one. */
-  readonly HasUncheckedPipeline?: true;
   /** The start of a path that the archive lacks, because it is too long to be restored. There can be others. */
   readonly OmittedPath?: string;
   /** The local snapshot that was archived. A node returns the same one for as long as the data is unchanged. */

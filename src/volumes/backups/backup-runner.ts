@@ -379,18 +379,11 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   async #backUpDump(part: Part, dump: NonNullable<Part['dump']>): Promise<void> {
     const { node, volumes, owners, records, run } = part;
     const { transport } = this.#options;
-    let isUnchecked = false;
-    const source: Source = async function* (signal) {
-      isUnchecked = (yield* transport.dump(node.ID, dump, signal)).hasUncheckedPipeline;
-    };
+    const source: Source = (signal) => transport.dump(node.ID, dump, signal);
     const names = volumes.map(({ Name }) => Name);
     const saved = await this.#save(run, { ...originOf(part, owners ?? records), Kind: 'dump' }, names, source);
     const VolumeBytes = saved.SizeBytes < MAX_COMPARED_DUMP_BYTES ? await this.#measureVolume(part) : undefined;
-    run.snapshots.push({
-      ...saved,
-      ...(isUnchecked ? { HasUncheckedPipeline: true } : {}),
-      ...(VolumeBytes !== undefined && { VolumeBytes }),
-    });
+    run.snapshots.push({ ...saved, ...(VolumeBytes !== undefined && { VolumeBytes }) });
   }
 
   /** Returns the size of the smallest volume of a replica that could be a database, or `undefined` if that is unknown. */

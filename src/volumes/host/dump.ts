@@ -6,7 +6,7 @@ import { type ContainerId, commandFailure } from '../../model/index.ts';
 import { readScript } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import { resultOf } from '../streams.ts';
-import { type LoadRequest, UNCHECKED_PIPELINE } from '../transport/operations.ts';
+import type { LoadRequest } from '../transport/operations.ts';
 import { type HostEngines, requireDirectory } from './directories.ts';
 import { type SpaceLimits, watchSpace } from './space.ts';
 import { syncFileSystem } from './staging.ts';
@@ -15,11 +15,8 @@ const MAX_STDERR_CHARACTERS = 400;
 const STOP_TIMEOUT_MS = 30_000;
 
 const wrapped = (...args: string[]) => ['/bin/sh', '-c', readScript('backup-command.sh'), 'sh', ...args];
-/**
- * Matches the first line that the wrapper script writes to stderr. It has the ID of the command's process group, and
- * says `unchecked` if the shell has no `pipefail`, so that a pipeline can hide a failure.
- */
-const GROUP_LINE = /^group (\d{1,10})( unchecked)?\n/;
+/** Matches the first line that the wrapper script writes to stderr. It has the ID of the command's process group. */
+const GROUP_LINE = /^group (\d{1,10})\n/;
 /** Stops a process group. It sends SIGTERM before SIGKILL, so that a script can release its locks. */
 const STOP_SCRIPT = 'kill -TERM "-$1" || exit 0; sleep 5; kill -KILL "-$1"';
 
@@ -34,7 +31,7 @@ export async function* dump(
   { containerId, command }: { readonly containerId: string; readonly command: string },
   log: Pick<Log, 'warn'>,
   signal: AbortSignal,
-): AsyncGenerator<Uint8Array, typeof UNCHECKED_PIPELINE | undefined> {
+): AsyncGenerator<Uint8Array, undefined> {
   const container = await requireRunning(engines, containerId, signal);
   const marker = Buffer.from(randomUUID());
   const frames = engines.volumes.exec(container.Id, { Cmd: wrapped('dump', command, `${marker}`) }, signal);
@@ -44,7 +41,6 @@ export async function* dump(
   /** The process group of the command, until it has exited or has been stopped. */
   let group: string | undefined;
   let hasReadGroup = false;
-  let note: string | undefined;
   const stop = () => {
     if (group !== undefined) stopGroup(engines, container.Id, group, log);
     group = undefined;
@@ -64,7 +60,7 @@ export async function* dump(
         let text = Buffer.from(next.value.bytes).toString();
         if (!hasReadGroup) {
           hasReadGroup = true;
-          [, group, note] = GROUP_LINE.exec(text) ?? [];
+          [, group] = GROUP_LINE.exec(text) ?? [];
           text = text.replace(GROUP_LINE, '');
         }
         stderr = (stderr + text).slice(-MAX_STDERR_CHARACTERS);
@@ -83,7 +79,6 @@ export async function* dump(
   }
   if (!tail.equals(marker)) throw failed('the output of the backup command is incomplete');
   if (isEmpty) throw failed('the backup command has written nothing to its standard output');
-  return note === undefined ? undefined : UNCHECKED_PIPELINE;
 }
 
 /**

@@ -61,9 +61,6 @@ export interface RevertRequest {
   readonly keptVolumes: readonly string[];
 }
 
-/** The result of a dump whose pipeline may have hidden a failure. */
-export const UNCHECKED_PIPELINE = 'unchecked-pipeline';
-
 /**
  * One run of rsync. `live` copies a volume that may be in use, and skips the files whose size and time are equal. The others require
  * that no container writes to the source: `final` copies in the same way, and `repair` copies by checksum. `compare` checks

@@ -72,7 +72,6 @@ import {
   type SyncSnapshot,
   type TakeRequest,
   type TaskPreview,
-  UNCHECKED_PIPELINE,
   type VolumeResults,
 } from './operations.ts';
 import { callOperation } from './wire.ts';
@@ -359,9 +358,8 @@ export class VolumeTransport {
     nodeId: NodeId,
     dump: { readonly containerId: string; readonly command: string },
     signal: AbortSignal,
-  ): AsyncGenerator<Uint8Array, { readonly hasUncheckedPipeline: boolean }> {
-    const result = yield* this.#call(nodeId, { operation: 'dump', ...dump }, signal);
-    return { hasUncheckedPipeline: result === UNCHECKED_PIPELINE };
+  ): AsyncGenerator<Uint8Array, void> {
+    yield* this.#call(nodeId, { operation: 'dump', ...dump }, signal);
   }
 
   /** Passes a dump to a shell command in a container. It throws unless the command reads all of it and succeeds. */

@@ -134,16 +134,16 @@ describe('restores of dumps', {
     if (key !== 'sqlite') await ruche(`stack rm --volumes --yes ${key}`);
   });
 
-  test('a failure in any part of a command fails the backup, unless Ruche warns that it cannot tell', async () => {
+  test('a failure in any part of a command fails the backup, also in an image without pipefail', async () => {
     await deploy('pipe', { db: idle });
     for (const command of ['cat /bin/sh /missing | gzip', 'cat /missing; echo done']) {
       await setLabel('pipe_db', 'command', command);
       await expect(ruche('backup now pipe_db')).rejects.toThrow('exited with code 1');
     }
     await setLabel('sqlite_db', 'command', 'cat /missing | gzip');
-    const { stdout, stderr } = await tryRuche('backup now sqlite_db');
     const hasPipefail = (await run('dash', ['-o', 'pipefail', '-c', ':'])).status === 0;
-    expect(stdout + stderr).toMatch(hasPipefail ? /exited with code 1/ : /has shrunk.*no shell that detects/s);
+    const cause = hasPipefail ? 'exited with code 1' : 'no shell that detects';
+    await expect(ruche('backup now sqlite_db')).rejects.toThrow(cause);
     await docker('service rm pipe_db sqlite_db');
   });
 
