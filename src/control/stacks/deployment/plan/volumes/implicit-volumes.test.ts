@@ -25,6 +25,7 @@ function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths
     ...result,
     warnings: messages('warning'),
     questions: messages('question'),
+    refusals: messages('refusal'),
     specs,
     names,
     deploy: () => world.deploy(specs.map((Spec) => ({ Spec }))),
@@ -56,12 +57,24 @@ test('names the volume of an image below a named volume, and makes updates stop-
 
 test.each([
   ['a job', job('db', 'db:1'), '/data'],
-  ['global', service('db', 'db:1', { Mode: { Global: {} } }), '/data'],
-  ['several replicas', service('db', 'db:1', { Mode: { Replicated: { Replicas: 2 } } }), '/data'],
   ['temporary files', service('db', 'db:1'), '/var/cache/app'],
 ])('names scratch space in the plan: %s', (reason, requested, path) => {
   const result = plan(new StackWorld(), [requested], { volumes: [path], withChangedFiles: [] });
   expect(result).toMatchObject({ names: [], warnings: [expect.stringContaining(reason)] });
+});
+
+test.each([
+  ['global', { Global: {} }],
+  ['several replicas', { Replicated: { Replicas: 2 } }],
+])('refuses an anonymous volume until the file calls it scratch space: %s', (reason, Mode) => {
+  const image = { volumes: ['/data', '/uploads', '/tmp', '/cache'], withChangedFiles: [] };
+  const planWith = (ignored: string) =>
+    plan(new StackWorld(), [service('db', 'db:1', { Mode, Labels: { 'ruche.volume.ignore': ignored } })], image);
+  const [refusal, ...others] = planWith('/cache').refusals;
+  expect(others).toEqual([]);
+  expect(refusal).toContain(reason);
+  expect(refusal).toContain('ruche.volume.ignore: "/cache,/data,/uploads"');
+  expect(planWith('/cache,/data,/uploads')).toMatchObject({ names: [], refusals: [] });
 });
 
 test('keeps a path at which a built image has files, also if it has been anonymous so far', () => {
@@ -119,7 +132,7 @@ test('refuses a rename in a partial deployment, which would start empty', () => 
 test('asks before anonymous data becomes scratch space', () => {
   const world = new StackWorld();
   world.deploy([service('db', 'db:1')]);
-  const { questions } = plan(world, [service('db', 'db:1', { Mode: { Replicated: { Replicas: 2 } } })]);
+  const { questions } = plan(world, [service('db', 'db:1', { Labels: { 'ruche.volume.affinity': 'none' } })]);
   expect(questions).toEqual([expect.stringContaining('scratch space')]);
 });
 

@@ -3,6 +3,7 @@
  * effect by giving them names, after which they are volumes like any other.
  */
 
+import { formatList } from '../../../../../base/index.ts';
 import {
   checkDataLabels,
   type DatabaseName,
@@ -12,6 +13,8 @@ import {
   isAutoscaled,
   isJob,
   isScratchPath,
+  isWithinPath,
+  labelValue,
   type Mount,
   type NodeId,
   type Service,
@@ -25,7 +28,7 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { newestOf } from '../../../../replicas/tasks/index.ts';
-import { type Finding, finding, warning } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, refusal, warning } from '../../../../runtime/write-context.ts';
 import {
   anonymousPaths,
   effectiveSpec,
@@ -130,12 +133,28 @@ class Namer {
   complete(spec: ServiceSpec): ServiceSpec {
     const name = nameOfSpec(spec);
     const ownPaths = this.#known.filter(({ Service }) => Service === name).map(({ Path }) => Path);
-    const mounts = anonymousPaths(spec, this.#images.get(name)?.volumes ?? ownPaths).flatMap((path) => {
+    const paths = anonymousPaths(spec, this.#images.get(name)?.volumes ?? ownPaths);
+    const mounts = paths.flatMap((path) => {
       const Source = this.#findVolume(spec, path) ?? this.#createVolume(spec, path);
       return Source === undefined ? [] : this.#mount(spec, Source, path);
     });
+    const unnamed = paths.filter((path) => !mounts.some(({ Target }) => Target === path));
+    this.#refuseLostData(spec, unnamed);
     this.#checkCoveredPaths(spec);
     return withImplicitMounts(spec, mounts);
+  }
+
+  /** Compose keeps the anonymous volumes of each replica, so a file must say that its replicas may lose theirs. */
+  #refuseLostData(spec: ServiceSpec, unnamed: readonly string[]): void {
+    const name = nameOfSpec(spec);
+    // The data directory of a database has a refusal of its own.
+    const { dataDirectory = '' } = this.#images.get(name) ?? {};
+    const lost = unnamed.filter((path) => mayBeData(spec, path) && !isWithinPath(dataDirectory, path));
+    const [first] = lost;
+    if (first === undefined) return;
+    const reason = `what is written to ${formatList(lost)} would be lost with each task, because ${scratchReason(spec, first)}; to keep it, mount a named volume, as in "data:${first}"`;
+    const ignored = [...(labelValue(spec, 'ruche.volume.ignore') ?? []), ...lost].join(',');
+    this.findings.push(refusal('data-at-risk', name, reason, `deploy: {labels: {ruche.volume.ignore: "${ignored}"}}`));
   }
 
   /**
@@ -202,6 +221,7 @@ class Namer {
     const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
     const reason = scratchReason(spec, path);
     if (reason !== undefined) {
+      if (mayBeData(spec, path)) return undefined;
       // Check whether the running service has data in an anonymous volume here. Without a name, that data would be
       // deleted with its container.
       const hasData = live !== undefined && this.#hasAnonymousData(live.Spec, path);
@@ -262,6 +282,11 @@ class Namer {
   #labels(): Record<string, string> {
     return { [STACK_LABEL]: this.#stack, [IMPLICIT_VOLUME_LABEL]: 'true' };
   }
+}
+
+/** Reports whether nothing but the number of its service's tasks suggests that an anonymous volume is scratch space. */
+function mayBeData(spec: ServiceSpec, path: string): boolean {
+  return !isScratchPath(path) && !isJob(spec) && volumeAffinityOf(spec) !== 'none';
 }
 
 function scratchReason(spec: ServiceSpec, path: string): string | undefined {
