@@ -1,5 +1,5 @@
 /** Copies files out of a container. Its contents are not trusted. */
-import { cp, mkdtemp, rm, stat } from 'node:fs/promises';
+import { cp, lstat, mkdtemp, realpath, rm, stat, unlink } from 'node:fs/promises';
 import { dirname, join, posix, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { type DaemonAddress, readContainerPath, statContainerPath } from '../../client/index.ts';
@@ -30,13 +30,16 @@ export async function download(
   const open = () => readContainerPath(daemon, container, path, interrupted.signal);
   if (destination === '-') return await pipeline(await open(), process.stdout, { end: false });
 
-  const isIntoDirectory = (await stat(destination).catch(undefinedIfNotFound))?.isDirectory() === true;
-  const parent = isIntoDirectory ? resolve(destination) : dirname(resolve(destination));
+  const existing = await stat(destination).catch(undefinedIfNotFound);
+  const isIntoDirectory = existing?.isDirectory() === true;
+  if (existing !== undefined && !isIntoDirectory && !existing.isFile())
+    throw cliError('copy-refused', { reason: `${destination} is neither a file nor a directory` });
+  const local = isIntoDirectory ? await realpath(destination) : resolve(destination);
+  const parent = isIntoDirectory ? local : dirname(local);
   const lacksDirectory = !isIntoDirectory && destination.endsWith('/') && !info.isDirectory;
   if (lacksDirectory || (await stat(parent).catch(undefinedIfNotFound)) === undefined)
     throw cliError('copy-refused', { reason: `the directory ${lacksDirectory ? destination : parent} does not exist` });
-  const target =
-    isIntoDirectory && !source.endsWith('/.') ? join(parent, posix.basename(written)) : resolve(destination);
+  const target = isIntoDirectory && !source.endsWith('/.') ? join(parent, posix.basename(written)) : local;
 
   // Nothing at the destination changes until the whole archive has arrived.
   const temporary = await mkdtemp(join(parent, '.ruche-cp-'));
@@ -46,12 +49,20 @@ export async function download(
     const unpacked = join(temporary, 'files');
     const archive = normalizeTar(withByteProgress('Received', await open()), asOwnFile);
     await saveExport(unpacked, archive, interrupted.signal);
-    const options = { recursive: true, verbatimSymlinks: true, preserveTimestamps: true };
+    const options = { recursive: true, verbatimSymlinks: true, preserveTimestamps: true, filter: makeRoomForLink };
     await cp(join(unpacked, posix.basename(path)), target, options);
   } finally {
     process.off('SIGINT', interrupt);
     await rm(temporary, { recursive: true, force: true });
   }
+}
+
+/** `cp` cannot replace a file with a link, and it would look up a container's link on this machine to replace another one. */
+async function makeRoomForLink(source: string, destination: string): Promise<true> {
+  if (!(await lstat(source)).isSymbolicLink()) return true;
+  const existing = await lstat(destination).catch(undefinedIfNotFound);
+  if (existing !== undefined && !existing.isDirectory()) await unlink(destination);
+  return true;
 }
 
 /** Lets the user read and remove the file, and drops its privileges. */
