@@ -148,8 +148,8 @@ test('scaling waits for the replicas, and says why one is missing', async () => 
   expect(await ruche('ps web')).toMatch(/shop_web.1 +node1 +running/);
 });
 
-test('scaling asks before it can split a volume, and changes no service until then', async () => {
-  expect(await failure('scale web=2 db=2')).toMatch(/its own copy of shop_data.*--yes/s);
+test('scaling asks before it gives a volume more writers, and changes no service until then', async () => {
+  expect(await failure('scale web=2 db=2')).toMatch(/will all write to shop_data.*--yes/s);
   expect(await ruche('ps')).not.toMatch(/shop_\w+\.2 +node1 +running/);
   expect(JSON.parse(await ruche('volume inspect data'))).toMatchObject([{ Replicas: ['shop_db.1'] }]);
 });
