@@ -6,6 +6,7 @@ import type { ConnectionOptions } from './connection.ts';
 import { cliError } from './errors.ts';
 import { printNote } from './output.ts';
 import { localProject } from './project.ts';
+import { findNamesake } from './stack/name-hint.ts';
 
 export interface SetupFlags extends ConnectionOptions {
   /** Whether to start the services that the service depends on. */
@@ -29,6 +30,10 @@ export async function setUpService(daemon: DaemonAddress, name: string, flags: S
   const live = await fetchApi<Service[]>(daemon, `/services?${new URLSearchParams({ filters })}`);
   const deployed = new Set(live.filter(({ Spec }) => !isPlaceholder(Spec)).map(({ Spec }) => Spec.Name));
   if (deployed.has(name)) return;
+  // In a clone with another name, a migration would succeed on the empty data of a new stack.
+  const mayBeClone = project.isNamedByDirectory && live.length === 0;
+  const others = mayBeClone ? await fetchApi<Service[]>(daemon, '/services') : [];
+  if (findNamesake(others, project.stack, [...project.services.keys()]) !== undefined) return;
 
   printNote(`The service ${key} is not deployed yet, so this sets it up without starting it.`);
   const isWanted = (dependency: string) => flags.deps && !deployed.has(project.services.get(dependency));

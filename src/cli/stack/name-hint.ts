@@ -10,7 +10,7 @@ import { localProject } from '../project.ts';
 const LOOKUP_TIMEOUT_MS = 2_000;
 
 /** Returns the stack that has exactly the services with these keys, unless `stack` itself has services. */
-function findNamesake(services: readonly Service[], stack: string, keys: readonly string[]): string | undefined {
+export function findNamesake(services: readonly Service[], stack: string, keys: readonly string[]): string | undefined {
   const byStack = Map.groupBy(services, ({ Spec }) => Spec.Labels?.[STACK_LABEL]);
   if (byStack.has(stack)) return undefined;
   for (const [name, ofStack] of byStack) {
