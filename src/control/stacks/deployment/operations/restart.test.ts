@@ -48,6 +48,15 @@ test('fails if it takes down a neighbor that has no restart policy', () => {
   expect(world.finishOperation()).toMatchObject({ State: 'failed', Failure: { Service: 'shop_web' } });
 });
 
+test('fails if a server without a restart policy exits with code 0', () => {
+  const world = new StackWorld();
+  world.deploy([service('web', 'web:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } })]);
+  world.run(60);
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, completes: true });
+  world.startRestart('web');
+  expect(world.finishOperation().Failure?.Message).toContain('exited immediately with code 0');
+});
+
 test.each([
   [job('seed', 'job:1'), 0, 'succeeded'],
   [job('seed', 'job:1'), 1, 'failed'],

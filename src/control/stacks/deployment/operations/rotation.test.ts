@@ -135,13 +135,11 @@ test('the rollback of a service keeps a rotation, with a warning', () => {
   expect(warnings).toMatchObject([{ code: 'rotation-kept' }]);
 });
 
-/** Makes the tasks of `web:1` crash for as long as their service has the content `wrong`. */
-function finishWithWrongContent(world: StackWorld) {
-  const update = () => {
-    const isWrong = mounted(world) === 'wrong';
-    world.agents.setBehavior('web:1', isWrong ? { exitsAfterMs: 1_000, exitCode: 1 } : {});
-  };
-  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
+/** Makes the tasks of `web:1` exit for as long as their service has the content `wrong`. */
+function finishWithWrongContent(world: StackWorld, exitCode = 1) {
+  const exit = { exitsAfterMs: 1_000, ...(exitCode === 0 ? { completes: true as const } : { exitCode }) };
+  const update = () => world.agents.setBehavior('web:1', mounted(world) === 'wrong' ? exit : {});
+  world.agents.setBehavior('web:1', exit);
   world.run(0.5);
   return world.finishOperation(update);
 }
@@ -184,6 +182,25 @@ test.each([
   world.start([web()], file('leaked'));
   world.run(5);
   expect(mounted(world)).toBe('wrong');
+});
+
+test('a rollback starts a server again that has exited with code 0, but no one-shot service', () => {
+  const world = new StackWorld();
+  const options = { container, TaskTemplate: { RestartPolicy: { Condition: 'none' } } } as const;
+  world.agents.setBehavior('seed:1', { exitsAfterMs: 1_000, completes: true });
+  world.deploy([service('seed', 'seed:1', options), service('web', 'web:1', options)], file('one'));
+  world.run(60);
+  const runs = world.taskIds('seed');
+  world.startRotation('wrong');
+  expect(finishWithWrongContent(world, 0).State).toBe('rolled-back');
+  expect([world.running(world.named('web').ID).length, world.taskIds('seed')]).toEqual([1, runs]);
+});
+
+test('a rotation without a rollback names a service that has rolled itself back', () => {
+  const world = new StackWorld();
+  world.deploy([service('web', 'web:1', { container, UpdateConfig: { FailureAction: 'rollback' } })], file('leaked'));
+  world.startRotation('wrong', true);
+  expect(finishWithWrongContent(world).Notes).toContain('Some tasks of shop_web still run with the old value.');
 });
 
 const threeReplicas = service('web', 'web:1', { container, Mode: { Replicated: { Replicas: 3 } } });

@@ -1,11 +1,17 @@
 /** The last step of a restart, a rotation or a restore. */
 
 import { assert, formatList, type Instant } from '../../../../base/index.ts';
-import { isJob, type RotationSubject, type StackOperation, type StoredStack } from '../../../../model/index.ts';
+import {
+  isJob,
+  type RotationSubject,
+  type Service,
+  type StackOperation,
+  type StoredStack,
+} from '../../../../model/index.ts';
 import type { Change, View } from '../../../../store/index.ts';
 import { timeOfDay } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
-import type { Payload } from '../../../services/rotated/index.ts';
+import { type Payload, payloadsOf } from '../../../services/rotated/index.ts';
 import { payloadRemoval } from '../../../services/writes/index.ts';
 import { latestRecord, nameOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { withNote } from './fail-deployment.ts';
@@ -67,15 +73,19 @@ function endRotation(view: View, operation: StackOperation, rotation: RotationSu
   const hasFailed = latestRecord(operation).Failure !== undefined || Services.some(({ State }) => State === 'failed');
   if (!hasFailed) return [];
   const notes = [`The rotation was not rolled back, so the new value of ${subject} is in use.`];
-  const behind = servicesWithOldTasks(view, operation);
+  const behind = servicesWithOldValue(view, operation, rotation);
   if (behind.length > 0) notes.push(`Some tasks of ${formatList(behind)} still run with the old value.`);
   return notes;
 }
 
-/** Returns the names of the services whose update has stopped halfway, as it does by default when a new task fails. */
-function servicesWithOldTasks(view: View, operation: StackOperation): string[] {
+/** Returns the names of the services whose update has paused halfway, or has rolled itself back, because a new task failed. */
+function servicesWithOldValue(view: View, operation: StackOperation, { Replaced }: RotationSubject): string[] {
+  const isReplaced = (id: string) => Replaced.some(({ ID }) => ID === id);
+  const hasOldSpec = ({ Spec }: Service) => payloadsOf(view, Spec).some(({ ID }) => isReplaced(ID));
   const updated = operation.Deployment.Services.filter(({ Action }) => Action === 'update');
   const services = updated.flatMap(({ Name }) => view.byName('service', Name));
-  const behind = services.filter((service) => !isJob(service.Spec) && hasOldTask(view, service));
+  const behind = services.filter(
+    (service) => hasOldSpec(service) || (!isJob(service.Spec) && hasOldTask(view, service)),
+  );
   return behind.map(({ Spec }) => nameOfSpec(Spec));
 }

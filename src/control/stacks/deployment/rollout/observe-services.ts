@@ -42,7 +42,8 @@ export function observeProgress(state: RolloutState, entry: ServiceProgress): Ob
 
   const version = Action === 'none' || Action === 'restart' ? 'current' : 'new';
   const observed = withMemberRules(state, entry, live, observeService(view, live, { since: StartedAt, now, version }));
-  const isCompared = state.kind === 'release' && Action === 'update' && labelValue(live.Spec, COMPARE_LABEL);
+  const isReplaced = Action === 'update' || (Action === 'restart' && state.stack.Operation !== undefined);
+  const isCompared = state.kind === 'release' && isReplaced && labelValue(live.Spec, COMPARE_LABEL);
   const ofTasks = isCompared ? withEarlyCompletion(view, live, observed, StartedAt) : observed;
   const readiness = withConversion(view, live, ofTasks, StartedAt);
   const message = state.disconnections.get(Name);

@@ -59,9 +59,13 @@ interface MemberWrite {
 /** @throws {RucheError} If the service cannot be restarted or updated now. */
 export function writeMember(view: View, write: MemberWrite, context: WriteContext): Transaction {
   const { operation, entry, live, desired, isRollback } = write;
+  if (isRollback) {
+    // The restart that a rollback repeats may have failed, and a normal restart refuses such a service.
+    const spec = entry.Action === 'update' ? desired.Spec : specFor(live, desired, 1);
+    // A server that has exited with code 0 on the new content looks like a one-shot service, but the rotation has run it.
+    return updateWithoutRun(view, live, spec, context, live.Internal.SkippedRun !== undefined).transaction;
+  }
   if (entry.Action === 'update') return updateWithoutRun(view, live, desired.Spec, context).transaction;
-  // The restart that a rollback repeats may have failed, and a normal restart refuses such a service.
-  if (isRollback) return updateWithoutRun(view, live, specFor(live, desired, 1), context).transaction;
   return serviceRestart(view, live, context, { repeats: memberOf(operation, live).MustComplete === true }).transaction;
 }
 
@@ -71,7 +75,13 @@ export function writeMember(view: View, write: MemberWrite, context: WriteContex
  *
  * @throws {RucheError} If the service has a canary, or as `serviceUpdate` does.
  */
-export function updateWithoutRun(view: View, service: Service, spec: ServiceSpec, context: WriteContext): Write {
+export function updateWithoutRun(
+  view: View,
+  service: Service,
+  spec: ServiceSpec,
+  context: WriteContext,
+  isOneShot = isCompletedOneShot(view, service),
+): Write {
   if (service.Internal.Canary !== undefined)
     throw controlError('stack-conflict', { reason: 'it has a canary; promote or cancel that first' });
   const { JobStatus, Internal } = service;
@@ -86,7 +96,7 @@ export function updateWithoutRun(view: View, service: Service, spec: ServiceSpec
   const withoutRun = (updated: Service): Service => {
     const restored = Internal.SkippedRun === 'iteration' ? withSkippedRun(updated, 'iteration') : updated;
     if (isJob(spec) && JobStatus) return { ...restored, JobStatus };
-    return isCompletedOneShot(view, service) ? withoutRepetition(view, updated) : updated;
+    return isOneShot ? withoutRepetition(view, updated) : updated;
   };
   const changes = write.transaction.changes.map((change): Change => {
     const isService = change.kind === 'put' && change.table === 'service';
