@@ -21,7 +21,7 @@ beforeEach(async () => {
   const description = Buffer.from(JSON.stringify({ mode: 2 ** 31 })).toString('base64');
   server = createServer(({ method }, response) => {
     response.setHeader('x-docker-container-path-stat', description);
-    response.end(method === 'GET' ? execFileSync('tar', ['-c', '-C', at('task'), 'data']) : undefined);
+    response.end(method === 'GET' ? execFileSync('tar', ['-c', '--owner=991', '-C', at('task'), 'data']) : undefined);
   });
   await once(server.listen(at('api.sock')), 'listening');
 });
@@ -65,4 +65,13 @@ test('does not replace a pipe or a device', async () => {
   execFileSync('mkfifo', [at('pipe')]);
   await expect(copy('/data', 'pipe')).rejects.toThrow('is neither a file nor a directory');
   expect((await lstat(at('pipe'))).isFIFO()).toBe(true);
+});
+
+test('gives the files to the user, even if that is root', async () => {
+  await copy('/data', 'out');
+  expect((await lstat(at('out/data/settings'))).uid).toBe(process.getuid?.());
+});
+
+test('names the way to copy the root directory', async () => {
+  await expect(copy('/', 'out')).rejects.toThrow('use - as the destination');
 });

@@ -30,6 +30,10 @@ export async function download(
   const open = () => readContainerPath(daemon, container, path, interrupted.signal);
   if (destination === '-') return await pipeline(await open(), process.stdout, { end: false });
 
+  if (path === '/')
+    throw cliError('copy-refused', {
+      reason: 'the root directory can only be a tar archive; use - as the destination',
+    });
   const existing = await stat(destination).catch(undefinedIfNotFound);
   const isIntoDirectory = existing?.isDirectory() === true;
   if (existing !== undefined && !isIntoDirectory && !existing.isFile())
@@ -65,7 +69,7 @@ async function makeRoomForLink(source: string, destination: string): Promise<tru
   return true;
 }
 
-/** Lets the user read and remove the file, and drops its privileges. */
+/** Gives the file to the user, lets them read and remove it, and drops its privileges. */
 function asOwnFile(header: TarHeader): TarHeader {
   const { name, kind } = header;
   if (kind === 'blockDevice' || kind === 'characterDevice' || kind === 'fifo') {
@@ -73,5 +77,6 @@ function asOwnFile(header: TarHeader): TarHeader {
     throw cliError('copy-refused', { reason });
   }
   const mode = (header.mode & PERMISSION_BITS) | OWNER_ACCESS[kind === 'directory' ? 'directory' : 'other'];
-  return { ...header, mode };
+  // Under root, tar would keep the task's owners.
+  return { ...header, mode, uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
 }

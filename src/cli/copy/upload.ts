@@ -37,17 +37,23 @@ export async function upload(
   if ((await lstat(source).catch(undefinedIfNotFound)) === undefined) throw refused(`${source} does not exist`);
   const local = followLink || /\/\.?$/.test(source) ? await realpath(source) : resolve(source);
   const isDirectory = (await lstat(local)).isDirectory();
+  // An engine keeps the owners in the archive if the container names no user, and thus runs as root.
+  const owner = keepsOwners ? {} : { uid: 0, gid: 0 };
   if (existing?.isDirectory) {
     const isContents = source === '.' || source.endsWith('/.');
-    return await write(path, pack(local, isContents ? undefined : basename(resolve(source))));
+    return await write(path, pack(local, isContents ? undefined : basename(resolve(source)), owner));
   }
   if (existing !== undefined && isDirectory) throw refused(`${written} is a file, so a directory cannot replace it`);
   if (!isDirectory && destination.endsWith('/')) throw refused(`the task has no directory ${written}`);
-  await write(posix.dirname(path), pack(local, posix.basename(path)));
+  await write(posix.dirname(path), pack(local, posix.basename(path), owner));
 }
 
 /** Returns an archive in which a local file or directory has the name `name`. Without a name, it has a directory's contents. */
-function pack(path: string, name: string | undefined): AsyncIterable<Buffer> {
+function pack(
+  path: string,
+  name: string | undefined,
+  owner: Partial<Pick<TarHeader, 'uid' | 'gid'>>,
+): AsyncIterable<Buffer> {
   async function* read(): AsyncGenerator<Buffer> {
     const members = name === undefined ? ['.'] : [`./${basename(path)}`];
     // COPYFILE_DISABLE keeps the tar of macOS from adding `._` files.
@@ -58,13 +64,13 @@ function pack(path: string, name: string | undefined): AsyncIterable<Buffer> {
     const status = yield* streamProgram(['tar', args], { cwd: name === undefined ? path : dirname(path), env, signal });
     if (status.code !== 0) throw refused(`${path} cannot be read: ${describeExit(status)}`);
   }
-  if (name === undefined) return read();
+  if (name === undefined) return normalizeTar(read(), (header) => ({ ...header, ...owner }));
   // The names in a header have one character for each byte.
   const rawName = Buffer.from(name).toString('latin1');
   const renamed = (entry: string) => entry.replace(/^\.\/[^/]+/, () => rawName);
   const rename = (header: TarHeader): TarHeader => {
     const linkName = header.kind === 'hardLink' ? renamed(header.linkName) : header.linkName;
-    return { ...header, name: renamed(header.name), linkName };
+    return { ...header, ...owner, name: renamed(header.name), linkName };
   };
   return normalizeTar(read(), rename);
 }
