@@ -218,8 +218,9 @@ export class Store implements View {
     return this.#getAll(table, this.#contents.indexes[table].byName(name));
   }
 
-  find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]> {
-    return this.#iterate(table, this.#contents.indexes[table].find(index, key));
+  /** Reads the index only when the iteration begins, because a loop's start creates an iterator and uses it after later writes. */
+  *find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]> {
+    for (const id of this.#contents.indexes[table].find(index, key)) yield this.#indexedRow(table, id);
   }
 
   byIdPrefix<T extends TableName>(table: T, prefix: string): ReadonlyArray<Tables[T]> {
@@ -330,12 +331,13 @@ export class Store implements View {
   }
 
   *#iterate<T extends TableName>(table: T, ids: Iterable<string>): Iterable<Tables[T]> {
-    const rows = this.#contents.rows[table];
-    for (const id of ids) {
-      const object = rows.get(id);
-      assert(object !== undefined, 'an index references a missing object', { table, id });
-      yield object;
-    }
+    for (const id of ids) yield this.#indexedRow(table, id);
+  }
+
+  #indexedRow<T extends TableName>(table: T, id: string): Tables[T] {
+    const object = this.#contents.rows[table].get(id);
+    assert(object !== undefined, 'an index references a missing object', { table, id });
+    return object;
   }
 
   #getAll<T extends TableName>(table: T, ids: Iterable<string>): Tables[T][] {

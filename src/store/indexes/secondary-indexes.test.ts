@@ -79,3 +79,10 @@ test('indexes templates by the networks that their tasks attach to', () => {
   write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
   expect(findIds('net1')).toEqual([]);
 });
+
+test('a lookup that is read after a removal leaves the removed object out', () => {
+  const store = cluster({ services: [{ spec: ports([80]) }] });
+  const found = store.find('service', 'port', 'tcp/80');
+  write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
+  expect([...found]).toEqual([]);
+});

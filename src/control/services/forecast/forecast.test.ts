@@ -215,3 +215,13 @@ test('matches the real failure in random clusters', gateOnly, () => {
   expect(mismatches).toEqual([]);
   expect(clustersWithLosses).toBeGreaterThan(clusters / 4);
 });
+
+test('predicts the removal of the only service with an affinity rule', () => {
+  const world = new World();
+  world.addNodes(2);
+  const { ID } = world.createService(web(0, { Labels: { 'ruche.placement.with': 'db' } }));
+  const removal = () => ({ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: ID }] }) as const;
+  let remaining: number | undefined;
+  predict(world, { writes: [removal], inspect: (view) => (remaining = view.count('service')) });
+  expect(remaining).toBe(0);
+});
