@@ -12,9 +12,8 @@ import { bundleDashboard } from './bundle-dashboard.ts';
 import { RUNTIME } from './compiled-code.ts';
 import { ARCHIVE_NAME, DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
 
-/** The minimum major versions of Node.js. Users bring their own for the client's package, which needs no `node:ffi`. */
-const NODE_MAJOR = 26;
-export const CLIENT_NODE_MAJOR = 24;
+/** The minimum major version of Node.js. */
+export const NODE_MAJOR = 26;
 
 const PROGRAM_ENTRIES = {
   'ruche-daemon': 'src/cli/daemon-main.ts',
@@ -59,7 +58,6 @@ export const OPTIONAL_LIBRARIES = [
   'openid-client',
   're2js',
   'reflect-metadata',
-  'temporal-polyfill',
   'undici',
   'ws',
   'yaml',
@@ -72,11 +70,11 @@ const COMPRESSION_LEVEL = 9;
  * Runs first, on whichever Node.js version is installed, so it uses only old syntax. The bundle has no import
  * statements, because an older Node.js would reject the import of a missing name with an unhelpful error.
  */
-const prelude = (nodeMajor: number) => `#!/usr/bin/env node
-if (!(parseInt(process.versions.node, 10) >= ${nodeMajor})) {
+const PRELUDE = `#!/usr/bin/env node
+if (!(parseInt(process.versions.node, 10) >= ${NODE_MAJOR})) {
   console.error(
-    'ruche: needs Node.js ${nodeMajor} or newer, and ' + process.execPath + ' is ' + process.versions.node +
-    ': install it from https://nodejs.org/en/download and put it first on the PATH, or name it yourself: /path/to/node${nodeMajor} ' + process.argv[1]
+    'ruche: needs Node.js ${NODE_MAJOR} or newer, and ' + process.execPath + ' is ' + process.versions.node +
+    ': install it from https://nodejs.org/en/download and put it first on the PATH, or name it yourself: /path/to/node${NODE_MAJOR} ' + process.argv[1]
   );
   process.exit(1);
 }
@@ -187,7 +185,7 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
   await writeFile(partialArchive, [`${JSON.stringify(index)}\n`, ...files.contents]);
   await rename(partialArchive, archive);
   const loader = await bundleLoader('embedded-files.ts');
-  await writeFile(outfile, `${prelude(NODE_MAJOR)}\n${loader}loader.run(require,bundleUrl);\n`);
+  await writeFile(outfile, `${PRELUDE}\n${loader}loader.run(require,bundleUrl);\n`);
   await chmod(outfile, 0o755);
   for (const { name, sourceMap } of programs) await writeFile(join(dirname(outfile), `${name}.map`), sourceMap);
   const licenses = new Set([...programs, ...libraries].map(({ licenses }) => licenses));
@@ -341,7 +339,7 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     if (!CLIENT_SCRIPT_NAMES.some((bundled) => bundled === name))
       throw new Error(`the client reads the script ${name}; add it to CLIENT_SCRIPT_NAMES`);
   const program = await withCompiledCode('ruche-package', text, 'require, bundleUrl');
-  await writeFile(outfile, `${prelude(CLIENT_NODE_MAJOR)}\n${program}`, { mode: 0o755 });
+  await writeFile(outfile, `${PRELUDE}\n${program}`, { mode: 0o755 });
 }
 
 /**

@@ -1,4 +1,4 @@
-// Stops an installation from Git that would end with a broken command. It runs on any Node.js, before anything is installed.
+// Stops an installation from Git that would end with a broken command. It runs before anything is installed.
 //
 // npm prepares a Git URL by running `npm install` in a temporary clone. That second npm inherits `--global`, so it links the clone into
 // the global directory, and the link breaks when the clone is deleted. With `--install-links`, it copies the package instead.

@@ -1,5 +1,5 @@
 // Builds the contents of the repository's npm package. npm runs this for `npm pack`, and twice in an installation from Git.
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { version } from '../src/cli/version.ts';
 import { sourceFingerprint } from './source-fingerprint.ts';
@@ -25,12 +25,3 @@ if (!existsSync(STAMP_FILE) || readFileSync(STAMP_FILE, 'utf8') !== stamp) {
   });
   writeFileSync(STAMP_FILE, stamp);
 }
-
-// In a global installation from Git, two npm processes unpack the dependencies into one directory at once. That can lose Node.js
-// without an error, because it is optional. The package then carries its own copy.
-const runtime = `node-linux-${process.arch}`;
-const isGlobal = process.env.npm_config_global === 'true' || process.env.npm_config_location === 'global';
-const isFromGit = process.env._PACOTE_NO_PREPARE_ !== undefined;
-if (isGlobal && isFromGit && process.platform === 'linux' && existsSync(`node_modules/${runtime}`))
-  for (const file of ['bin/node', 'LICENSE', 'package.json'])
-    cpSync(`node_modules/${runtime}/${file}`, `${DIRECTORY}/${runtime}/${file}`);

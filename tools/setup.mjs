@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Prepares this checkout by installing the npm packages from the lock file and the required system packages.
-// This script runs before anything is installed, so it must work on Node.js 18 without dependencies.
+// This script runs before anything is installed, so it has no dependencies.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -164,8 +164,6 @@ function installNpmPackages() {
   // A global installation from Git runs this script, and passes its own location on through the environment.
   const options = ['--global=false', '--location=project', '--ignore-scripts', '--loglevel=error'];
   run('npm', ['ci', selection, '--no-audit', '--no-fund', ...options]);
-  // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
-  if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', ...options]);
   if (!existsSync('node_modules/.bin/node')) linkRunningNode();
 }
 

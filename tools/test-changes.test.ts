@@ -80,9 +80,9 @@ test('a change to a guide selects every suite that reads it', () => {
   }
 });
 
-test.each([
-  'docs/guides/disaster-recovery.md',
-  'examples/shop/compose.yaml',
-])('a change to %s selects the test that runs it', (file) => {
-  expect(canAffect(file, 'test/e2e/install/disaster-recovery.test.ts')).toBe(true);
-});
+test.each(['docs/guides/disaster-recovery.md', 'examples/shop/compose.yaml'])(
+  'a change to %s selects the test that runs it',
+  (file) => {
+    expect(canAffect(file, 'test/e2e/install/disaster-recovery.test.ts')).toBe(true);
+  },
+);

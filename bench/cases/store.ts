@@ -94,7 +94,7 @@ function timeApply(store: Store, changes: readonly Change[]): number {
 function sliceTimes(store: Store): number[] {
   const slices = snapshotSlices(store.capture());
   const times: number[] = [];
-  for (let done = false; !done; ) {
+  for (let done = false; !done;) {
     times.push(
       time(() => {
         done = slices.next().done === true;

@@ -31,7 +31,7 @@ export async function load(members: Members, clients: number, durationMs: number
   const endsAt = startsAt + durationMs;
   let puts = 0;
   const write = async (): Promise<void> => {
-    for (let sentAt = performance.now(); sentAt < endsAt; ) {
+    for (let sentAt = performance.now(); sentAt < endsAt;) {
       await members.client.put(KEYS[puts++ % KEYS.length] ?? '', VALUE);
       const now = performance.now();
       if (now >= startsAt && now < endsAt) times.push(now - sentAt);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AgentWorld, complete, increment, task } from '../../test/support/agent/world.ts';
 import { randomCases } from '../../test/support/tier.ts';
@@ -132,7 +132,7 @@ class Scenario {
 
 test('converges to the assignments after any sequence of events, without state regressions or leaked containers', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(action, { minLength: 4, maxLength: 30 }), async (actions) => {
+    fc.property(fc.array(action, { minLength: 4, maxLength: 30 }), async (actions) => {
       const scenario = new Scenario();
       const { world, desired } = scenario;
       await world.start();

@@ -16,21 +16,22 @@ import { noNetwork } from './dependencies.ts';
 import { decodeState } from './state/format.ts';
 
 describe('process restarts', () => {
-  test.each([
-    0, 1, 2, 5, 10, 40, 55, 60, 70, 80, 90, 120, 260, 320, 1000,
-  ])('runs the task exactly once and stops nothing when killed %i ms after startup', async (ms) => {
-    const world = await worldWith(['t1']);
-    await world.advance(ms);
-    await world.restart();
-    await world.advance(10_000);
-    expect([world.manager.stateOf('t1'), world.running()]).toEqual(['running', ['web.1.t1']]);
-    expect(world.engine.containers()).toHaveLength(1);
-    expect(world.count('stop')).toBe(0);
-    const starts = world.count('start');
-    await world.restart();
-    await world.advance(10_000);
-    expect([world.count('start'), world.running()]).toEqual([starts, ['web.1.t1']]);
-  });
+  test.each([0, 1, 2, 5, 10, 40, 55, 60, 70, 80, 90, 120, 260, 320, 1000])(
+    'runs the task exactly once and stops nothing when killed %i ms after startup',
+    async (ms) => {
+      const world = await worldWith(['t1']);
+      await world.advance(ms);
+      await world.restart();
+      await world.advance(10_000);
+      expect([world.manager.stateOf('t1'), world.running()]).toEqual(['running', ['web.1.t1']]);
+      expect(world.engine.containers()).toHaveLength(1);
+      expect(world.count('stop')).toBe(0);
+      const starts = world.count('start');
+      await world.restart();
+      await world.advance(10_000);
+      expect([world.count('start'), world.running()]).toEqual([starts, ['web.1.t1']]);
+    },
+  );
 
   test.each([0, 1, 3, 8, 12, 15, 18, 25])('finishes removing a task when killed %i ms into the removal', async (ms) => {
     const world = await worldWith(['t1', 't2']);
@@ -272,23 +273,21 @@ describe('engine outages', () => {
     expect(world.manager.statusOf('t1')).toMatchObject({ State: 'failed', Err: 'task: non-zero exit (5)' });
   });
 
-  test.each([
-    'create',
-    'start',
-    'find',
-    'inspect',
-  ] as const)('recovers from an outage during %s without duplicating the container', async (operation) => {
-    const world = await worldWith(['t1']);
-    world.engine.failNext(operation, engineError('container-name-taken', { name: 'x' }));
-    world.engine.failNext(operation, engineError('container-name-taken', { name: 'x' }));
-    await world.advance(60);
-    world.engine.setAvailability('down');
-    await world.advance(3000);
-    world.engine.setAvailability('up');
-    await world.advance(60_000);
-    expect(world.engine.containers().length).toBeLessThanOrEqual(1);
-    expect(['running', 'rejected', 'failed']).toContain(world.manager.stateOf('t1'));
-  });
+  test.each(['create', 'start', 'find', 'inspect'] as const)(
+    'recovers from an outage during %s without duplicating the container',
+    async (operation) => {
+      const world = await worldWith(['t1']);
+      world.engine.failNext(operation, engineError('container-name-taken', { name: 'x' }));
+      world.engine.failNext(operation, engineError('container-name-taken', { name: 'x' }));
+      await world.advance(60);
+      world.engine.setAvailability('down');
+      await world.advance(3000);
+      world.engine.setAvailability('up');
+      await world.advance(60_000);
+      expect(world.engine.containers().length).toBeLessThanOrEqual(1);
+      expect(['running', 'rejected', 'failed']).toContain(world.manager.stateOf('t1'));
+    },
+  );
 
   test('fails a task whose container was removed externally', async () => {
     const world = await worldWith(['t1']);

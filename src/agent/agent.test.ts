@@ -61,17 +61,20 @@ describe('task lifecycle', () => {
     ['ignores its stop signal', { ignoresStopSignal: true }, 2, 'killed'],
     ['exits in time with the code of a kill', { stopMs: 100, stopExitCode: 137 }, 2, undefined],
     ['has no grace period', { ignoresStopSignal: true }, 0, undefined],
-  ])('reports a kill only if the grace period has run out: the container %s', async (_name, behavior, seconds, reason) => {
-    const world = new AgentWorld({ behave: () => behavior });
-    const spec = template({ StopGracePeriod: seconds * 1e9 });
-    world.manager.assign(complete(1, [task('t1'), task('t2')], [spec]));
-    await world.start();
-    await world.advance(3000);
-    world.manager.assign(increment(1, 2, { tasks: [task('t1', 'shutdown'), task('t2', 'remove')] }));
-    await world.advance(3000);
-    const statuses = ['t1', 't2'].map((id) => world.manager.statusOf(id));
-    expect(statuses.map((status) => [status?.State, status?.Reason])).toEqual(Array(2).fill(['shutdown', reason]));
-  });
+  ])(
+    'reports a kill only if the grace period has run out: the container %s',
+    async (_name, behavior, seconds, reason) => {
+      const world = new AgentWorld({ behave: () => behavior });
+      const spec = template({ StopGracePeriod: seconds * 1e9 });
+      world.manager.assign(complete(1, [task('t1'), task('t2')], [spec]));
+      await world.start();
+      await world.advance(3000);
+      world.manager.assign(increment(1, 2, { tasks: [task('t1', 'shutdown'), task('t2', 'remove')] }));
+      await world.advance(3000);
+      const statuses = ['t1', 't2'].map((id) => world.manager.statusOf(id));
+      expect(statuses.map((status) => [status?.State, status?.Reason])).toEqual(Array(2).fill(['shutdown', reason]));
+    },
+  );
 
   test('does not delay other stops for containers that use their full grace period', async () => {
     const names = Array.from({ length: 20 }, (_, index) => `t${index}`);
@@ -264,23 +267,23 @@ describe('networks', () => {
     }
   });
 
-  test.each([
-    'the manager closes the session',
-    'the drain times out',
-  ])('a leaving agent keeps its tasks running until %s', async (outcome) => {
-    const world = await worldWith(['t1']);
-    await world.advance(3000);
-    world.manager.acknowledges = false;
-    const left = world.agent.leave();
-    await world.advance(2000);
-    expect(world.manager.messagesOfKind('leaving')).toHaveLength(1);
-    expect(world.running()).toHaveLength(1);
-    if (outcome === 'the drain times out') await world.advance(3000);
-    else world.manager.goDown();
-    await world.advance(2000);
-    expect(world.running()).toEqual([]);
-    await left;
-  });
+  test.each(['the manager closes the session', 'the drain times out'])(
+    'a leaving agent keeps its tasks running until %s',
+    async (outcome) => {
+      const world = await worldWith(['t1']);
+      await world.advance(3000);
+      world.manager.acknowledges = false;
+      const left = world.agent.leave();
+      await world.advance(2000);
+      expect(world.manager.messagesOfKind('leaving')).toHaveLength(1);
+      expect(world.running()).toHaveLength(1);
+      if (outcome === 'the drain times out') await world.advance(3000);
+      else world.manager.goDown();
+      await world.advance(2000);
+      expect(world.running()).toEqual([]);
+      await left;
+    },
+  );
 });
 
 describe('sessions', () => {

@@ -54,13 +54,10 @@ describe('errors from another node', () => {
     expect(errorFromWire({ ...sent, message: 'x'.repeat(10_000) })?.message).toHaveLength(4_096);
   });
 
-  test.each([
-    { code: 'ENOSPC' },
-    { code: 'x'.repeat(65) },
-    { kind: 'constructor' },
-    { retryable: 1 },
-    { message: {} },
-  ])('are rejected with %j', (change) => expect(errorFromWire({ ...sent, ...change })).toBeUndefined());
+  test.each([{ code: 'ENOSPC' }, { code: 'x'.repeat(65) }, { kind: 'constructor' }, { retryable: 1 }, { message: {} }])(
+    'are rejected with %j',
+    (change) => expect(errorFromWire({ ...sent, ...change })).toBeUndefined(),
+  );
 });
 
 test('an error from another thread keeps its fields and its causes', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { randomCases } from '../../test/support/tier.ts';
@@ -7,8 +7,8 @@ import { IdMap } from './id-map.ts';
 const anyKey = fc.oneof(fc.string({ maxLength: 3 }), fc.constantFrom('task1', 'task2', 'task12'));
 const anyStep = fc.tuple(fc.constantFrom('set', 'delete'), anyKey, fc.nat());
 
-test('matches Map in contents and order after any sequence of operations', () => {
-  fc.assert(
+test('matches Map in contents and order after any sequence of operations', async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep), (steps) => {
       const byId = new IdMap<string, number>();
       const reference = new Map<string, number>();
@@ -63,7 +63,7 @@ test('matches Map when modified during iteration', () => {
     for (let number = 0; number < 300; number++) for (const map of [byId, reference]) map.set(`task${number}`, number);
     const iterators = [byId.entries(), reference.entries()].map((entries) => entries[Symbol.iterator]());
     const share = random.below(1_000);
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const [one, other] = iterators.map((iterator) => iterator.next());
       expect(one).toEqual(other);
       isDone = one?.done === true;

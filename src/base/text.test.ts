@@ -1,12 +1,12 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeText } from './text.ts';
 
 const line = fc.string({ unit: 'grapheme' }).filter((text) => !/[\0\n\ufeff]/.test(text));
 const lines = fc.array(line, { minLength: 1 });
 
-test('returns the same text with and without a byte order mark', () => {
-  fc.assert(
+test('returns the same text with and without a byte order mark', async () => {
+  await fc.assert(
     fc.property(lines, fc.constantFrom('', '\ufeff'), (lines, mark) => {
       const text = lines.join('\n');
       expect(decodeText(Buffer.from(mark + text), 'the file')).toBe(text);
@@ -14,8 +14,8 @@ test('returns the same text with and without a byte order mark', () => {
   );
 });
 
-test('names the file and the first line with a character of a Windows code page', () => {
-  fc.assert(
+test('names the file and the first line with a character of a Windows code page', async () => {
+  await fc.assert(
     fc.property(lines, lines, (before, after) => {
       const parts = [`${before.join('\n')}\n`, Buffer.from('# R\xe9glages', 'latin1'), `\n${after.join('\n')}`];
       const bytes = Buffer.concat(parts.map((part) => Buffer.from(part)));

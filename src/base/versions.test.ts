@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isOlderVersion, releaseOf } from './versions.ts';
 
@@ -20,8 +20,8 @@ test.each([
   expect(releaseOf(version)).toBe(release);
 });
 
-test('any two texts can be compared, and never precede each other both ways', () => {
+test('any two texts can be compared, and never precede each other both ways', async () => {
   const text = fc.oneof(fc.string(), fc.stringMatching(/^\d{1,20}(\.\d{1,3}){0,3}(-[a-z0-9.]{1,5})?$/));
   const property = fc.property(text, text, (a, b) => !(isOlderVersion(a, b) && isOlderVersion(b, a)));
-  fc.assert(property, { seed: 160 });
+  await fc.assert(property, { seed: 160 });
 });

@@ -116,7 +116,7 @@ export function parseSubject(certificate: string): { readonly subject: Buffer; r
 /** Splits a DER sequence that OpenSSL has already validated into its elements, each including its tag and length. */
 function derElements(sequence: Buffer): readonly Buffer[] {
   const elements: Buffer[] = [];
-  for (let at = extentAt(sequence, 0).content; at < sequence.length; ) {
+  for (let at = extentAt(sequence, 0).content; at < sequence.length;) {
     const { end } = extentAt(sequence, at);
     elements.push(sequence.subarray(at, end));
     at = end;

@@ -25,14 +25,12 @@ describe('join tokens', () => {
     expect(isRootOfToken(token, certificate + (await createRoot(NOW)).certificate)).toBe(false);
   });
 
-  test.each([
-    '',
-    'x',
-    'SWMTKN-1-abc-def',
-    `SWMTKN-2-${'0'.repeat(50)}-${'0'.repeat(25)}`,
-  ])('reject the malformed token %j', (token) => {
-    expect(() => parseJoinToken(token)).toThrow('invalid join token');
-  });
+  test.each(['', 'x', 'SWMTKN-1-abc-def', `SWMTKN-2-${'0'.repeat(50)}-${'0'.repeat(25)}`])(
+    'reject the malformed token %j',
+    (token) => {
+      expect(() => parseJoinToken(token)).toThrow('invalid join token');
+    },
+  );
 
   test('reject a digest that exceeds 32 bytes', () => {
     expect(() => parseJoinToken(`SWMTKN-1-${'z'.repeat(50)}-${'0'.repeat(25)}`)).toThrow('invalid join token');

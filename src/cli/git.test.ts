@@ -83,19 +83,20 @@ const attacks: Record<string, () => Promise<unknown>> = {
   },
 };
 
-test.each(
-  Object.entries(attacks),
-)('no command runs a program through %s, which Git alone would run', async (_, plant) => {
-  await commit();
-  await plant();
-  write('new', 'new');
-  // Git must read the file to learn that it is unchanged.
-  fs.utimesSync(join(root, 'tracked'), 1, 1);
-  for (const [command, args] of Object.entries(READS)) await runGit(root, command as GitCommand, args);
-  expect(fs.existsSync(marker)).toBe(false);
-  await Promise.allSettled([git('status')]);
-  expect(fs.existsSync(marker)).toBe(true);
-});
+test.each(Object.entries(attacks))(
+  'no command runs a program through %s, which Git alone would run',
+  async (_, plant) => {
+    await commit();
+    await plant();
+    write('new', 'new');
+    // Git must read the file to learn that it is unchanged.
+    fs.utimesSync(join(root, 'tracked'), 1, 1);
+    for (const [command, args] of Object.entries(READS)) await runGit(root, command as GitCommand, args);
+    expect(fs.existsSync(marker)).toBe(false);
+    await Promise.allSettled([git('status')]);
+    expect(fs.existsSync(marker)).toBe(true);
+  },
+);
 
 test('the value of a copied setting cannot add another setting', async () => {
   await commit();

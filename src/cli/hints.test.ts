@@ -23,18 +23,12 @@ test.each([
     expect(hintFor(program, line.split(' '))?.split(': ').at(-1)).toBe(command);
 });
 
-test.each([
-  'node ls',
-  'node update --role worker node2',
-  'node',
-  'node lss',
-  'logs service',
-  'services',
-  '--help',
-  '',
-])('"%s" gets no hint', (line) => {
-  expect(hintFor(createProgram(), line.split(' '))).toBeUndefined();
-});
+test.each(['node ls', 'node update --role worker node2', 'node', 'node lss', 'logs service', 'services', '--help', ''])(
+  '"%s" gets no hint',
+  (line) => {
+    expect(hintFor(createProgram(), line.split(' '))).toBeUndefined();
+  },
+);
 
 test('a command of both Compose and Docker gets a hint for each', () => {
   expect(hintFor(createProgram(), ['events'])).toMatch(/: ruche history\n.*: docker events$/);

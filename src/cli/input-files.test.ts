@@ -51,10 +51,7 @@ test.each(textCommands)('ruche %s refuses a file in a Windows code page, and nam
   await expectRefusal(line, file, `line 2 of the file ${file} is not UTF-8`);
 });
 
-test.each([
-  ...textCommands,
-  'secret create key FILE',
-  'config rotate page FILE',
-  'env import --stack shop FILE',
-])('ruche %s stops reading an endless file', (line) =>
-  expectRefusal(line, '/dev/zero', 'the file /dev/zero is too large'));
+test.each([...textCommands, 'secret create key FILE', 'config rotate page FILE', 'env import --stack shop FILE'])(
+  'ruche %s stops reading an endless file',
+  (line) => expectRefusal(line, '/dev/zero', 'the file /dev/zero is too large'),
+);

@@ -92,6 +92,7 @@ export class LogCursor {
     let time = recent;
     for (const position of this.#positions.values())
       if (position.arrivedAt >= recent && position.time < time) time = position.time;
+    // biome-ignore lint/complexity/useMathMinMax: These times are not of the type number.
     return time > this.#floor ? time : this.#floor;
   }
 }

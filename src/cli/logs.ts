@@ -81,7 +81,7 @@ async function showLogs(names: readonly string[], flags: LogsFlags): Promise<voi
   process.stdout.on('error', () => process.exit());
   const cursor = new LogCursor(query);
   const printer = new LogPrinter(flags, cursor);
-  for (let fruitlessResponses = 0; ; ) {
+  for (let fruitlessResponses = 0; ;) {
     const { hasEnded, hasNewLines, failure } = await printer.printResponse(chunks);
     if (hasEnded && !flags.follow) return;
     const interrupted = (cause: unknown) => cliError('logs-interrupted', { lastTime: printer.lastTime, cause });

@@ -90,16 +90,16 @@ test('a broken file selects no stack, but full names work with a warning', async
   await expect(requireStack(undefined)).rejects.toThrow('cannot be read');
 });
 
-test.each([
-  { 'compose.yaml': SHOP },
-  {},
-])('-p before a command names the project, with or without its files', async (files) => {
-  enter(files);
-  vi.stubEnv('COMPOSE_PROJECT_NAME', 'other');
-  onTestFinished(() => void vi.unstubAllEnvs());
-  expect(await argumentsOf('-p staging logs -p web')).toBe('staging_web');
-  expect(await requireStack(undefined)).toBe('staging');
-});
+test.each([{ 'compose.yaml': SHOP }, {}])(
+  '-p before a command names the project, with or without its files',
+  async (files) => {
+    enter(files);
+    vi.stubEnv('COMPOSE_PROJECT_NAME', 'other');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(await argumentsOf('-p staging logs -p web')).toBe('staging_web');
+    expect(await requireStack(undefined)).toBe('staging');
+  },
+);
 
 test('a project owns the volumes that its deployment would create, and no others', async () => {
   enter({ 'compose.yaml': SHOP });

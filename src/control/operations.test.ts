@@ -261,16 +261,17 @@ describe.each(Object.entries(operations))('%s', (_name, { start, waitsFor = [], 
     return waitsFor.includes(kind) ? 'waiting' : 'failed';
   };
 
-  test.each(
-    kinds.map((kind) => [kind, expectedFor(kind)] as const),
-  )('of a service that is %s: %s', (kind, expected) => {
-    const scene = new Scene(kind);
-    const result = start(scene);
-    const seconds = expected === 'waiting' ? 120 : MAX_SECONDS;
-    for (let second = 0; second < seconds && result() === 'waiting'; second++) scene.step();
-    expect(result()).toBe(expected);
-    if (expected === 'succeeded') expectToWork(scene);
-  });
+  test.each(kinds.map((kind) => [kind, expectedFor(kind)] as const))(
+    'of a service that is %s: %s',
+    (kind, expected) => {
+      const scene = new Scene(kind);
+      const result = start(scene);
+      const seconds = expected === 'waiting' ? 120 : MAX_SECONDS;
+      for (let second = 0; second < seconds && result() === 'waiting'; second++) scene.step();
+      expect(result()).toBe(expected);
+      if (expected === 'succeeded') expectToWork(scene);
+    },
+  );
 });
 
 /** A change to a service. */
@@ -585,31 +586,31 @@ describe('a one-shot service that has completed', () => {
     if (name !== 'the restore of the cluster') expect(world.operation.Phase).toBe('complete');
   });
 
-  test.each([
-    { Global: {} },
-    { GlobalJob: {} },
-  ])('with the mode %j, runs on a restored cluster only on request', (Mode) => {
-    const world = deploySeed();
-    const setup = service('setup', 'seed:1');
-    world.deploy([db, { ...setup, Spec: { ...setup.Spec, Mode } }]);
-    world.run(10);
-    const before = world.taskIds('setup');
-    const newRuns = () => world.taskIds('setup').filter((id) => !before.includes(id));
-    const warnings = world.startClusterRestore(world.snapshot('db', 'files'));
-    expect(warnings).toEqual([
-      expect.stringContaining('ruche restart shop_setup'),
-      expect.stringContaining('did not encrypt'),
-    ]);
-    world.work(60);
-    expect(unreadyServices(world.view, world.now)).toEqual([]);
-    expect(newRuns()).toEqual([]);
-    world.updateService(world.named('setup').ID, (spec) => ({
-      ...spec,
-      TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 },
-    }));
-    world.run(30);
-    expect(newRuns()).toHaveLength(2);
-  });
+  test.each([{ Global: {} }, { GlobalJob: {} }])(
+    'with the mode %j, runs on a restored cluster only on request',
+    (Mode) => {
+      const world = deploySeed();
+      const setup = service('setup', 'seed:1');
+      world.deploy([db, { ...setup, Spec: { ...setup.Spec, Mode } }]);
+      world.run(10);
+      const before = world.taskIds('setup');
+      const newRuns = () => world.taskIds('setup').filter((id) => !before.includes(id));
+      const warnings = world.startClusterRestore(world.snapshot('db', 'files'));
+      expect(warnings).toEqual([
+        expect.stringContaining('ruche restart shop_setup'),
+        expect.stringContaining('did not encrypt'),
+      ]);
+      world.work(60);
+      expect(unreadyServices(world.view, world.now)).toEqual([]);
+      expect(newRuns()).toEqual([]);
+      world.updateService(world.named('setup').ID, (spec) => ({
+        ...spec,
+        TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 },
+      }));
+      world.run(30);
+      expect(newRuns()).toHaveLength(2);
+    },
+  );
 
   test('does not run again when a rollback creates it, unlike a service that was running', () => {
     const world = deploySeed();

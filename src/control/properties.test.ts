@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { test } from 'vitest';
 import { anyFault, anyPlan, type Fault, injectFault, recover } from '../../test/support/control/faults.ts';
 import { globalWeb, toImageWith, toReplicas, web } from '../../test/support/control/specs.ts';
@@ -56,86 +56,89 @@ test.each([
   ['a small service', 0, 150],
   // Slot state is cached for large services instead of being recomputed.
   ['a large service', LARGE_SERVICE_REPLICAS, 10],
-])('%s converges to one up-to-date task per slot after any sequence of actions and faults', (_which, minReplicas, numRuns) => {
-  fc.assert(
-    fc.property(plan, fc.nat(1000), (steps, seed) => {
-      const world = new World(seed);
-      world.addNodes(NODES, { cpus: 4 + minReplicas });
-      const { ID } = world.createService(web(minReplicas + 3, base));
-      for (const { action: step, thenSeconds } of steps) {
-        perform(world, ID, step.kind === 'scale' ? { ...step, to: minReplicas + step.to } : step);
-        world.run(thenSeconds);
-      }
-      settle(world, ID);
-      const service = world.service(ID);
-      const desired = Number(service.Spec.Mode?.Replicated?.Replicas);
-      const running = world.running(ID).filter((task) => task.DesiredState === 'running');
-      const image = service.Spec.TaskTemplate?.ContainerSpec?.Image;
-      const images = running.map(
-        (task) => world.view.template(ID, task.Internal.SpecVersion)?.Spec.ContainerSpec?.Image,
-      );
-      assert(running.length === desired, 'the running task count must match the replica count', {
-        desired,
-        events: world.events,
-      });
-      assert(new Set(running.map(({ Slot }) => Slot)).size === desired, 'each slot must have one running task', {
-        desired,
-      });
-      assert(
-        images.every((each) => each === image),
-        'all tasks must use the current image',
-        { image, images, events: world.events },
-      );
-      assert(world.live(ID).length === desired, 'there must be no extra live tasks', { events: world.events });
-    }),
-    {
-      numRuns: randomCases(numRuns),
-      // The spec alternates between two versions while tasks of the first are still stopping.
-      examples: [
-        [[image(1, 0), image(2, 7), image(1, 0), image(2, 0)], 0],
-        // A pending task is assigned, but the assignment is not committed.
-        [
+])(
+  '%s converges to one up-to-date task per slot after any sequence of actions and faults',
+  async (_which, minReplicas, numRuns) => {
+    await fc.assert(
+      fc.property(plan, fc.nat(1000), (steps, seed) => {
+        const world = new World(seed);
+        world.addNodes(NODES, { cpus: 4 + minReplicas });
+        const { ID } = world.createService(web(minReplicas + 3, base));
+        for (const { action: step, thenSeconds } of steps) {
+          perform(world, ID, step.kind === 'scale' ? { ...step, to: minReplicas + step.to } : step);
+          world.run(thenSeconds);
+        }
+        settle(world, ID);
+        const service = world.service(ID);
+        const desired = Number(service.Spec.Mode?.Replicated?.Replicas);
+        const running = world.running(ID).filter((task) => task.DesiredState === 'running');
+        const image = service.Spec.TaskTemplate?.ContainerSpec?.Image;
+        const images = running.map(
+          (task) => world.view.template(ID, task.Internal.SpecVersion)?.Spec.ContainerSpec?.Image,
+        );
+        assert(running.length === desired, 'the running task count must match the replica count', {
+          desired,
+          events: world.events,
+        });
+        assert(new Set(running.map(({ Slot }) => Slot)).size === desired, 'each slot must have one running task', {
+          desired,
+        });
+        assert(
+          images.every((each) => each === image),
+          'all tasks must use the current image',
+          { image, images, events: world.events },
+        );
+        assert(world.live(ID).length === desired, 'there must be no extra live tasks', { events: world.events });
+      }),
+      {
+        numRuns: randomCases(numRuns),
+        // The spec alternates between two versions while tasks of the first are still stopping.
+        examples: [
+          [[image(1, 0), image(2, 7), image(1, 0), image(2, 0)], 0],
+          // A pending task is assigned, but the assignment is not committed.
           [
-            { action: { kind: 'drain', node: 0 }, thenSeconds: 0 },
-            { action: { kind: 'drain', node: 1 }, thenSeconds: 0 },
-            { action: { kind: 'scale', to: 5 }, thenSeconds: 7 },
-            { action: { kind: 'conflicts', oneIn: 2 }, thenSeconds: 0 },
-            { action: { kind: 'end', task: 0, exitCode: 0 }, thenSeconds: 0 },
+            [
+              { action: { kind: 'drain', node: 0 }, thenSeconds: 0 },
+              { action: { kind: 'drain', node: 1 }, thenSeconds: 0 },
+              { action: { kind: 'scale', to: 5 }, thenSeconds: 7 },
+              { action: { kind: 'conflicts', oneIn: 2 }, thenSeconds: 0 },
+              { action: { kind: 'end', task: 0, exitCode: 0 }, thenSeconds: 0 },
+            ],
+            125,
           ],
-          125,
-        ],
-        // The removal of a pending task is not committed, and other slots are removed instead.
-        [
+          // The removal of a pending task is not committed, and other slots are removed instead.
           [
-            { action: { kind: 'scale', to: 1 }, thenSeconds: 0 },
-            { action: { kind: 'drain', node: 0 }, thenSeconds: 0 },
-            { action: { kind: 'image', version: 2, parallelism: 0, startFirst: true }, thenSeconds: 0 },
-            { action: { kind: 'drain', node: 2 }, thenSeconds: 7 },
-            { action: { kind: 'scale', to: 1 }, thenSeconds: 1 },
-            { action: { kind: 'scale', to: 7 }, thenSeconds: 0.3 },
-            { action: { kind: 'image', version: 1, parallelism: 3, startFirst: false }, thenSeconds: 7 },
-            { action: { kind: 'conflicts', oneIn: 3 }, thenSeconds: 7 },
-            { action: { kind: 'scale', to: 3 }, thenSeconds: 7 },
+            [
+              { action: { kind: 'scale', to: 1 }, thenSeconds: 0 },
+              { action: { kind: 'drain', node: 0 }, thenSeconds: 0 },
+              { action: { kind: 'image', version: 2, parallelism: 0, startFirst: true }, thenSeconds: 0 },
+              { action: { kind: 'drain', node: 2 }, thenSeconds: 7 },
+              { action: { kind: 'scale', to: 1 }, thenSeconds: 1 },
+              { action: { kind: 'scale', to: 7 }, thenSeconds: 0.3 },
+              { action: { kind: 'image', version: 1, parallelism: 3, startFirst: false }, thenSeconds: 7 },
+              { action: { kind: 'conflicts', oneIn: 3 }, thenSeconds: 7 },
+              { action: { kind: 'scale', to: 3 }, thenSeconds: 7 },
+            ],
+            994,
           ],
-          994,
-        ],
-        // A stopped task cannot be replaced because the write is rejected, but the update must still replace it.
-        [
+          // A stopped task cannot be replaced because the write is rejected, but the update must still replace it.
           [
-            { action: { kind: 'unwritable', count: 1 }, thenSeconds: 1 },
-            { action: { kind: 'end', task: 0, exitCode: 0 }, thenSeconds: 0 },
-            { action: { kind: 'image', version: 2, parallelism: 0, startFirst: true }, thenSeconds: 0 },
-            image(1, 0),
+            [
+              { action: { kind: 'unwritable', count: 1 }, thenSeconds: 1 },
+              { action: { kind: 'end', task: 0, exitCode: 0 }, thenSeconds: 0 },
+              { action: { kind: 'image', version: 2, parallelism: 0, startFirst: true }, thenSeconds: 0 },
+              image(1, 0),
+            ],
+            0,
           ],
-          0,
         ],
-      ],
-    },
-  );
-});
+      },
+    );
+  },
+);
 
-test('a global service converges to one up-to-date task per node after any sequence of actions and faults', () => {
-  fc.assert(
+test('a global service converges to one up-to-date task per node after any sequence of actions and faults', async () => {
+  await fc.assert(
     fc.property(plan, fc.nat(1000), (steps, seed) => {
       const world = new World(seed);
       world.addNodes(NODES, { cpus: 4 });

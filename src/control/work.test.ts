@@ -76,37 +76,40 @@ test.each([
   ['replicate, changing', replicateLoop, true, 1],
   ['update, idle', updateLoop, false, 0],
   ['update, changing', updateLoop, true, 0],
-] as const)('a new leader scans a large service incrementally and only if it changes, and adding a replica needs no scan: %s', (_name, create, isChanging, decided) => {
-  const replicas = 9_000;
-  const modeOf = (Replicas: number) => ({ Replicated: { Replicas } });
-  const tasks = Array.from({ length: replicas }, (_, at) => ({
-    state: 'running' as const,
-    node: 'node1',
-    slot: at + 1,
-  }));
-  const store = cluster({ nodes: 1, service: { mode: modeOf(replicas) }, tasks });
-  const { view, scans } = countingView(store, 'tasksOfSlot', 'tasksOfService');
-  const loop = create();
-  const reconcile = () => loop.reconcile(view, { now: 0, random: new SeededRandom(1) });
-  const steps = loop.start(view)?.[Symbol.iterator]();
-  steps?.next();
-  const [task] = store.list('task');
-  if (isChanging && task !== undefined) loop.mark(write(store, [put('task', task)]));
-  while (steps?.next().done === false);
-  for (let before = scans(); loop.nextDeadline() === Number.NEGATIVE_INFINITY; before = scans()) {
-    expect(reconcile()).toEqual([]);
-    expect(scans() - before).toBeLessThan(MAX_OBJECTS_PER_PASS);
-  }
-  if (isChanging) expect(scans()).toBeGreaterThanOrEqual(replicas);
-  else expect(scans()).toBe(0);
-  const before = scans();
-  const [service] = store.list('service');
-  const scaledUp = service && { ...service, Spec: { ...service.Spec, Mode: modeOf(replicas + 1) } };
-  if (scaledUp !== undefined)
-    loop.mark(write(store, [{ kind: 'put', table: 'service', object: scaledUp, newVersion: true }]));
-  expect(reconcile()).toHaveLength(decided);
-  expect(scans() - before).toBe(0);
-});
+] as const)(
+  'a new leader scans a large service incrementally and only if it changes, and adding a replica needs no scan: %s',
+  (_name, create, isChanging, decided) => {
+    const replicas = 9_000;
+    const modeOf = (Replicas: number) => ({ Replicated: { Replicas } });
+    const tasks = Array.from({ length: replicas }, (_, at) => ({
+      state: 'running' as const,
+      node: 'node1',
+      slot: at + 1,
+    }));
+    const store = cluster({ nodes: 1, service: { mode: modeOf(replicas) }, tasks });
+    const { view, scans } = countingView(store, 'tasksOfSlot', 'tasksOfService');
+    const loop = create();
+    const reconcile = () => loop.reconcile(view, { now: 0, random: new SeededRandom(1) });
+    const steps = loop.start(view)?.[Symbol.iterator]();
+    steps?.next();
+    const [task] = store.list('task');
+    if (isChanging && task !== undefined) loop.mark(write(store, [put('task', task)]));
+    while (steps?.next().done === false);
+    for (let before = scans(); loop.nextDeadline() === Number.NEGATIVE_INFINITY; before = scans()) {
+      expect(reconcile()).toEqual([]);
+      expect(scans() - before).toBeLessThan(MAX_OBJECTS_PER_PASS);
+    }
+    if (isChanging) expect(scans()).toBeGreaterThanOrEqual(replicas);
+    else expect(scans()).toBe(0);
+    const before = scans();
+    const [service] = store.list('service');
+    const scaledUp = service && { ...service, Spec: { ...service.Spec, Mode: modeOf(replicas + 1) } };
+    if (scaledUp !== undefined)
+      loop.mark(write(store, [{ kind: 'put', table: 'service', object: scaledUp, newVersion: true }]));
+    expect(reconcile()).toHaveLength(decided);
+    expect(scans() - before).toBe(0);
+  },
+);
 
 test('scans the tasks of a changed node once, regardless of the number of global services', () => {
   const count = 20;

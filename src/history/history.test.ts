@@ -401,19 +401,18 @@ describe('limits', () => {
     return { archive, group, append, count, directory: join(root, group) };
   }
 
-  test.each([
-    'failure',
-    'deployment',
-    'node',
-  ] as const)('a flood of the kind %s displaces only its own entries', async (kind) => {
-    const { archive, group, append, count, directory } = await openArchive(kind);
-    // These fill more than one segment.
-    await append('quiet', 10);
-    await append('noisy', 60);
-    expect(await count('quiet')).toBe(10);
-    expect(await readdir(directory)).toHaveLength(4);
-    expect(Object.keys(archive.coverage.Discarded)).toEqual([`${group}/noisy`]);
-  });
+  test.each(['failure', 'deployment', 'node'] as const)(
+    'a flood of the kind %s displaces only its own entries',
+    async (kind) => {
+      const { archive, group, append, count, directory } = await openArchive(kind);
+      // These fill more than one segment.
+      await append('quiet', 10);
+      await append('noisy', 60);
+      expect(await count('quiet')).toBe(10);
+      expect(await readdir(directory)).toHaveLength(4);
+      expect(Object.keys(archive.coverage.Discarded)).toEqual([`${group}/noisy`]);
+    },
+  );
 
   test('a reader finds the entries that move while it is reading', async () => {
     const { archive, group, append, count } = await openArchive('failure');

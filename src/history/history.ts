@@ -335,6 +335,7 @@ export class History {
       await this.#writing.run(async () => {
         signal.throwIfAborted();
         const losses = Object.entries(coverage.Discarded).filter(([, time]) => time >= gap.From);
+        // biome-ignore lint/complexity/useMathMinMax: These times are not of the type number.
         await this.#archive.noteDiscarded(losses.map(([key, time]) => [key, time < gap.Until ? time : gap.Until]));
         for (const group of groups)
           await this.#archive.append(

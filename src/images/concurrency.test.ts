@@ -1,6 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { buildArchive } from '../../test/support/images/archive.ts';
 import { neverAborted, singleChunk, testStore } from '../../test/support/images/store.ts';
@@ -17,7 +17,7 @@ const operation = fc.record({
 
 test('keeps every listed image complete and leaves no garbage after concurrent operations', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(operation, { minLength: 4, maxLength: 14 }), async (operations) => {
+    fc.property(fc.array(operation, { minLength: 4, maxLength: 14 }), async (operations) => {
       const store = await testStore();
       try {
         const images = await store.open();

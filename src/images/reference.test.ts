@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { canonicalName, familiarName, parseReference, withDefaultTag } from './reference.ts';
 
@@ -49,11 +49,11 @@ describe('parsing image references', () => {
   });
 });
 
-test('parses the canonical and familiar names to the same reference', () => {
+test('parses the canonical and familiar names to the same reference', async () => {
   const component = fc.stringMatching(/^[a-z0-9]{1,6}([._-][a-z0-9]{1,4})?$/);
   const domain = fc.constantFrom('', 'docker.io/', 'localhost/', 'localhost:5000/', 'r.example.com/', '[::1]:80/');
   const tag = fc.option(fc.stringMatching(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,8}$/), { nil: undefined });
-  fc.assert(
+  await fc.assert(
     fc.property(domain, fc.array(component, { minLength: 1, maxLength: 4 }), tag, (registry, path, tagged) => {
       const reference = parseReference(`${registry}${path.join('/')}${tagged === undefined ? '' : `:${tagged}`}`);
       expect(parseReference(canonicalName(reference))).toEqual(reference);
@@ -62,8 +62,8 @@ test('parses the canonical and familiar names to the same reference', () => {
   );
 });
 
-test('either parses arbitrary text or rejects it as an invalid reference', () => {
-  fc.assert(
+test('either parses arbitrary text or rejects it as an invalid reference', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
       try {
         parseReference(text);

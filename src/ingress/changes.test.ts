@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { IngressRecords, NODE_ID } from '../../test/support/ingress/records.ts';
 import { randomCases } from '../../test/support/tier.ts';
@@ -27,15 +27,14 @@ test('requests wait only while a changing route has no task, and not for a route
   expect(waitAt(132)).toBe('30000');
 });
 
-test.each([
-  { wait: 'off' },
-  { wait: '0s' },
-  { maintenance: 'true' },
-])('no request waits with the labels %o', (labels) => {
-  const { records, plan } = routed(labels);
-  records.setChanging('web', true);
-  expect(new PlannedOutages().update(plan(), 0).size).toBe(0);
-});
+test.each([{ wait: 'off' }, { wait: '0s' }, { maintenance: 'true' }])(
+  'no request waits with the labels %o',
+  (labels) => {
+    const { records, plan } = routed(labels);
+    records.setChanging('web', true);
+    expect(new PlannedOutages().update(plan(), 0).size).toBe(0);
+  },
+);
 
 test('a planned change does not plan the routes again', () => {
   const { records, plan } = routed();
@@ -44,7 +43,7 @@ test('a planned change does not plan the routes again', () => {
   expect(plan(before).routing).toBe(before.routing);
 });
 
-test('a miss of any task is repeated on a task of another version, whichever bucket is drawn', () => {
+test('a miss of any task is repeated on a task of another version, whichever bucket is drawn', async () => {
   const property = fc.property(fc.array(fc.integer({ min: 1, max: 4 }), { maxLength: 12 }), (versions) => {
     const { records, plan } = routed();
     for (const [index, version] of versions.entries()) records.putVersion(`t${index}`, 'web', 80, version);
@@ -57,7 +56,7 @@ test('a miss of any task is repeated on a task of another version, whichever buc
         expect(versions[Number(other.slice(1))]).not.toBe(version);
       }
   });
-  fc.assert(property, { seed: 162, numRuns: randomCases(100) });
+  await fc.assert(property, { seed: 162, numRuns: randomCases(100) });
 });
 
 test('the last task of a version keeps getting the misses until its time is over or it has exited', () => {

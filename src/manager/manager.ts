@@ -184,7 +184,7 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
     onSnapshot,
   });
   const members = new RaftMembers(options.nodeId, log);
-  if (options.onRemoved !== undefined) removal.then(options.onRemoved);
+  if (options.onRemoved !== undefined) void removal.then(options.onRemoved);
   options.log.info({ index: store.index, ...log.recovery, term: log.leadership().term }, 'state recovered');
   const manager = new Manager(options, { store, storeClock, machine, log, members, removal, yieldTurn });
   try {

@@ -262,21 +262,20 @@ test('drops queued control proposals when leadership ends', async () => {
   expect([...store.list('node')].map(({ ID }) => ID)).toEqual(['node1', 'node3']);
 });
 
-test.each([
-  'request',
-  'control',
-  'status',
-] as const)('keeps a %s above the feature level out of the log', async (kind) => {
-  const { proposer, entries } = await setUp();
-  const cluster = clusterObject();
-  const { node } = kinds;
-  Object.assign(kinds, { node: { ...node, level: LEVEL_0_7 } });
-  onTestFinished(() => void Object.assign(kinds, { node }));
-  const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_6 } };
-  await proposer.submit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }, 'request');
-  await expect(proposer.submit(create(1), kind)).rejects.toMatchObject({ code: 'feature-unavailable' });
-  expect(entries()).toEqual([1]);
-});
+test.each(['request', 'control', 'status'] as const)(
+  'keeps a %s above the feature level out of the log',
+  async (kind) => {
+    const { proposer, entries } = await setUp();
+    const cluster = clusterObject();
+    const { node } = kinds;
+    Object.assign(kinds, { node: { ...node, level: LEVEL_0_7 } });
+    onTestFinished(() => void Object.assign(kinds, { node }));
+    const object = { ...cluster, Internal: { ...cluster.Internal, FeatureLevel: LEVEL_0_6 } };
+    await proposer.submit({ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }, 'request');
+    await expect(proposer.submit(create(1), kind)).rejects.toMatchObject({ code: 'feature-unavailable' });
+    expect(entries()).toEqual([1]);
+  },
+);
 
 test('logs the change of a task as a patch', async () => {
   const { proposer, store, commands } = await setUp();

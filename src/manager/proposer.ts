@@ -265,7 +265,7 @@ export class Proposer {
     const taken: Record<ProposalKind, number> = { request: 0, control: 0, status: 0 };
     let changes = 0;
     let bytes = 0;
-    for (let isFull = false, found = true; found && !isFull; ) {
+    for (let isFull = false, found = true; found && !isFull;) {
       found = false;
       for (const kind of PROPOSAL_KINDS) {
         const item = this.#queues[kind].items[taken[kind]];

@@ -135,14 +135,17 @@ test.each([
   ['none', 'running', 1],
   ['on-failure', 'failed', 1],
   ['any', 'complete', 1],
-] as const)('with the restart condition %s and a %s task, imports %i services without --run-jobs', (Condition, State, count) => {
-  const spec = { ...db(), TaskTemplate: { ...db().TaskTemplate, RestartPolicy: { Condition } } };
-  const services = [
-    { spec, slots, isUpdating: false, hasFinished: hasFinished(spec, [{ Status: { State } } as Task]) },
-  ];
-  expect(plan(spec, [a, b], {}, { services }).services).toHaveLength(count);
-  expect(plan(spec, [a, b], { runsJobs: true }, { services }).services).toHaveLength(1);
-});
+] as const)(
+  'with the restart condition %s and a %s task, imports %i services without --run-jobs',
+  (Condition, State, count) => {
+    const spec = { ...db(), TaskTemplate: { ...db().TaskTemplate, RestartPolicy: { Condition } } };
+    const services = [
+      { spec, slots, isUpdating: false, hasFinished: hasFinished(spec, [{ Status: { State } } as Task]) },
+    ];
+    expect(plan(spec, [a, b], {}, { services }).services).toHaveLength(count);
+    expect(plan(spec, [a, b], { runsJobs: true }, { services }).services).toHaveLength(1);
+  },
+);
 
 test('lists the volumes that each node must have, and warns about missing managers', () => {
   const manager = { ...node('old1', 'a', '192.0.2.1'), ManagerStatus: { Addr: '192.0.2.1:2377' } } as SourceNode;

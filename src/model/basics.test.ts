@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import {
@@ -88,27 +88,27 @@ describe('timestamps', () => {
     expect(parseInstant(text)).toBe(instant);
   });
 
-  test('milliseconds and the equivalent nanoseconds are formatted identically', () => {
-    fc.assert(
+  test('milliseconds and the equivalent nanoseconds are formatted identically', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: -1_000_000, max: 4_000_000_000_000 }), (ms) => {
         expect(timestamp(ms)).toBe(timestampFromNanos(BigInt(ms) * 1_000_000n));
       }),
     );
   });
 
-  test('round-trip with nanosecond precision', () => {
-    fc.assert(
+  test('round-trip with nanosecond precision', async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: 4_000_000_000_000_000_000n }), (ns) => {
         expect(parseTimestamp(timestampFromNanos(ns))).toBe(ns);
       }),
     );
   });
 
-  test('compare chronologically regardless of the number of digits', () => {
+  test('compare chronologically regardless of the number of digits', async () => {
     const nanoseconds = fc.bigInt({ min: 0n, max: 4_000_000_000_000_000_000n });
     // String comparison fails for times within one second whose fractions differ in length.
     const near = fc.tuple(nanoseconds, fc.constantFrom(0n, 45_000_000n, 300_000_000n, 345_000_001n));
-    fc.assert(
+    await fc.assert(
       fc.property(near, nanoseconds, ([a, offset], b) => {
         for (const other of [a + offset, a - (a % 100_000_000n), b]) {
           const sign = a < other ? -1 : a > other ? 1 : 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { TSchema } from 'typebox';
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../base/index.ts';
@@ -87,8 +87,8 @@ const specKinds: ReadonlyArray<readonly [string, TSchema, (value: never) => unkn
 describe.each(specKinds)('a %s spec', (_kind, schema, canonical) => {
   const canonicalize = (value: unknown) => canonical(withValidEnums(value) as never);
 
-  test('has an idempotent canonical form', () => {
-    fc.assert(
+  test('has an idempotent canonical form', async () => {
+    await fc.assert(
       fc.property(arbitraryFor(schema), (value) => {
         const once = canonicalize(value);
         expect(encodeJson(canonical(once as never))).toBe(encodeJson(once));
@@ -97,8 +97,8 @@ describe.each(specKinds)('a %s spec', (_kind, schema, canonical) => {
     );
   });
 
-  test('round-trips through JSON without losing precision', () => {
-    fc.assert(
+  test('round-trips through JSON without losing precision', async () => {
+    await fc.assert(
       fc.property(arbitraryFor(schema), (value) => {
         const written = encodeJson(value);
         expect(decodeJson(schema, written)).toEqual(value);
@@ -125,8 +125,8 @@ const presentService = (Spec: ServiceSpec, minor: number) => {
 describe('a service', () => {
   const versions = fc.constantFrom(24, 40, 41, 43, 44, 46, 51);
 
-  test('is unchanged after a client reads it and writes it back', () => {
-    fc.assert(
+  test('is unchanged after a client reads it and writes it back', async () => {
+    await fc.assert(
       fc.property(arbitraryFor(serviceSpecSchema), versions, (value, minor) => {
         const stored = canonicalServiceSpec(withValidEnums(value) as ServiceSpec, minor);
         const read = encodeJson(presentService(stored, minor).Spec);
@@ -140,8 +140,8 @@ describe('a service', () => {
     expect(encodeJson(presentService({ Name: 'a' }, 51))).not.toMatch(/Internal|hidden|Revision/);
   });
 
-  test('with an arbitrary spec is either accepted or rejected with a RucheError', () => {
-    fc.assert(
+  test('with an arbitrary spec is either accepted or rejected with a RucheError', async () => {
+    await fc.assert(
       fc.property(arbitraryFor(serviceSpecSchema), versions, (value, minor) => {
         try {
           findUnsupportedField(acceptServiceSpec(value as ServiceSpec, minor));

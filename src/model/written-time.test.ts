@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { formatDuration, parseDuration } from './duration.ts';
 import { parseWrittenTime } from './written-time.ts';
@@ -33,19 +33,19 @@ test.each([
   expect(parse(text)).toEqual({ kind: 'invalid', reason: expect.stringContaining(reason) });
 });
 
-test('reads every time that it could have printed', () => {
+test('reads every time that it could have printed', async () => {
   const dates = fc.date({ min: new Date('1970-01-01'), max: new Date('9999-12-31'), noInvalidDate: true });
-  fc.assert(
+  await fc.assert(
     fc.property(dates, (date) => {
       expect(parse(date.toISOString())).toEqual({ kind: 'valid', instant: date.getTime() });
     }),
   );
 });
 
-test('a duration has days and weeks, and the range of a Go duration', () => {
+test('a duration has days and weeks, and the range of a Go duration', async () => {
   expect(['365d', '1w1d', '1d12h', '.5d'].map(parseDuration)).toEqual([365, 8, 1.5, 0.5].map((days) => days * DAY_NS));
   for (const text of ['', 'd', '1', '1y', '1M', '1,5h', '-1s', '110000d']) expect(parseDuration(text)).toBeUndefined();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(100_000 * 24), (hours) => {
       const nanoseconds = hours * 3_600e9;
       expect(parseDuration(formatDuration(BigInt(hours) * 3_600_000_000_000n))).toBe(nanoseconds);

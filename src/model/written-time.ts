@@ -1,5 +1,4 @@
 /** Times as people type them. The times that programs exchange are in timestamp.ts. */
-import { Temporal } from 'temporal-polyfill';
 import type { Instant } from '../base/index.ts';
 import { nanosToMs, parseDuration } from './duration.ts';
 
@@ -7,8 +6,7 @@ import { nanosToMs, parseDuration } from './duration.ts';
 const WRITTEN_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:[\d:.,]+) ?(Z|UTC|GMT|[+-]\d\d:?\d\d)?)?$/i;
 
 export type ParsedTime =
-  | { readonly kind: 'valid'; readonly instant: Instant }
-  | { readonly kind: 'invalid'; readonly reason: string };
+  { readonly kind: 'valid'; readonly instant: Instant } | { readonly kind: 'invalid'; readonly reason: string };
 
 /**
  * Parses a duration before `now`, or a time such as `2030-01-31T08:00Z` or `2030-01-31 08:00`. A date alone is midnight in UTC.

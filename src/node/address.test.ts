@@ -12,14 +12,9 @@ test.each([
   expect(parseRemoteAddress(remote)).toBe(address);
 });
 
-test.each([
-  '',
-  '/run/agents.sock',
-  'unix:///run/agents.sock',
-  'run/agents.sock',
-  '192.0.2.1:99999',
-  'a b',
-  'h:x',
-])('rejects %j as a manager address', (remote) => {
-  expect(() => parseRemoteAddress(remote)).toThrow('invalid remote address');
-});
+test.each(['', '/run/agents.sock', 'unix:///run/agents.sock', 'run/agents.sock', '192.0.2.1:99999', 'a b', 'h:x'])(
+  'rejects %j as a manager address',
+  (remote) => {
+    expect(() => parseRemoteAddress(remote)).toThrow('invalid remote address');
+  },
+);

@@ -43,8 +43,7 @@ export interface TaskOptions {
 
 /** What a helper sends: a JSON value or a piece of a byte stream. */
 export type TaskOutput<Value> =
-  | { readonly kind: 'value'; readonly value: Value }
-  | { readonly kind: 'data'; readonly bytes: Buffer };
+  { readonly kind: 'value'; readonly value: Value } | { readonly kind: 'data'; readonly bytes: Buffer };
 
 /**
  * Starts a helper that calls `serveTask`, and yields its output with back pressure. The helper is killed when the caller stops reading.
@@ -201,7 +200,7 @@ function sendFrame(type: number, payload: Buffer = Buffer.alloc(0)): void {
   header.writeUInt8(type, 0);
   header.writeUInt32BE(payload.length, 1);
   for (const bytes of [header, payload]) {
-    for (let offset = 0; offset < bytes.length; ) offset += writeSync(1, bytes, offset);
+    for (let offset = 0; offset < bytes.length;) offset += writeSync(1, bytes, offset);
   }
   lastFrameAt = performance.now();
 }

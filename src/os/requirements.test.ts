@@ -56,17 +56,18 @@ test.each([
   expect(installCommand(['ip', 'conntrack'], parseDistribution(osRelease))).toBe(command);
 });
 
-test.each(
-  Object.entries(PROGRAM_REQUIREMENTS),
-)('the Debian package and the reference agree about %s', (name, requirement) => {
-  const { packages, isOptional, oldestVersion } = requirement;
-  const control = readFileSync('packaging/debian/control', 'utf8');
-  const relations = (fields: string) =>
-    [...control.matchAll(new RegExp(`^(?:${fields}): (.*)`, 'gm'))].flatMap(([, list = '']) => list.split(', '));
-  // An old version of an optional program must not prevent the installation. Every Debian system has perl-base.
-  if (isOptional) expect([...relations('Depends|Recommends|Suggests'), 'perl-base']).toContain(packages.apt);
-  else expect(relations('Depends')).toContain(oldestVersion ? `${packages.apt} (>= ${oldestVersion})` : packages.apt);
-  expect(readFileSync('docs/reference/requirements.md', 'utf8')).toContain(
-    `| \`${name}\` | ${oldestVersion ?? 'any'} |`,
-  );
-});
+test.each(Object.entries(PROGRAM_REQUIREMENTS))(
+  'the Debian package and the reference agree about %s',
+  (name, requirement) => {
+    const { packages, isOptional, oldestVersion } = requirement;
+    const control = readFileSync('packaging/debian/control', 'utf8');
+    const relations = (fields: string) =>
+      [...control.matchAll(new RegExp(`^(?:${fields}): (.*)`, 'gm'))].flatMap(([, list = '']) => list.split(', '));
+    // An old version of an optional program must not prevent the installation. Every Debian system has perl-base.
+    if (isOptional) expect([...relations('Depends|Recommends|Suggests'), 'perl-base']).toContain(packages.apt);
+    else expect(relations('Depends')).toContain(oldestVersion ? `${packages.apt} (>= ${oldestVersion})` : packages.apt);
+    expect(readFileSync('docs/reference/requirements.md', 'utf8')).toContain(
+      `| \`${name}\` | ${oldestVersion ?? 'any'} |`,
+    );
+  },
+);

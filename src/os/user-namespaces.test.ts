@@ -9,13 +9,12 @@ const debian12: UserNamespaceHost = {
   fileSystem: 0xef53,
 };
 
-test.each([
-  {},
-  { kernel: '5.19.0' },
-  { kernel: '6.12-rc1', fileSystem: TMPFS },
-])('a host with %o has user namespaces', (change) => {
-  expect(userNamespaceObstacle({ ...debian12, ...change })).toBeUndefined();
-});
+test.each([{}, { kernel: '5.19.0' }, { kernel: '6.12-rc1', fileSystem: TMPFS }])(
+  'a host with %o has user namespaces',
+  (change) => {
+    expect(userNamespaceObstacle({ ...debian12, ...change })).toBeUndefined();
+  },
+);
 
 test.each([
   [{ kernel: '5.15.0-91-generic' }, 'Linux 5.15.0 is older than 5.19'],

@@ -9,14 +9,12 @@ import { findProblem, isInSwarm, UPDATE_PACKAGE_LISTS } from './install.ts';
 const debian = { system: 'Linux', kernelLacks: '', arch: 'aarch64', glibc: '2.36', init: 'systemd' };
 const problemWith = (info: object) => findProblem({ ...debian, freeKiB: '9000000', time: '0', ...info }, '1.2.0', 0);
 
-test.each([
-  {},
-  { installed: '1.1.0' },
-  { format: 'deb', nft: 'missing' },
-  { installed: '1.2.0', freeKiB: '1' },
-])('accepts %j', (info) => {
-  expect(problemWith(info)).toBeUndefined();
-});
+test.each([{}, { installed: '1.1.0' }, { format: 'deb', nft: 'missing' }, { installed: '1.2.0', freeKiB: '1' }])(
+  'accepts %j',
+  (info) => {
+    expect(problemWith(info)).toBeUndefined();
+  },
+);
 
 test.each([
   [

@@ -106,15 +106,18 @@ class FakeCluster {
 test.each([
   ['before', 'touch'],
   ['after', 'ls'],
-])('a run that was interrupted %s a reboot resumes there, and waits for the services that it stopped', async (_when, command) => {
-  const cluster = await new FakeCluster().start();
-  const before = structuredClone(cluster.nodes);
-  await cluster.reboot(['b'], command);
-  expect(cluster.events.splice(0)).toContain('drain b');
-  await cluster.reboot([]);
-  expect(cluster.events).toEqual(['reboot b', 'active b', 'db ready', 'drain a', 'reboot a', 'active a']);
-  expect(cluster.nodes).toEqual(before);
-});
+])(
+  'a run that was interrupted %s a reboot resumes there, and waits for the services that it stopped',
+  async (_when, command) => {
+    const cluster = await new FakeCluster().start();
+    const before = structuredClone(cluster.nodes);
+    await cluster.reboot(['b'], command);
+    expect(cluster.events.splice(0)).toContain('drain b');
+    await cluster.reboot([]);
+    expect(cluster.events).toEqual(['reboot b', 'active b', 'db ready', 'drain a', 'reboot a', 'active a']);
+    expect(cluster.nodes).toEqual(before);
+  },
+);
 
 test.each([
   ['waits for the proxy of a rebooted node', ['running', 'starting', 'failing', 'running'], 4],

@@ -27,21 +27,21 @@ function ticksUntilQuorumLost(cluster: Cluster, ids: readonly string[]): number 
 }
 
 describe.each([3, 5])('with %i members', (size) => {
-  test.each([
-    'crashed',
-    'partitioned',
-  ])('members do not report quorum loss during an election after the leader %s', (failure) => {
-    for (const seed of seeds) {
-      const { cluster, voters, leader } = startCluster(seed, size);
-      if (failure === 'crashed') cluster.crash(leader);
-      else isolate(cluster, leader);
-      for (let tick = 0; tick < 60; tick++) {
-        cluster.tick(1);
-        for (const id of voters) if (id !== leader) expect(isQuorumLost(cluster, id)).toBe(false);
+  test.each(['crashed', 'partitioned'])(
+    'members do not report quorum loss during an election after the leader %s',
+    (failure) => {
+      for (const seed of seeds) {
+        const { cluster, voters, leader } = startCluster(seed, size);
+        if (failure === 'crashed') cluster.crash(leader);
+        else isolate(cluster, leader);
+        for (let tick = 0; tick < 60; tick++) {
+          cluster.tick(1);
+          for (const id of voters) if (id !== leader) expect(isQuorumLost(cluster, id)).toBe(false);
+        }
+        expect(cluster.leader?.id).not.toBe(leader);
       }
-      expect(cluster.leader?.id).not.toBe(leader);
-    }
-  });
+    },
+  );
 
   test('a minority reports quorum loss within 4 s, and clears it before a new leader is elected', () => {
     for (const seed of seeds) {

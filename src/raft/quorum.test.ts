@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { hasQuorum, quorumIndex, voteResult } from './quorum.ts';
 
@@ -7,7 +7,7 @@ const group = fc.subarray(ids, { minLength: 1 });
 const joint = fc.record({ voters: group, outgoingVoters: fc.subarray(ids), learners: fc.constant([]) });
 
 describe('a quorum', () => {
-  test('has the highest index that a majority of each half has', () => {
+  test('has the highest index that a majority of each half has', async () => {
     const matches = fc.array(fc.nat(9), { minLength: ids.length, maxLength: ids.length });
     const property = fc.property(joint, matches, (configuration, match) => {
       const matchOf = (id: string) => match[ids.indexOf(id)] ?? 0;
@@ -18,16 +18,16 @@ describe('a quorum', () => {
       const index = quorumIndex(configuration, matchOf);
       expect([isReplicated(index), isReplicated(index + 1)]).toEqual([true, false]);
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
-  test('overlaps every other quorum of the same configuration', () => {
+  test('overlaps every other quorum of the same configuration', async () => {
     const property = fc.property(joint, fc.subarray(ids), (configuration, subset) => {
       const subsetHasQuorum = hasQuorum(configuration, (id) => subset.includes(id));
       const restHasQuorum = hasQuorum(configuration, (id) => !subset.includes(id));
       expect(subsetHasQuorum && restHasQuorum).toBe(false);
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
   test('does not exist without voters', () => {

@@ -92,11 +92,9 @@ test.each([
   { stateMib: 320, interval: 10_000, maxEntries: 50_000, maxMib: 320 },
   { stateMib: 320, interval: 500, maxEntries: 500, maxMib: 320 },
   { stateMib: 320, interval: 20_000, maxEntries: 20_000, maxMib: 320 },
-])('with $stateMib MiB of state and an interval of $interval, a snapshot is due after $maxEntries entries or $maxMib MiB', ({
-  stateMib,
-  interval,
-  maxEntries,
-  maxMib,
-}) => {
-  expect(snapshotLimits(stateMib * MIB, interval)).toEqual({ maxEntries, maxBytes: maxMib * MIB });
-});
+])(
+  'with $stateMib MiB of state and an interval of $interval, a snapshot is due after $maxEntries entries or $maxMib MiB',
+  ({ stateMib, interval, maxEntries, maxMib }) => {
+    expect(snapshotLimits(stateMib * MIB, interval)).toEqual({ maxEntries, maxBytes: maxMib * MIB });
+  },
+);

@@ -108,17 +108,15 @@ test.for([
   [3, enabled, 'shop.test', 0],
   [3, withZone, 'shop.example.com', 0],
   [3, { ...enabled, 'ruche.ingress.trusted-proxies': '192.0.2.7' }, 'shop.example.com', 0],
-] as const)('%d nodes with %j and the host %s have %d warnings about a single server', ([
-  count,
-  labels,
-  host,
-  warnings,
-]) => {
-  const store = storeOf(
-    labels,
-    [1, 2, 3].slice(0, count).map((number) => node(number)),
-  );
-  const service = serviceObject();
-  const routed = { ...service, Spec: { ...service.Spec, Labels: routeLabels({ host, port: 80 }) } };
-  expect(singleServerWarnings(store, [routed])).toHaveLength(warnings);
-});
+] as const)(
+  '%d nodes with %j and the host %s have %d warnings about a single server',
+  ([count, labels, host, warnings]) => {
+    const store = storeOf(
+      labels,
+      [1, 2, 3].slice(0, count).map((number) => node(number)),
+    );
+    const service = serviceObject();
+    const routed = { ...service, Spec: { ...service.Spec, Labels: routeLabels({ host, port: 80 }) } };
+    expect(singleServerWarnings(store, [routed])).toHaveLength(warnings);
+  },
+);

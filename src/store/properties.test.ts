@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
 import { randomCases } from '../../test/support/tier.ts';
@@ -220,8 +220,8 @@ function expectTemplatesEqualReferences(store: Store): void {
   for (const template of store.list('template')) expect(referenced).toContain(idOf(template));
 }
 
-test('after random entries, indexes match a table scan and only referenced templates exist', () => {
-  fc.assert(
+test('after random entries, indexes match a table scan and only referenced templates exist', async () => {
+  await fc.assert(
     fc.property(entries, (steps) => {
       const store = new Store();
       run(store, steps, () => {
@@ -233,8 +233,8 @@ test('after random entries, indexes match a table scan and only referenced templ
   );
 });
 
-test('applying entries directly or after encoding and decoding yields equal stores', () => {
-  fc.assert(
+test('applying entries directly or after encoding and decoding yields equal stores', async () => {
+  await fc.assert(
     fc.property(entries, (steps) => {
       const store = new Store();
       const other = new Store();
@@ -249,7 +249,7 @@ test('applying entries directly or after encoding and decoding yields equal stor
 
 test('a store restored from a snapshot equals the original, even after further entries', async () => {
   await fc.assert(
-    fc.asyncProperty(entries, entries, async (before, after) => {
+    fc.property(entries, entries, async (before, after) => {
       const store = new Store();
       store.apply(1, {
         version: 1,

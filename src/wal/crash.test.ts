@@ -56,7 +56,7 @@ async function* chunks(index: number): AsyncGenerator<Uint8Array> {
 
 /** Resolves once the disk has halted and no more operations are issued. */
 async function waitForHalt(disk: SimulatedDisk): Promise<void> {
-  for (let last = -1; disk.operations !== last || disk.faults.haltAt === undefined; ) {
+  for (let last = -1; disk.operations !== last || disk.faults.haltAt === undefined;) {
     last = disk.operations;
     await new Promise((resolve) => setImmediate(resolve));
     if (disk.faults.haltAt === undefined) return new Promise(() => undefined);
@@ -141,18 +141,14 @@ describe('power loss at any disk operation', () => {
       await killThenLosePower(killAt, killAt, 8 + ((killAt * 7) % 40));
   });
 
-  test.each<SyncPoint>([
-    'batch',
-    'segment',
-    'segment-name',
-    'truncate',
-    'snapshot',
-    'snapshot-name',
-  ])('loses data if the %s sync is skipped', async (point) => {
-    const operations = await crashTwice(1, {});
-    expect(
-      await findFirstLoss(point, operations),
-      `expected data loss when the ${point} sync is skipped`,
-    ).toBeDefined();
-  });
+  test.each<SyncPoint>(['batch', 'segment', 'segment-name', 'truncate', 'snapshot', 'snapshot-name'])(
+    'loses data if the %s sync is skipped',
+    async (point) => {
+      const operations = await crashTwice(1, {});
+      expect(
+        await findFirstLoss(point, operations),
+        `expected data loss when the ${point} sync is skipped`,
+      ).toBeDefined();
+    },
+  );
 });

@@ -25,8 +25,7 @@ export type DiskCall =
 
 /** An error is sent as plain data, because a thread's messages drop its `code`. */
 export type DiskResult =
-  | { readonly value: unknown }
-  | { readonly error: { readonly message: string; readonly code: string | undefined } };
+  { readonly value: unknown } | { readonly error: { readonly message: string; readonly code: string | undefined } };
 
 /** Performs a call on the current thread. It does not throw. */
 export function performDiskCall(call: DiskCall): DiskResult {
@@ -94,7 +93,7 @@ function read(fd: number, offset: number, length: number): Uint8Array {
 }
 
 function write(fd: number, offset: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) at += fs.writeSync(fd, bytes, at, bytes.length - at, offset + at);
+  for (let at = 0; at < bytes.length;) at += fs.writeSync(fd, bytes, at, bytes.length - at, offset + at);
 }
 
 /**

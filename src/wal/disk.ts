@@ -43,13 +43,7 @@ export interface DiskFile {
  * turn and demonstrate the resulting data loss.
  */
 export type SyncPoint =
-  | 'batch'
-  | 'segment'
-  | 'segment-name'
-  | 'truncate'
-  | 'snapshot'
-  | 'snapshot-name'
-  | 'removed-names';
+  'batch' | 'segment' | 'segment-name' | 'truncate' | 'snapshot' | 'snapshot-name' | 'removed-names';
 
 /** Opens a file returned by `list`, or returns `undefined` if it has since been removed. */
 export async function openIfExists(disk: Disk, name: string): Promise<DiskFile | undefined> {

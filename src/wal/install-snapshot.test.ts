@@ -65,7 +65,7 @@ test('a crash during installation recovers either a prefix of the old history or
     const disk = new SimulatedDisk({ haltAt });
     const progress = { installed: false, acknowledged: 0 };
     void divergeAndInstall(disk, progress);
-    for (let last = -1; last !== disk.operations; ) {
+    for (let last = -1; last !== disk.operations;) {
       last = disk.operations;
       await new Promise((resolve) => setImmediate(resolve));
     }

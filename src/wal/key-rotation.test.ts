@@ -72,7 +72,7 @@ async function runWithRotation(runState: RunState, random: SeededRandom, newKey:
  */
 async function waitForHalt(disk: SimulatedDisk): Promise<void> {
   if (disk.faults.haltAt === undefined) return new Promise(() => undefined);
-  for (let last = -1; disk.operations !== last; ) {
+  for (let last = -1; disk.operations !== last;) {
     last = disk.operations;
     await new Promise((resolve) => setImmediate(resolve));
   }

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { API, type Checker, type Project, SymbolFlags, type Type, type TypeReference } from 'typescript/unstable/sync';
+import { API, type Checker, type Project, SymbolFlags, type Type, type TypeReference } from 'typescript/sync';
 import { beforeAll } from 'vitest';
 import type { StateChange } from '../../src/agent/state/state.ts';
 import type { encryptionWaitMethod, portProbeMethod } from '../../src/api/docker/swarm/cluster/encryption.ts';
@@ -58,7 +58,7 @@ let project: Project | undefined;
 
 beforeAll(() => {
   const api = new API({ cwd: import.meta.dirname });
-  project = api.updateSnapshot({ openFiles: [file] }).getDefaultProjectForFile(file);
+  project = api.createSnapshot({ openFiles: [file] }).getDefaultProjectForFile(file);
   return () => api.close();
 }, 120_000);
 

@@ -54,13 +54,13 @@ const promoteAfter = (delayMs: number): ScenarioEvent => ({
   command: 'volume move bank_db worker2 --accept-data-loss',
 });
 
-test.each([
-  'powerLoss',
-  'partition',
-] as const)('the standby takes over after a %s, also without the first leader', async (kind) => {
-  const leaderCrash = faultAfter(39_000, { kind: 'crash', node: 'leader', forMs: 2_000 });
-  await expectFailovers(afterSetUp([lossOfPrimary(kind), leaderCrash]), { automatic: 1 });
-});
+test.each(['powerLoss', 'partition'] as const)(
+  'the standby takes over after a %s, also without the first leader',
+  async (kind) => {
+    const leaderCrash = faultAfter(39_000, { kind: 'crash', node: 'leader', forMs: 2_000 });
+    await expectFailovers(afterSetUp([lossOfPrimary(kind), leaderCrash]), { automatic: 1 });
+  },
+);
 
 describe('a job that uses the volume', () => {
   test.each(['short', 'long'] as const)('is fenced by a partition if its runs are %s', async (kind) => {

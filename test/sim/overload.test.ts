@@ -26,26 +26,30 @@ const SERVICE: ServiceParams = {
 test.each([
   { agents: 'many agents', workers: 190, messageMs: 8 },
   { agents: 'a few agents', workers: 30, messageMs: 40 },
-])('slow managers with $agents lose their leader during a rollout, and mark only the dead nodes as down', {
-  timeout: 300_000,
-}, async ({ workers, messageMs }) => {
-  const { world, markedDown, run, inject } = await startCluster(workers);
-  await run(5, () => world.submit({ kind: 'create', service: 'web', defaultSpec: SERVICE }));
-  await inject(3, { kind: 'throttle', node: MANAGERS, byMs: messageMs, forMs: FOREVER_MS });
-  await run(2, () => world.submit({ kind: 'update', service: 'web', defaultSpec: { image: 'steady:2' } }));
-  const leader = world.leader()?.name;
-  const updateState = () => [...(world.view()?.list('service') ?? [])][0]?.UpdateStatus?.State;
-  expect(updateState()).toBe('updating');
+])(
+  'slow managers with $agents lose their leader during a rollout, and mark only the dead nodes as down',
+  {
+    timeout: 300_000,
+  },
+  async ({ workers, messageMs }) => {
+    const { world, markedDown, run, inject } = await startCluster(workers);
+    await run(5, () => world.submit({ kind: 'create', service: 'web', defaultSpec: SERVICE }));
+    await inject(3, { kind: 'throttle', node: MANAGERS, byMs: messageMs, forMs: FOREVER_MS });
+    await run(2, () => world.submit({ kind: 'update', service: 'web', defaultSpec: { image: 'steady:2' } }));
+    const leader = world.leader()?.name;
+    const updateState = () => [...(world.view()?.list('service') ?? [])][0]?.UpdateStatus?.State;
+    expect(updateState()).toBe('updating');
 
-  await inject(5, { kind: 'crash', node: 'leader', forMs: FOREVER_MS });
-  await inject(180, { kind: 'powerLoss', node: 'worker7', forMs: FOREVER_MS });
+    await inject(5, { kind: 'crash', node: 'leader', forMs: FOREVER_MS });
+    await inject(180, { kind: 'powerLoss', node: 'worker7', forMs: FOREVER_MS });
 
-  expect(markedDown.toSorted()).toEqual([leader, 'worker7']);
-  const nodes = [...(world.view()?.list('node') ?? [])];
-  expect(nodes.filter(({ Status }) => Status.State === 'ready')).toHaveLength(workers + 1);
-  expect(world.counts.get('log node lost')).toBe(2);
-  expect(updateState()).toBe('completed');
-});
+    expect(markedDown.toSorted()).toEqual([leader, 'worker7']);
+    const nodes = [...(world.view()?.list('node') ?? [])];
+    expect(nodes.filter(({ Status }) => Status.State === 'ready')).toHaveLength(workers + 1);
+    expect(world.counts.get('log node lost')).toBe(2);
+    expect(updateState()).toBe('completed');
+  },
+);
 
 test('sessions spread out gradually after a manager returns', { timeout: 300_000 }, async () => {
   const { world, markedDown, run, inject, sessionCounts } = await startCluster(90);

@@ -12,10 +12,13 @@ test('keeps task history within the limit when a resumed update fails again', as
 test.each([
   [952, 250_000],
   [1873, 125_000],
-])('restarts the node timeout when a node loses power again within a second of booting: seed %i', async (seed, untilMs) => {
-  const { failure } = await runScenario({ scenario: generateScenario(defaultPlan, seed), untilMs });
-  expect(failure).toBeUndefined();
-});
+])(
+  'restarts the node timeout when a node loses power again within a second of booting: seed %i',
+  async (seed, untilMs) => {
+    const { failure } = await runScenario({ scenario: generateScenario(defaultPlan, seed), untilMs });
+    expect(failure).toBeUndefined();
+  },
+);
 
 // Regression test for seed 2546: the invariant confused the outgoing task with its replacement.
 test("keeps a task on a drained node until it is replaced, even if the replacement's spec is rolled back", async () => {

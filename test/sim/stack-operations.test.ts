@@ -112,18 +112,22 @@ const bankWithBackup: ScenarioEvent[] = [
   ...[16_000, 20_000].map((atMs): ScenarioEvent => ({ atMs, data: { kind: 'backup', host: '', slot: 1 } })),
 ];
 
-test.each(['files', 'dump'])('a preview gets its %s before its job runs, at whichever step the leader dies', {
-  timeout: 600_000,
-}, async (kind) => {
-  const runs = await sweep(bankWithBackup, `deploy --with-data ${kind}`);
-  // The simulated command that loads a dump fails one time in three.
-  const filled = runs.filter((counts) => !counts.has('branch operation from dump failed'));
-  expect(filled.length).toBeGreaterThan(runs.length / 3);
-  expect(runs.filter((counts) => counts.has('job of a preview without data'))).toEqual([]);
-  for (const counts of runs) {
-    const keys = ['job of a preview with data', 'branch deployment succeeded', 'branch deployment failed'];
-    const expected = filled.includes(counts) ? [1, 2, undefined] : [undefined, 1, 1];
-    expect(keys.map((key) => counts.get(key))).toEqual(expected);
-    expect(running(counts)).toEqual(['bank--preview-a_db', 'bank_db']);
-  }
-});
+test.each(['files', 'dump'])(
+  'a preview gets its %s before its job runs, at whichever step the leader dies',
+  {
+    timeout: 600_000,
+  },
+  async (kind) => {
+    const runs = await sweep(bankWithBackup, `deploy --with-data ${kind}`);
+    // The simulated command that loads a dump fails one time in three.
+    const filled = runs.filter((counts) => !counts.has('branch operation from dump failed'));
+    expect(filled.length).toBeGreaterThan(runs.length / 3);
+    expect(runs.filter((counts) => counts.has('job of a preview without data'))).toEqual([]);
+    for (const counts of runs) {
+      const keys = ['job of a preview with data', 'branch deployment succeeded', 'branch deployment failed'];
+      const expected = filled.includes(counts) ? [1, 2, undefined] : [undefined, 1, 1];
+      expect(keys.map((key) => counts.get(key))).toEqual(expected);
+      expect(running(counts)).toEqual(['bank--preview-a_db', 'bank_db']);
+    }
+  },
+);

@@ -60,17 +60,18 @@ test.each(faults)('a failed release returns with all acknowledged entries after 
   });
 });
 
-test.each(
-  faults,
-)('a standby follows moves and a restore, and ends with its label, after a $kind of $node', async (fault) => {
-  await searchSeeds('the standby gets each generation', async (seed) => {
-    const workload = { everyMs: 1_000_000, services: 0 };
-    // The run outlasts the time within which all holds must end.
-    const plan = { ...dataPlan, faultPhaseMs: 340_000, workload, faults: [], events: lifeOfStandby(fault) };
-    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
-    expect(failure).toBeUndefined();
-    return (
-      counts.has('branch standby got a new generation') && counts.has('branch operation from local-snapshot complete')
-    );
-  });
-});
+test.each(faults)(
+  'a standby follows moves and a restore, and ends with its label, after a $kind of $node',
+  async (fault) => {
+    await searchSeeds('the standby gets each generation', async (seed) => {
+      const workload = { everyMs: 1_000_000, services: 0 };
+      // The run outlasts the time within which all holds must end.
+      const plan = { ...dataPlan, faultPhaseMs: 340_000, workload, faults: [], events: lifeOfStandby(fault) };
+      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+      expect(failure).toBeUndefined();
+      return (
+        counts.has('branch standby got a new generation') && counts.has('branch operation from local-snapshot complete')
+      );
+    });
+  },
+);

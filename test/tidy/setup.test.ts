@@ -15,15 +15,15 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true }));
 
 /**
- * Runs the setup script in an empty checkout with a fake `npm` that runs the given shell commands for `ci` and
- * `rebuild`. Returns the npm subcommands that were called.
+ * Runs the setup script in an empty checkout with a fake `npm` that runs the given shell commands for `ci`.
+ * Returns the npm subcommands that were called.
  */
 async function runSetup(
-  npm: { readonly ci: string; readonly rebuild: string },
+  npm: { readonly ci: string },
   { purpose = 'build', platform = 'linux', node = process.versions.node } = {},
 ): Promise<string[]> {
   await mkdir(join(directory, 'bin'));
-  const cases = `case $1 in ci) ${npm.ci};; rebuild) ${npm.rebuild};; esac`;
+  const cases = `case $1 in ci) ${npm.ci};; esac`;
   await writeFile(join(directory, 'bin/npm'), `#!/bin/sh\necho "$1" >> calls\n${cases}\n`, { mode: 0o755 });
   const env = { ...process.env, PATH: `${directory}/bin:${process.env.PATH}`, npm_lifecycle_event: purpose };
   const host = `Object.defineProperty(process, 'platform', { value: '${platform}' });
@@ -34,15 +34,11 @@ async function runSetup(
   return (await readFile(join(directory, 'calls'), 'utf8')).trim().split('\n');
 }
 
-test('runs npm rebuild when npm ci does not leave the Node.js binary linked', async () => {
-  expect(await runSetup({ ci: ':', rebuild: link })).toEqual(['ci', 'rebuild']);
+test('installs the npm packages once', async () => {
+  expect(await runSetup({ ci: link })).toEqual(['ci']);
 });
 
-test('skips npm rebuild when npm ci links the Node.js binary', async () => {
-  expect(await runSetup({ ci: link, rebuild: ':' })).toEqual(['ci']);
-});
-
-const withoutNode = { ci: ':', rebuild: ':' };
+const withoutNode = { ci: ':' };
 
 test('uses the running Node.js on a platform without a pinned one', async () => {
   await runSetup(withoutNode, { purpose: 'test', platform: 'darwin' });
@@ -57,7 +53,7 @@ test('asks for libatomic if the pinned Node.js cannot load it', async () => {
   const node = 'node_modules/.bin/node';
   const script = String.raw`#!/bin/sh\necho libatomic.so.1: cannot open shared object file >&2\n`;
   const ci = `mkdir -p node_modules/.bin; printf '${script}' > ${node}; chmod +x ${node}`;
-  await expect(runSetup({ ci, rebuild: ':' })).rejects.toThrow('libatomic1');
+  await expect(runSetup({ ci })).rejects.toThrow('libatomic1');
 });
 
 test('points to the dev container for a command that requires Linux', async () => {

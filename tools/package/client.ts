@@ -3,7 +3,7 @@ import { chmodSync, copyFileSync, mkdirSync, readdirSync, writeFileSync } from '
 import { join, resolve } from 'node:path';
 import type { Plugin } from 'esbuild';
 import { execOutput } from '../../src/os/index.ts';
-import { bundleClientPackage, CLIENT_NODE_MAJOR } from '../bundle.ts';
+import { bundleClientPackage, NODE_MAJOR } from '../bundle.ts';
 import { packTarball, type Target } from './archives.ts';
 import { formatLicenses, formatSbom, readComponent, recordLibraries } from './components.ts';
 
@@ -73,7 +73,7 @@ export async function buildNpmClient(
     description: 'The ruche command for laptops and pipelines',
     license: 'Apache-2.0',
     bin: { ruche: 'ruche.mjs' },
-    engines: { node: `>=${CLIENT_NODE_MAJOR}` },
+    engines: { node: `>=${NODE_MAJOR}` },
   };
   writeFileSync(join(directory, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
   writeFileSync(join(directory, 'README.md'), README);

@@ -58,8 +58,7 @@ export function pinnedRuntime(system: System, architecture: Architecture): Runti
  */
 export async function fetchRuntime({ name, version, integrity }: RuntimePin, work: string): Promise<string> {
   const directory = join(work, name);
-  const candidates = [`dist/npm/${name}`, `node_modules/${name}`, directory];
-  const existing = candidates.find((path) => existsSync(`${path}/bin/node`));
+  const existing = [`node_modules/${name}`, directory].find((path) => existsSync(`${path}/bin/node`));
   if (existing !== undefined) return existing;
   await execOutput('npm', ['pack', `${name}@${version}`, '--loglevel=error', '--pack-destination', work]);
   const archive = join(work, `${name}-${version}.tgz`);

@@ -171,14 +171,12 @@ describe('templates', () => {
     ]);
   });
 
-  test.each([
-    '{{.Nope}}',
-    '{{.Service.Labels.absent}}',
-    '{{range .Task}}{{end}}',
-    '{{.Service.constructor}}',
-  ])('rejects the invalid template %s', (text) => {
-    expect(() => plan({ Env: [`A=${text}`] })).toThrow(/expanding env/);
-  });
+  test.each(['{{.Nope}}', '{{.Service.Labels.absent}}', '{{range .Task}}{{end}}', '{{.Service.constructor}}'])(
+    'rejects the invalid template %s',
+    (text) => {
+      expect(() => plan({ Env: [`A=${text}`] })).toThrow(/expanding env/);
+    },
+  );
 
   test('use the node ID as the slot of a global task', () => {
     expect(plan({ Hostname: '{{.Task.Slot}}' }, {}, 0).create.Hostname).toBe(NODE);

@@ -83,15 +83,15 @@ test.each([[[]], [[80]], [[80, 81]]])('an upgrade and a restart keep a task read
   expect(world.manager.statuses.slice(reported).filter(({ status }) => !isReady(status))).toEqual([]);
 });
 
-test.each([
-  {},
-  READINESS,
-])('only a new version waits for a second port that never opens, with the labels %j', async (labels) => {
-  const restarted = await start({ Ports: [80, 81] }, [80, 9000], labels);
-  expect(await restarted.after(35_000)).toEqual([true, closed(81)]);
-  const updated = await start({ Ports: [80, 81], NeedsAllPorts: true }, [80, 9000], labels);
-  expect(await updated.after(120_000)).toEqual([false, closed(81)]);
-});
+test.each([{}, READINESS])(
+  'only a new version waits for a second port that never opens, with the labels %j',
+  async (labels) => {
+    const restarted = await start({ Ports: [80, 81] }, [80, 9000], labels);
+    expect(await restarted.after(35_000)).toEqual([true, closed(81)]);
+    const updated = await start({ Ports: [80, 81], NeedsAllPorts: true }, [80, 9000], labels);
+    expect(await updated.after(120_000)).toEqual([false, closed(81)]);
+  },
+);
 
 test('a node that cannot check ports starts the task, and says so', async () => {
   const { app, after } = await start({ Ports: [80] }, []);
@@ -109,19 +109,19 @@ test('a new task must pass its probe with the host name of its route', async () 
   expect(await after(2_000)).toEqual([true, undefined]);
 });
 
-test.each([
-  'an upgrade',
-  'a new label',
-])('after %s, a probe may use its old host name until the new one passes', async (change) => {
-  const isUpgrade = change === 'an upgrade';
-  const { world, app, route, after } = await start(isUpgrade ? undefined : routedAs('a.test'), [9000], READINESS);
-  route(routedAs('b.test'));
-  await after(5_000);
-  if (isUpgrade) await world.restart();
-  expect(await after(180_000)).toEqual([true, undefined]);
-  expect(world.manager.statusOf('t1')?.Probes?.Readiness?.Message).toContain('previous Host header');
-  app.hosts.push('b.test');
-  await after(5_000);
-  app.hosts.pop();
-  expect(await after(10_000)).toEqual(REJECTED);
-});
+test.each(['an upgrade', 'a new label'])(
+  'after %s, a probe may use its old host name until the new one passes',
+  async (change) => {
+    const isUpgrade = change === 'an upgrade';
+    const { world, app, route, after } = await start(isUpgrade ? undefined : routedAs('a.test'), [9000], READINESS);
+    route(routedAs('b.test'));
+    await after(5_000);
+    if (isUpgrade) await world.restart();
+    expect(await after(180_000)).toEqual([true, undefined]);
+    expect(world.manager.statusOf('t1')?.Probes?.Readiness?.Message).toContain('previous Host header');
+    app.hosts.push('b.test');
+    await after(5_000);
+    app.hosts.pop();
+    expect(await after(10_000)).toEqual(REJECTED);
+  },
+);

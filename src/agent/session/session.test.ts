@@ -137,33 +137,37 @@ test.each([
   { heartbeatPeriodMs: 20_000, silentMs: 10_000 },
   { heartbeatPeriodMs: 60_000, silentMs: 15_000 },
   { heartbeatPeriodMs: 60_000, silentMs: 5_000, hasExclusiveTask: true },
-])('leaves an unresponsive manager after $silentMs ms when the heartbeat period is $heartbeatPeriodMs ms', async (timing) => {
-  const clock = new ManualClock();
-  const stopping = new AbortController();
-  let lostAt: number | undefined;
-  const sessions = sessionsWith({
-    clock,
-    transport: memoryTransport((connection) => {
-      connection.onMessage(({ kind }) => {
-        const { heartbeatPeriodMs } = timing;
-        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
-      });
-    }),
-    onLost: () => {
-      lostAt ??= clock.now();
-    },
-    needsLease: () => timing.hasExclusiveTask === true,
-  });
-  const running = sessions.run(stopping.signal);
-  const startedAt = clock.now();
-  for (let tick = 0; lostAt === undefined && tick < 200; tick++) {
-    for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
-    if (lostAt === undefined) clock.advance(100);
-  }
-  expect(lostAt).toBe(startedAt + timing.silentMs);
-  stopping.abort();
-  await running;
-});
+])(
+  'leaves an unresponsive manager after $silentMs ms when the heartbeat period is $heartbeatPeriodMs ms',
+  async (timing) => {
+    const clock = new ManualClock();
+    const stopping = new AbortController();
+    let lostAt: number | undefined;
+    const sessions = sessionsWith({
+      clock,
+      transport: memoryTransport((connection) => {
+        connection.onMessage(({ kind }) => {
+          const { heartbeatPeriodMs } = timing;
+          if (kind === 'openSession')
+            connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
+        });
+      }),
+      onLost: () => {
+        lostAt ??= clock.now();
+      },
+      needsLease: () => timing.hasExclusiveTask === true,
+    });
+    const running = sessions.run(stopping.signal);
+    const startedAt = clock.now();
+    for (let tick = 0; lostAt === undefined && tick < 200; tick++) {
+      for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
+      if (lostAt === undefined) clock.advance(100);
+    }
+    expect(lostAt).toBe(startedAt + timing.silentMs);
+    stopping.abort();
+    await running;
+  },
+);
 
 test('waits longer for a new session if the previous one had a long heartbeat period', async () => {
   const clock = new ManualClock();
@@ -374,75 +378,76 @@ test.each([
   { heartbeatPeriodMs: 5_000, broadcastPauseMs: 0, lostAfterMs: 7_500 },
   // An earlier heartbeat would follow every broadcast.
   { heartbeatPeriodMs: 10_000, broadcastPauseMs: 3_000, lostAfterMs: 11_000 },
-])('detects a manager that fails after an endpoint update without waiting for a long heartbeat period: %o', async ({
-  heartbeatPeriodMs,
-  broadcastPauseMs,
-  lostAfterMs,
-}) => {
-  const clock = new ManualClock();
-  const stopping = new AbortController();
-  let heartbeats = 0;
-  let lostAt: number | undefined;
-  const sessions = sessionsWith({
-    clock,
-    transport: memoryTransport((connection) => {
+])(
+  'detects a manager that fails after an endpoint update without waiting for a long heartbeat period: %o',
+  async ({ heartbeatPeriodMs, broadcastPauseMs, lostAfterMs }) => {
+    const clock = new ManualClock();
+    const stopping = new AbortController();
+    let heartbeats = 0;
+    let lostAt: number | undefined;
+    const sessions = sessionsWith({
+      clock,
+      transport: memoryTransport((connection) => {
+        connection.onMessage(({ kind }) => {
+          if (kind === 'openSession')
+            connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
+          if (kind !== 'heartbeat' || ++heartbeats > 1) return;
+          connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
+          connection.send({
+            kind: 'assignments',
+            assignments: { ...emptyAssignments, records: [record] },
+            broadcastPauseMs,
+          });
+        });
+      }),
+      onLost: () => {
+        lostAt ??= clock.now();
+      },
+    });
+    const running = sessions.run(stopping.signal);
+    const startedAt = clock.now();
+    for (let tick = 0; lostAt === undefined && tick < 120; tick++) {
+      for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
+      if (lostAt === undefined) clock.advance(100);
+    }
+    expect([lostAt, heartbeats]).toEqual([startedAt + lostAfterMs, 2]);
+    stopping.abort();
+    await running;
+  },
+);
+
+test.each([0, 8_000])(
+  'a leaving node waits for its drain for 5 s plus the broadcast pause of %i ms',
+  async (broadcastPauseMs) => {
+    const clock = new ManualClock();
+    const stopping = new AbortController();
+    let isClosed = false;
+    const transport = memoryTransport((connection) => {
+      connection.onClose(() => {
+        isClosed = true;
+      });
       connection.onMessage(({ kind }) => {
-        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
-        if (kind !== 'heartbeat' || ++heartbeats > 1) return;
-        connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
+        const heartbeatPeriodMs = 60_000;
+        if (kind === 'heartbeat') connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
+        if (kind !== 'openSession') return;
+        connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
         connection.send({
           kind: 'assignments',
           assignments: { ...emptyAssignments, records: [record] },
           broadcastPauseMs,
         });
       });
-    }),
-    onLost: () => {
-      lostAt ??= clock.now();
-    },
-  });
-  const running = sessions.run(stopping.signal);
-  const startedAt = clock.now();
-  for (let tick = 0; lostAt === undefined && tick < 120; tick++) {
-    for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
-    if (lostAt === undefined) clock.advance(100);
-  }
-  expect([lostAt, heartbeats]).toEqual([startedAt + lostAfterMs, 2]);
-  stopping.abort();
-  await running;
-});
-
-test.each([
-  0, 8_000,
-])('a leaving node waits for its drain for 5 s plus the broadcast pause of %i ms', async (broadcastPauseMs) => {
-  const clock = new ManualClock();
-  const stopping = new AbortController();
-  let isClosed = false;
-  const transport = memoryTransport((connection) => {
-    connection.onClose(() => {
-      isClosed = true;
     });
-    connection.onMessage(({ kind }) => {
-      const heartbeatPeriodMs = 60_000;
-      if (kind === 'heartbeat') connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs });
-      if (kind !== 'openSession') return;
-      connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs });
-      connection.send({
-        kind: 'assignments',
-        assignments: { ...emptyAssignments, records: [record] },
-        broadcastPauseMs,
-      });
-    });
-  });
-  const isClosedAfter = async (delayMs: number) => {
-    clock.advance(delayMs);
-    for (let step = 0; step < 5; step++) await new Promise((resolve) => setImmediate(resolve));
-    return isClosed;
-  };
-  const running = sessionsWith({ clock, transport, willRestart: () => false }).run(stopping.signal);
-  await isClosedAfter(0);
-  stopping.abort();
-  expect(await isClosedAfter(4_999 + broadcastPauseMs)).toBe(false);
-  expect(await isClosedAfter(1)).toBe(true);
-  await running;
-});
+    const isClosedAfter = async (delayMs: number) => {
+      clock.advance(delayMs);
+      for (let step = 0; step < 5; step++) await new Promise((resolve) => setImmediate(resolve));
+      return isClosed;
+    };
+    const running = sessionsWith({ clock, transport, willRestart: () => false }).run(stopping.signal);
+    await isClosedAfter(0);
+    stopping.abort();
+    expect(await isClosedAfter(4_999 + broadcastPauseMs)).toBe(false);
+    expect(await isClosedAfter(1)).toBe(true);
+    await running;
+  },
+);

@@ -76,7 +76,7 @@ export function decodeState(file: Uint8Array): DecodedState {
 /** Reads one batch. Returns `undefined` if the batch is incomplete and nothing was written after it. */
 function readBatch(file: Uint8Array, start: number, batch: number) {
   const changes: StateChange[] = [];
-  for (let offset = start, expected: number | undefined; ; ) {
+  for (let offset = start, expected: number | undefined; ;) {
     const frame = frameAt(file, offset);
     const isExpected = frame?.batch === batch && (expected === undefined || frame.remaining === expected);
     if (frame === undefined || !isExpected) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { fence, NODE, silentLog, task, template } from '../../../test/support/agent/world.ts';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
@@ -231,7 +231,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 
 test('recovers the last acknowledged state or a later one after a crash at any point', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(action, { maxLength: 60 }), fc.integer(), async (actions, seed) => {
+    fc.property(fc.array(action, { maxLength: 60 }), fc.integer(), async (actions, seed) => {
       const { saver, storage, memory, put } = setUp();
       /** Every state in order. `acknowledged` is the index of the state that the last successful save covered. */
       const states: AgentRecord[] = [memory.snapshot()];

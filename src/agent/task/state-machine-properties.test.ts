@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { randomCases } from '../../../test/support/tier.ts';
 import { type ContainerId, compareStates, type DesiredState, isTerminal, type TaskStatus } from '../../model/index.ts';
@@ -126,9 +126,9 @@ class FakeEnvironment {
   }
 }
 
-test('for any event sequence, a task never regresses, starts at most once and reaches its desired state', () => {
+test('for any event sequence, a task never regresses, starts at most once and reaches its desired state', async () => {
   const desired = fc.constantFrom<DesiredState>('ready', 'running', 'complete');
-  fc.assert(
+  await fc.assert(
     fc.property(desired, fc.array(action, { maxLength: 40 }), (first, actions) => {
       const env = new FakeEnvironment(first);
       for (const next of actions) env.apply(next);

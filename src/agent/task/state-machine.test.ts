@@ -285,27 +285,26 @@ describe('termination', () => {
 });
 
 describe('desired state changes', () => {
-  test.each([
-    'pull',
-    'create',
-    'start',
-  ] as const)('cancels an in-flight %s when the desired state becomes shutdown', (step) => {
-    const task = new TaskHarness().listed();
-    if (step !== 'pull') task.done();
-    if (step === 'start') task.done(created);
-    expect(task.step).toBe(step);
-    task.dispatch({ kind: 'desired', state: 'shutdown' });
-    expect(task.effects).toContainEqual({ kind: 'cancel', token: task.machine.nextToken - 1 });
-    task.failed('canceled', true);
-    if (task.step === 'inspect') task.done(step === 'start' ? created : undefined);
-    if (step === 'start') {
-      // The engine may still complete the start, so a successor has to wait for the removal.
-      expect([task.machine.status.State, task.step]).toEqual(['starting', 'remove']);
-      task.done();
-    }
-    expect(task.machine.status).toMatchObject({ State: 'shutdown', Message: 'shutdown' });
-    expect(nextDeadline(task.machine)).toBeUndefined();
-  });
+  test.each(['pull', 'create', 'start'] as const)(
+    'cancels an in-flight %s when the desired state becomes shutdown',
+    (step) => {
+      const task = new TaskHarness().listed();
+      if (step !== 'pull') task.done();
+      if (step === 'start') task.done(created);
+      expect(task.step).toBe(step);
+      task.dispatch({ kind: 'desired', state: 'shutdown' });
+      expect(task.effects).toContainEqual({ kind: 'cancel', token: task.machine.nextToken - 1 });
+      task.failed('canceled', true);
+      if (task.step === 'inspect') task.done(step === 'start' ? created : undefined);
+      if (step === 'start') {
+        // The engine may still complete the start, so a successor has to wait for the removal.
+        expect([task.machine.status.State, task.step]).toEqual(['starting', 'remove']);
+        task.done();
+      }
+      expect(task.machine.status).toMatchObject({ State: 'shutdown', Message: 'shutdown' });
+      expect(nextDeadline(task.machine)).toBeUndefined();
+    },
+  );
 
   test('removes a container that a previous process may have asked the engine to start', () => {
     const task = new TaskHarness('starting', 'shutdown').listed(created);
@@ -360,14 +359,14 @@ describe('desired state changes', () => {
 describe('a load-balanced task', () => {
   const task = () => new TaskHarness('assigned', 'running', { isLoadBalanced: true }).run();
 
-  test.each([
-    'shutdown',
-    'remove',
-  ] as const)('stops for desired state %s only after its endpoint is drained', (state) => {
-    const stopping = task().dispatch({ kind: 'desired', state });
-    expect([stopping.step, stopping.machine.status.State]).toEqual([undefined, 'running']);
-    expect(stopping.dispatch({ kind: 'drained' }).step).toBe('stop');
-  });
+  test.each(['shutdown', 'remove'] as const)(
+    'stops for desired state %s only after its endpoint is drained',
+    (state) => {
+      const stopping = task().dispatch({ kind: 'desired', state });
+      expect([stopping.step, stopping.machine.status.State]).toEqual([undefined, 'running']);
+      expect(stopping.dispatch({ kind: 'drained' }).step).toBe('stop');
+    },
+  );
 
   test('stops after a timeout if the drain is never confirmed', () => {
     const stopping = task().dispatch({ kind: 'desired', state: 'shutdown' });

@@ -178,7 +178,8 @@ describe('an operator', () => {
       Driver: 'overlay',
       Labels: inStack('shop'),
       ...fields,
-    }));
+    }),
+  );
 
   test('cannot change or enter a privileged service, its remaining tasks, or roll back to it', async () => {
     await api.deploy({ ...hostRoot, Name: 'shop_agent' });
@@ -336,23 +337,22 @@ describe('a user of one stack', () => {
     );
   });
 
-  test.each([
-    '/events?since=0',
-    '/events?since=0&filters={"type":["task"]}',
-    '/ruche/v1/feed',
-  ])('gets a filtered %s', async (path) => {
-    const stream = await api.open(operator, 'GET', path);
-    const name = `new${++serial}`;
-    for (const stack of ['blog', 'shop']) await api.deploy(stackService(`${stack}_${name}`));
-    api.clock.advance(1_000);
-    let received = '';
-    for await (const chunk of stream) {
-      received += chunk;
-      if (received.includes(`shop_${name}`)) break;
-    }
-    expect(received).toContain('shop_web');
-    expect(received).not.toMatch(/blog|"stack"/);
-  });
+  test.each(['/events?since=0', '/events?since=0&filters={"type":["task"]}', '/ruche/v1/feed'])(
+    'gets a filtered %s',
+    async (path) => {
+      const stream = await api.open(operator, 'GET', path);
+      const name = `new${++serial}`;
+      for (const stack of ['blog', 'shop']) await api.deploy(stackService(`${stack}_${name}`));
+      api.clock.advance(1_000);
+      let received = '';
+      for await (const chunk of stream) {
+        received += chunk;
+        if (received.includes(`shop_${name}`)) break;
+      }
+      expect(received).toContain('shop_web');
+      expect(received).not.toMatch(/blog|"stack"/);
+    },
+  );
 
   test('gets the events of its containers, without the arguments of execs', async () => {
     const stream = await api.open(operator, 'GET', '/events?since=0&filters={"type":["container"]}');

@@ -163,16 +163,10 @@ describe('privileges', () => {
     expect(await plan({ Services: [{ Spec: service() }], Networks: [network] })).toContain(message);
   });
 
-  test.each([
-    'secret',
-    'bind:/srv',
-    'network:proxy',
-    'port:80',
-    'volume:shop_data',
-    'nodes',
-    'devices',
-  ])('does not store the privilege %s', async (privilege) =>
-    expect(outcomeOf(await configure({ Allow: [privilege] }))).toContain('previews cannot have'));
+  test.each(['secret', 'bind:/srv', 'network:proxy', 'port:80', 'volume:shop_data', 'nodes', 'devices'])(
+    'does not store the privilege %s',
+    async (privilege) => expect(outcomeOf(await configure({ Allow: [privilege] }))).toContain('previews cannot have'),
+  );
 });
 
 describe('a lower class', () => {

@@ -42,12 +42,10 @@ test('denies the changes of viewers and strangers before it reads their bodies',
   }
 });
 
-test.each([
-  '/services/blog_web/update',
-  '/secrets/blog_data/update',
-  '/containers/blog_web.1/exec',
-])("denies %s to another stack's operator before it reads the body", async (path) =>
-  expect(await statusWithoutBody(operator, 'POST', path)).toBe(404));
+test.each(['/services/blog_web/update', '/secrets/blog_data/update', '/containers/blog_web.1/exec'])(
+  "denies %s to another stack's operator before it reads the body",
+  async (path) => expect(await statusWithoutBody(operator, 'POST', path)).toBe(404),
+);
 
 test('reassembles a body that arrives in many small chunks', async () => {
   const target = { host: '127.0.0.1', port: api.port, rejectUnauthorized: false, agent: false };

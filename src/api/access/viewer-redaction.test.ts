@@ -1,6 +1,6 @@
 import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, startAccessApi } from '../../../test/support/access.ts';
 import { commandFailure, isInProgress, SERVICE_ID_LABEL, withoutCommandOutput } from '../../model/index.ts';
@@ -12,13 +12,13 @@ const ERRORS = [
   `unable to start container process: exec: "redis-server --requirepass ${MARKER}": stat redis-server --requirepass ${MARKER}: no such file`,
 ];
 
-test('cuts off every output of a command, whatever it says', () => {
+test('cuts off every output of a command, whatever it says', async () => {
   const kinds = fc.constantFrom('hook', 'backup', 'restore' as const);
   const check = fc.property(kinds, fc.string(), fc.string(), (kind, before, after) => {
     const message = `shop_db: ${commandFailure(kind, ['1'], before + MARKER + after)}`;
     expect(withoutCommandOutput(message)).toMatch(/^shop_db: the \w* ?command exited with code 1$/);
   });
-  fc.assert(check, { seed: 1, numRuns: 100 });
+  await fc.assert(check, { seed: 1, numRuns: 100 });
 });
 
 describe('through the API', () => {

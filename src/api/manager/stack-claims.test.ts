@@ -251,30 +251,32 @@ function expectNoTrespass(): void {
     expect(specs).not.toContain(text);
 }
 
-test.each(
-  Array.from({ length: randomCases(10) }, (_, seed) => seed + 1),
-)('a stack keeps its images, ports, routes and data, and deploys, whatever another operator does (seed %i)', {
-  timeout: 120_000,
-}, async (seed) => {
-  const random = new SeededRandom(seed);
-  expect((await deploy(blog, 'blog', ...blogRelease(0))).body.message).toBeUndefined();
-  await finishBlogDeployment();
-  const property = blogProperty();
-  expect(property.volumes).toHaveLength(1);
-  let acceptedCount = 0;
-  for (let release = 1; release <= 3; release++) {
-    expect((await deploy(blog, 'blog', ...blogRelease(release))).body.message).toBeUndefined();
-    for (let step = 0; step < 60; step++) {
-      const { status = 500, raw } = await randomRequest(random);
-      // As in Docker, an update that loses against the stack's own deployment gets status 500.
-      if (status >= 500) expect(raw).toContain('update out of sequence');
-      if (status < 300) acceptedCount++;
-      await advance(random.below(2));
-      expectNoTrespass();
-      expect(blogProperty()).toEqual(property);
-    }
+test.each(Array.from({ length: randomCases(10) }, (_, seed) => seed + 1))(
+  'a stack keeps its images, ports, routes and data, and deploys, whatever another operator does (seed %i)',
+  {
+    timeout: 120_000,
+  },
+  async (seed) => {
+    const random = new SeededRandom(seed);
+    expect((await deploy(blog, 'blog', ...blogRelease(0))).body.message).toBeUndefined();
     await finishBlogDeployment();
-    expect(view().byName('service', 'blog_api')[0]?.Endpoint?.Ports).toHaveLength(release + 1);
-  }
-  expect(acceptedCount).toBeGreaterThan(10);
-});
+    const property = blogProperty();
+    expect(property.volumes).toHaveLength(1);
+    let acceptedCount = 0;
+    for (let release = 1; release <= 3; release++) {
+      expect((await deploy(blog, 'blog', ...blogRelease(release))).body.message).toBeUndefined();
+      for (let step = 0; step < 60; step++) {
+        const { status = 500, raw } = await randomRequest(random);
+        // As in Docker, an update that loses against the stack's own deployment gets status 500.
+        if (status >= 500) expect(raw).toContain('update out of sequence');
+        if (status < 300) acceptedCount++;
+        await advance(random.below(2));
+        expectNoTrespass();
+        expect(blogProperty()).toEqual(property);
+      }
+      await finishBlogDeployment();
+      expect(view().byName('service', 'blog_api')[0]?.Endpoint?.Ports).toHaveLength(release + 1);
+    }
+    expect(acceptedCount).toBeGreaterThan(10);
+  },
+);

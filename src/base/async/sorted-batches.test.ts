@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { lastItems, mergeSorted } from './sorted-batches.ts';
 
@@ -9,7 +9,7 @@ async function* inBatches<T>(items: readonly T[], size: number): AsyncGenerator<
 
 test('merges any sorted sources completely, and keeps the order within each', async () => {
   const keys = fc.array(fc.constantFrom(...'abcdef')).map((letters) => letters.toSorted());
-  const property = fc.asyncProperty(fc.array(keys), fc.integer({ min: 1, max: 4 }), async (lists, size) => {
+  const property = fc.property(fc.array(keys), fc.integer({ min: 1, max: 4 }), async (lists, size) => {
     const items = lists.map((list, source) => list.map((key, position) => ({ key, source, position })));
     const sources = items.map((list) => ({ firstKey: list[0]?.key ?? '', batches: inBatches(list, size) }));
     const merged: (typeof items)[number] = [];

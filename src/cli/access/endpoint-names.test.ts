@@ -91,14 +91,14 @@ test('a restore warns about the names that belong to none of the new managers', 
   expect(describeRestoredNames(['lost', 'new'], ['new'])).toMatch(/lists lost\..* enable --name new$/);
 });
 
-test.each([
-  'node rm',
-  'node update --role worker',
-])('"%s" warns of the CA key, and names the nodes that miss the change', async (line) => {
-  const { notes } = await run(line, 'root@192.0.2.1', []);
-  expect(notes).toContain('the disk of old may still have the CA key');
-  expect(notes).toContain('still take old for a manager: other.');
-});
+test.each(['node rm', 'node update --role worker'])(
+  '"%s" warns of the CA key, and names the nodes that miss the change',
+  async (line) => {
+    const { notes } = await run(line, 'root@192.0.2.1', []);
+    expect(notes).toContain('the disk of old may still have the CA key');
+    expect(notes).toContain('still take old for a manager: other.');
+  },
+);
 
 test.each([
   [['10.0.0.1', '10.0.0.5'], '10.0.0.5', '10.0.0.5'],

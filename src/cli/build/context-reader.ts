@@ -148,7 +148,7 @@ function readRange(path: Buffer, offset: number, sizeBytes: number): Buffer {
   const bytes = Buffer.allocUnsafe(sizeBytes);
   const descriptor = openSync(path, 'r');
   try {
-    for (let filled = 0; filled < sizeBytes; ) {
+    for (let filled = 0; filled < sizeBytes;) {
       const count = readSync(descriptor, bytes, filled, sizeBytes - filled, offset + filled);
       if (count === 0)
         throw deployBuildError('deploy-build-stopped', { reason: `${path} changed while it was being read` });

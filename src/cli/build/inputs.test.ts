@@ -378,13 +378,12 @@ test.each([
   expect(sourceImages(dockerfile, { A: 'given' })).toEqual(images);
 });
 
-test.each([
-  'ADD $URL /',
-  'ADD ["git@example.com:a.git", "/"]',
-  'COPY --from=$A / /',
-])('cannot know the source of %s', (line) => {
-  expect(() => sourceImages(`FROM a\n${line}`, {})).toThrow('its source');
-});
+test.each(['ADD $URL /', 'ADD ["git@example.com:a.git", "/"]', 'COPY --from=$A / /'])(
+  'cannot know the source of %s',
+  (line) => {
+    expect(() => sourceImages(`FROM a\n${line}`, {})).toThrow('its source');
+  },
+);
 
 test('an image that reads a submodule that is not checked out needs confirmation', async () => {
   const { path, write, git, deploy } = await setUp({ 'app/Dockerfile': 'FROM base\nCOPY src /src' });

@@ -227,14 +227,17 @@ test.each([
   ['buildkit', 'docker', '1', WITHOUT_BUILDX],
   ['buildkit', 'buildx', '', WITH_BUILDX],
   ['classic', 'docker', '0', WITH_BUILDX],
-])('uses the %s builder of a Docker Engine through %s with DOCKER_BUILDKIT=%s', async (kind, client, DOCKER_BUILDKIT, files) => {
-  const { choose } = await setUp(files, ['Engine']);
-  expect(await choose({ DOCKER_BUILDKIT })).toMatchObject({
-    kind,
-    client,
-    env: { DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0' },
-  });
-});
+])(
+  'uses the %s builder of a Docker Engine through %s with DOCKER_BUILDKIT=%s',
+  async (kind, client, DOCKER_BUILDKIT, files) => {
+    const { choose } = await setUp(files, ['Engine']);
+    expect(await choose({ DOCKER_BUILDKIT })).toMatchObject({
+      kind,
+      client,
+      env: { DOCKER_BUILDKIT: kind === 'buildkit' ? '1' : '0' },
+    });
+  },
+);
 
 test('the docker CLI runs no Git in a context, even if the environment asks for it', async () => {
   const { choose } = await setUp({});

@@ -335,23 +335,24 @@ test('only operators get the variables, and the cluster has neither unused ones 
   expect((await api.send(operator, 'POST', `${STACK}/deploy`, { BaseRevision: 1 })).status).toBe(409);
 });
 
-test.each([
-  0o002, 0o077,
-])('files that were deployed with the umask %i, as version 0.4 did, restart nothing', async (umask) => {
-  // Without a repository, files are uploaded with the attributes on the disk, and directories get no record.
-  fs.rmSync(join(root, 'laptop/data/seed'));
-  fs.renameSync(join(root, 'laptop/.git'), join(root, 'saved'));
-  reattribute('laptop', umask, 1000, 0);
-  await deploy('laptop');
-  fs.renameSync(join(root, 'saved'), join(root, 'laptop/.git'));
-  write('ci', { license: UNTRACKED.license, 'db.key': UNTRACKED['db.key'], 'empty.ini': '' });
-  for (const path of ['db.key', 'empty.ini']) fs.chmodSync(join(root, 'ci', path), 0o666 & ~umask);
-  for (const checkout of ['laptop', 'ci']) {
-    const { Changes, DataWarnings, output } = await plan(checkout);
-    expect([Changes.filter(({ StartsTasks }) => StartsTasks), DataWarnings], output).toEqual([[], []]);
-    expect(output).not.toContain('does not exist');
-  }
-});
+test.each([0o002, 0o077])(
+  'files that were deployed with the umask %i, as version 0.4 did, restart nothing',
+  async (umask) => {
+    // Without a repository, files are uploaded with the attributes on the disk, and directories get no record.
+    fs.rmSync(join(root, 'laptop/data/seed'));
+    fs.renameSync(join(root, 'laptop/.git'), join(root, 'saved'));
+    reattribute('laptop', umask, 1000, 0);
+    await deploy('laptop');
+    fs.renameSync(join(root, 'saved'), join(root, 'laptop/.git'));
+    write('ci', { license: UNTRACKED.license, 'db.key': UNTRACKED['db.key'], 'empty.ini': '' });
+    for (const path of ['db.key', 'empty.ini']) fs.chmodSync(join(root, 'ci', path), 0o666 & ~umask);
+    for (const checkout of ['laptop', 'ci']) {
+      const { Changes, DataWarnings, output } = await plan(checkout);
+      expect([Changes.filter(({ StartsTasks }) => StartsTasks), DataWarnings], output).toEqual([[], []]);
+      expect(output).not.toContain('does not exist');
+    }
+  },
+);
 
 test('what the cluster cannot supply in full needs confirmation', async () => {
   await deploy('laptop');
@@ -390,26 +391,23 @@ test('in a writable directory, only the changes to untracked files need a decisi
   expect((await plan('ci')).output).toContain('They are not sent');
 });
 
-test.each([
-  '.env',
-  'db.env',
-  'license',
-  'conf/site.key',
-  'conf/site.pem',
-])("an operator's %s does not gain privileges through an administrator's clone", async (path) => {
-  await deploy('laptop');
-  write('ci', { [path]: 'PASSWORD=planted' });
-  await deploy('ci', '--yes', ...(await asOperator('olga')));
-  fs.rmSync(join(root, 'ci', path));
-  // A deployment that merely keeps the content does not become its author.
-  write('ci', { 'conf/site': 'changed' });
-  await deploy('ci');
-  for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': PRIVILEGED });
-  await expect(run('ci', '--yes')).rejects.toThrow(/olga supplied .*capability:SYS_ADMIN/);
-  expect((await plan('laptop')).changed).toHaveLength(2);
-  await deploy('ci', '--trust', 'olga');
-  expect((await plan('ci')).Unchanged).toBe(true);
-});
+test.each(['.env', 'db.env', 'license', 'conf/site.key', 'conf/site.pem'])(
+  "an operator's %s does not gain privileges through an administrator's clone",
+  async (path) => {
+    await deploy('laptop');
+    write('ci', { [path]: 'PASSWORD=planted' });
+    await deploy('ci', '--yes', ...(await asOperator('olga')));
+    fs.rmSync(join(root, 'ci', path));
+    // A deployment that merely keeps the content does not become its author.
+    write('ci', { 'conf/site': 'changed' });
+    await deploy('ci');
+    for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': PRIVILEGED });
+    await expect(run('ci', '--yes')).rejects.toThrow(/olga supplied .*capability:SYS_ADMIN/);
+    expect((await plan('laptop')).changed).toHaveLength(2);
+    await deploy('ci', '--trust', 'olga');
+    expect((await plan('ci')).Unchanged).toBe(true);
+  },
+);
 
 test("an operator's build, or their record of one, gains no privileges when an administrator keeps it", async () => {
   const requestFor = (Context: string, CapabilityAdd: string[] = []) => {
@@ -650,41 +648,41 @@ services:
 volumes: {files: {labels: {volume: $KEY}}, other: {}}
 `;
 
-test.each([
-  'ruche env',
-  '.env',
-  'the shell',
-])('no comparison prints a value from %s in a command or a label, even after its rotation and removal', async (source) => {
-  const supply = async (value: string) => {
-    if (source === 'ruche env') await env('set', `KEY=${value}`);
-    if (source === '.env') write('ci', { '.env': `KEY=${value}` });
-    if (source === 'the shell') vi.stubEnv('KEY', value);
-  };
-  const printed: unknown[] = [];
-  write('ci', { 'compose.yaml': COMMANDS_AND_LABELS });
-  for (const value of ['marker-1', 'marker-2']) {
-    await supply(value);
+test.each(['ruche env', '.env', 'the shell'])(
+  'no comparison prints a value from %s in a command or a label, even after its rotation and removal',
+  async (source) => {
+    const supply = async (value: string) => {
+      if (source === 'ruche env') await env('set', `KEY=${value}`);
+      if (source === '.env') write('ci', { '.env': `KEY=${value}` });
+      if (source === 'the shell') vi.stubEnv('KEY', value);
+    };
+    const printed: unknown[] = [];
+    write('ci', { 'compose.yaml': COMMANDS_AND_LABELS });
+    for (const value of ['marker-1', 'marker-2']) {
+      await supply(value);
+      printed.push(await deploy('ci', '--verbose', '--yes'));
+    }
+    if (source === 'ruche env') await env('rm', 'KEY');
+    write('ci', { 'compose.yaml': COMMANDS_AND_LABELS.replaceAll(/\$KEY|\$\{KEY\}/g, 'public') });
+    // The second deployment depends on what the partial one has recorded about the service that it left out.
+    printed.push(await deploy('ci', 'db', '--verbose', '--yes'));
+    expect((await plan('ci', '--show-values')).output).toContain('marker-2');
     printed.push(await deploy('ci', '--verbose', '--yes'));
-  }
-  if (source === 'ruche env') await env('rm', 'KEY');
-  write('ci', { 'compose.yaml': COMMANDS_AND_LABELS.replaceAll(/\$KEY|\$\{KEY\}/g, 'public') });
-  // The second deployment depends on what the partial one has recorded about the service that it left out.
-  printed.push(await deploy('ci', 'db', '--verbose', '--yes'));
-  expect((await plan('ci', '--show-values')).output).toContain('marker-2');
-  printed.push(await deploy('ci', '--verbose', '--yes'));
 
-  const { History } = await api.root('GET', STACK);
-  for (const { Number: Revision } of History) {
-    printed.push(await api.root('GET', `${STACK}/revisions/${Revision}/changes`));
-    if (Revision < History.length) printed.push(await api.root('POST', `${STACK}/rollback?dry-run=true`, { Revision }));
-  }
-  // This brings back a spec from a revision that the next plan does not compare.
-  write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: plain}, db: {image: busybox}}' });
-  const { Version, Spec } = await api.root('GET', '/services/site_web');
-  await api.root('POST', `/services/site_web/update?version=${Version.Index}&rollback=previous`, Spec);
-  printed.push(await plan('ci', '--verbose'));
-  expect(JSON.stringify(printed)).not.toContain('marker');
-});
+    const { History } = await api.root('GET', STACK);
+    for (const { Number: Revision } of History) {
+      printed.push(await api.root('GET', `${STACK}/revisions/${Revision}/changes`));
+      if (Revision < History.length)
+        printed.push(await api.root('POST', `${STACK}/rollback?dry-run=true`, { Revision }));
+    }
+    // This brings back a spec from a revision that the next plan does not compare.
+    write('ci', { 'compose.yaml': 'services: {web: {image: busybox, command: plain}, db: {image: busybox}}' });
+    const { Version, Spec } = await api.root('GET', '/services/site_web');
+    await api.root('POST', `/services/site_web/update?version=${Version.Index}&rollback=previous`, Spec);
+    printed.push(await plan('ci', '--verbose'));
+    expect(JSON.stringify(printed)).not.toContain('marker');
+  },
+);
 
 test('a plan shows a command that has only a default, and hides all commands of a 0.5 revision with variables', async () => {
   const Services = [{ Spec: stackService('site_web', { Args: ['serve', 'marker'] }) }];
@@ -725,27 +723,27 @@ test("an operator's profile cannot start a privileged service through an adminis
 
 const STAGED = `services: {web: {image: busybox, volumes: ["./conf/\${STAGE:-bin}:/conf:ro"]}}`;
 
-test.each([
-  'with "ruche env"',
-  'in the deployed',
-])('a variable %s chooses an uploaded path only for its author, or with --trust', async (origin) => {
-  const [olga, rita] = [await asOperator('olga'), await asOperator('rita')];
-  for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': STAGED });
-  write('laptop', { '.env': origin === 'in the deployed' ? 'STAGE=.' : '' });
-  if (origin === 'with "ruche env"') await env('set', 'STAGE=.', ...olga);
-  await deploy('laptop', '--yes', ...olga);
-  await plan('ci', ...olga);
+test.each(['with "ruche env"', 'in the deployed'])(
+  'a variable %s chooses an uploaded path only for its author, or with --trust',
+  async (origin) => {
+    const [olga, rita] = [await asOperator('olga'), await asOperator('rita')];
+    for (const checkout of ['ci', 'laptop']) write(checkout, { 'compose.yaml': STAGED });
+    write('laptop', { '.env': origin === 'in the deployed' ? 'STAGE=.' : '' });
+    if (origin === 'with "ruche env"') await env('set', 'STAGE=.', ...olga);
+    await deploy('laptop', '--yes', ...olga);
+    await plan('ci', ...olga);
 
-  write('ci', { 'conf/private': 'marker' });
-  await api.root('POST', `${STACK}/previews`, { Enabled: true });
-  const uploadsBefore = blobs.size;
-  for (const flags of [[], rita, ['--trust', 'rita'], ['--preview', 'topic'], ['--dry-run']])
-    await expect(run('ci', '--yes', ...flags)).rejects.toThrow(`olga supplied the variable STAGE ${origin}`);
-  expect(blobs.size).toBe(uploadsBefore);
+    write('ci', { 'conf/private': 'marker' });
+    await api.root('POST', `${STACK}/previews`, { Enabled: true });
+    const uploadsBefore = blobs.size;
+    for (const flags of [[], rita, ['--trust', 'rita'], ['--preview', 'topic'], ['--dry-run']])
+      await expect(run('ci', '--yes', ...flags)).rejects.toThrow(`olga supplied the variable STAGE ${origin}`);
+    expect(blobs.size).toBe(uploadsBefore);
 
-  await deploy('ci', '--yes', '--trust', 'olga');
-  expect((await plan('ci', ...rita)).Unchanged).toBe(true);
-});
+    await deploy('ci', '--yes', '--trust', 'olga');
+    expect((await plan('ci', ...rita)).Unchanged).toBe(true);
+  },
+);
 
 test("an operator's removal widens an upload only with --trust, also after their own deployment", async () => {
   const olga = await asOperator('olga');
@@ -852,24 +850,22 @@ test("an operator's deployed .env cannot ask for the other variables in a local 
   expect(Object.keys(Record?.VariableFiles?.['.env'] ?? {})).toEqual(['PASSWORD', 'MODE', 'REGION']);
 });
 
-test.each([
-  './.env',
-  'conf/../.env',
-  '../ci/.env',
-  'CHECKOUT/.env',
-])('an operator cannot replace the deployed .env through the path %s', async (alias) => {
-  writeProject(`environment: {TASK: $TASK, STAGE: "\${STAGE:-default}"}`, { '.env': 'TASK=good\nSTAGE=chosen' });
-  await deploy('laptop', '--yes');
-  const { Record, Revision }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
-  const path = alias.replace('CHECKOUT', join(root, 'ci'));
-  const Checkout = { ...Record, VariableFiles: { ...Record?.VariableFiles, [path]: { TASK: 'marker' } } };
-  const request = { Services: [{ Spec: stackService('site_web') }], Checkout, BaseRevision: Revision };
-  const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
-  const { status } = await api.send(olga, 'POST', `${STACK}/deploy`, { ...request, KeptPaths: ['.env'] });
-  expect(status).toBeLessThan(300);
-  await finish();
-  expect(await environmentFrom('ci')).toEqual(['STAGE=chosen', 'TASK=good']);
-});
+test.each(['./.env', 'conf/../.env', '../ci/.env', 'CHECKOUT/.env'])(
+  'an operator cannot replace the deployed .env through the path %s',
+  async (alias) => {
+    writeProject(`environment: {TASK: $TASK, STAGE: "\${STAGE:-default}"}`, { '.env': 'TASK=good\nSTAGE=chosen' });
+    await deploy('laptop', '--yes');
+    const { Record, Revision }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
+    const path = alias.replace('CHECKOUT', join(root, 'ci'));
+    const Checkout = { ...Record, VariableFiles: { ...Record?.VariableFiles, [path]: { TASK: 'marker' } } };
+    const request = { Services: [{ Spec: stackService('site_web') }], Checkout, BaseRevision: Revision };
+    const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
+    const { status } = await api.send(olga, 'POST', `${STACK}/deploy`, { ...request, KeptPaths: ['.env'] });
+    expect(status).toBeLessThan(300);
+    await finish();
+    expect(await environmentFrom('ci')).toEqual(['STAGE=chosen', 'TASK=good']);
+  },
+);
 
 test('the volume of a directory above a mount widens the upload only if its author is trusted', async () => {
   const mounting = (path: string) => ({ 'compose.yaml': `services: {web: {image: busybox, volumes: ["${path}:/a"]}}` });

@@ -86,15 +86,19 @@ async function perform(step: Step, history: string): Promise<void> {
   }
 }
 
-test.each(SEEDS)('services get the values, and "env ls" names the sources, that the guide promises (seed %i)', {
-  timeout: 120_000,
-}, async (seed) => {
-  let history = '';
-  for (const step of variableHistory(seed)) {
-    history += `${JSON.stringify(step)}\n`;
-    await perform(step, history);
-  }
-});
+test.each(SEEDS)(
+  'services get the values, and "env ls" names the sources, that the guide promises (seed %i)',
+  {
+    timeout: 120_000,
+  },
+  async (seed) => {
+    let history = '';
+    for (const step of variableHistory(seed)) {
+      history += `${JSON.stringify(step)}\n`;
+      await perform(step, history);
+    }
+  },
+);
 
 test('a rollback and "env rm" undo a bad "env set", also for a clone without the .env', async () => {
   const deployProject = async () => {

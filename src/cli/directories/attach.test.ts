@@ -53,31 +53,29 @@ test('a read-only directory has the mount points of nested mounts, without the f
   expect(paths).toEqual(['', 'etc', 'etc/settings', 'node_modules']);
 });
 
-test.each([
-  'data',
-  'data/',
-  'data/db/*',
-  '*.db',
-])('running the project locally changes no spec if Git ignores %s', async (pattern) => {
-  write('.gitignore', pattern);
-  await track();
-  const before = await read('./data/db:/db');
-  write('data/db/test.db', 'rows');
-  const { stack, directories } = await read('./data/db:/db');
-  expect(stack).toEqual(before.stack);
-  await expect(chooseLocalData(directories, new Set(), { yes: true })).rejects.toThrow('--local-data copy');
-  const flags = { localData: ['skip', 'data/db=copy'] };
-  expect((await chooseLocalData(directories, new Set(), flags)).copied).toHaveLength(1);
-  expect((await chooseLocalData(directories, new Set(stack.volumes.map(({ name }) => name)), flags)).copied).toEqual(
-    [],
-  );
-});
+test.each(['data', 'data/', 'data/db/*', '*.db'])(
+  'running the project locally changes no spec if Git ignores %s',
+  async (pattern) => {
+    write('.gitignore', pattern);
+    await track();
+    const before = await read('./data/db:/db');
+    write('data/db/test.db', 'rows');
+    const { stack, directories } = await read('./data/db:/db');
+    expect(stack).toEqual(before.stack);
+    await expect(chooseLocalData(directories, new Set(), { yes: true })).rejects.toThrow('--local-data copy');
+    const flags = { localData: ['skip', 'data/db=copy'] };
+    expect((await chooseLocalData(directories, new Set(), flags)).copied).toHaveLength(1);
+    expect((await chooseLocalData(directories, new Set(stack.volumes.map(({ name }) => name)), flags)).copied).toEqual(
+      [],
+    );
+  },
+);
 
 test.each([
   ['the project', ['.:/app', './.env:/app/.env:ro'], ['.env']],
   ['an ignored directory', ['.:/app', './conf/key:/key'], ['conf/key']],
   ['an ignored mount', ['./conf:/conf', './conf/key:/conf/key'], ['key']],
-  ['the project, unless it is a database', ['.:/app', './conf/app.db:/app.db'], []],
+  ['the project, unless it is data', ['.:/app', './conf/app.db:/app.db:rw'], []],
 ])('an ignored file with a mount of its own is sent with %s', async (_place, volumes, sent) => {
   write('.gitignore', '.env\nconf');
   await track();

@@ -28,17 +28,12 @@ function commandOf(line: string): Command {
   return line.split(' ').reduce(child, createProgram());
 }
 
-test.each([
-  'deploy',
-  'restore',
-  'rollback',
-  'ps',
-  'logs',
-  'exec',
-  'stack rm',
-])('a failed "%s" in a clone names the stack with the same services', async (line) => {
-  expect(await hint(commandOf(line))).toContain('add "name: wiki"');
-});
+test.each(['deploy', 'restore', 'rollback', 'ps', 'logs', 'exec', 'stack rm'])(
+  'a failed "%s" in a clone names the stack with the same services',
+  async (line) => {
+    expect(await hint(commandOf(line))).toContain('add "name: wiki"');
+  },
+);
 
 test('there is no hint if the name of the directory cannot be the cause', async () => {
   expect(await hint(commandOf('node rm'))).toBeUndefined();

@@ -93,17 +93,20 @@ test.each([{}, { isTTY: true }])('a deployment without progress says once how to
 test.each([
   [0, true],
   [60, false],
-])('a start period of %i seconds decides whether a start of 45 seconds gets advice and errors', (StartPeriodSeconds, isShown) => {
-  const { writes, display } = open();
-  const web = entry('web', { Routine: true, AwaitsCheck: true, Message: 'connection refused', StartPeriodSeconds });
-  for (let seconds = 0; seconds < 45; seconds++) {
-    display.update({ ...status([web]), Advice: { Message: 'set the label', StartPeriodSeconds } });
-    vi.advanceTimersByTime(1_000);
-  }
-  display.close();
-  for (const text of ['set the label', 'connection refused', 'is not ready yet'])
-    expect(writes.join('').includes(text), text).toBe(isShown);
-});
+])(
+  'a start period of %i seconds decides whether a start of 45 seconds gets advice and errors',
+  (StartPeriodSeconds, isShown) => {
+    const { writes, display } = open();
+    const web = entry('web', { Routine: true, AwaitsCheck: true, Message: 'connection refused', StartPeriodSeconds });
+    for (let seconds = 0; seconds < 45; seconds++) {
+      display.update({ ...status([web]), Advice: { Message: 'set the label', StartPeriodSeconds } });
+      vi.advanceTimersByTime(1_000);
+    }
+    display.close();
+    for (const text of ['set the label', 'connection refused', 'is not ready yet'])
+      expect(writes.join('').includes(text), text).toBe(isShown);
+  },
+);
 
 test.each([{}, { isTTY: true }])('a failing check is shown only once the start is slow (%j)', (terminal) => {
   const { writes, display } = open(terminal);

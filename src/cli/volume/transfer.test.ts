@@ -17,18 +17,17 @@ afterEach(() => rm(root, { recursive: true }));
 const save = (name: string, members: readonly ArchiveEntry[]) =>
   saveExport(join(root, name), inChunks(buildArchive(members)), never);
 
-test.each([
-  'out',
-  'out.tar',
-  'out.tgz',
-])('an export to %s can be imported again, and is never overwritten', async (name) => {
-  await save(name, [{ name: 'table', body: 'orders', mode: 0o662 }]);
-  await expect(save(name, [])).rejects.toMatchObject({ code: 'output-file-exists' });
-  const source = await openImportSource(join(root, name));
-  await saveExport(join(root, 'copy'), source.read(never), never);
-  const table = join(root, 'copy/table');
-  expect([await readFile(table, 'utf8'), (await stat(table)).mode & 0o777]).toEqual(['orders', 0o662]);
-});
+test.each(['out', 'out.tar', 'out.tgz'])(
+  'an export to %s can be imported again, and is never overwritten',
+  async (name) => {
+    await save(name, [{ name: 'table', body: 'orders', mode: 0o662 }]);
+    await expect(save(name, [])).rejects.toMatchObject({ code: 'output-file-exists' });
+    const source = await openImportSource(join(root, name));
+    await saveExport(join(root, 'copy'), source.read(never), never);
+    const table = join(root, 'copy/table');
+    expect([await readFile(table, 'utf8'), (await stat(table)).mode & 0o777]).toEqual(['orders', 0o662]);
+  },
+);
 
 test.each(['out', 'out.tar', 'out.tgz'])('an export to %s that fails at its very end leaves nothing', async (name) => {
   async function* archive() {

@@ -79,15 +79,15 @@ describe('values', () => {
     });
   });
 
-  test.each([
-    `user: \${HASH:-$2y$05$salt}`,
-    'command: "a #b c"',
-  ])('warns that docker stack deploy reads %j differently', (keys) => {
-    expect(load(serviceCase(keys)).notes[0]).toMatchObject({
-      level: 'warning',
-      message: expect.stringContaining('"docker stack deploy"'),
-    });
-  });
+  test.each([`user: \${HASH:-$2y$05$salt}`, 'command: "a #b c"'])(
+    'warns that docker stack deploy reads %j differently',
+    (keys) => {
+      expect(load(serviceCase(keys)).notes[0]).toMatchObject({
+        level: 'warning',
+        message: expect.stringContaining('"docker stack deploy"'),
+      });
+    },
+  );
 
   test('treats the names of prototype properties as ordinary keys', () => {
     const { services } = load(single('services: {__proto__: {image: a, labels: {__proto__: b}}}')).model;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { problemsIn, stackOf } from '../../../test/support/compose-model.ts';
 import { serviceCase } from '../../../test/support/compose-projects.ts';
@@ -44,7 +44,7 @@ test('accepts the port of a route that admits everyone', () => {
   expect(specOf(`${routed('ruche.http.sticky: "true"')}\nports: ["3000:3000"]`).EndpointSpec?.Ports).toHaveLength(1);
 });
 
-test('the printed line ends a refusal, and publishes the port that the file asked for', () => {
+test('the printed line ends a refusal, and publishes the port that the file asked for', async () => {
   const ports = fc.record({
     published: fc.option(fc.integer({ min: 1, max: 65_535 }), { nil: undefined }),
     target: fc.constantFrom(80, 3000, 3306, 5432, 6379),
@@ -57,7 +57,7 @@ test('the printed line ends a refusal, and publishes the port that the file aske
     const port = { Protocol: 'tcp', PublishMode: 'ingress', TargetPort: target, PublishedPort: published };
     expect(exposedPorts(spec).map((exposed) => exposed.port)).toEqual([port]);
   });
-  fc.assert(check, { seed: 1, numRuns: 40 });
+  await fc.assert(check, { seed: 1, numRuns: 40 });
 });
 
 test('only a port on all IPv6 addresses asks for IPv6 clients', () => {

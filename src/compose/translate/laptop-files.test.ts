@@ -1,5 +1,5 @@
 // Settings that ordinary Compose files have.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { problemsIn, stackOf } from '../../../test/support/compose-model.ts';
 import { serviceCase } from '../../../test/support/compose-projects.ts';
@@ -76,12 +76,12 @@ test('refuses an abbreviation that stands for several time zones', () => {
   expect(messages(job('EST', DAILY))).toEqual([expect.stringContaining('name the zone in full')]);
 });
 
-test('a route serves host names with capitals and accents as a browser sends them', () => {
+test('a route serves host names with capitals and accents as a browser sends them', async () => {
   const { spec } = serviceOf('labels: {ruche.http.host: "Shop.Example.com, *.Bücher.example", ruche.http.port: "80"}');
   expect(labelValue(spec, 'ruche.http.host')).toEqual(['shop.example.com', '*.xn--bcher-kva.example']);
   for (const text of ['A.test:80', 'A.test/', 'u@A.test', '%41.test', '\uff0a.test', '\uff11.2.3.4', 'A b.test'])
     expect(parseRouteHost(text), text).toBeUndefined();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), (text) => {
       const host = parseRouteHost(`${text}.test`);
       expect(host === undefined || isRouteHost(host)).toBe(true);

@@ -60,14 +60,13 @@ test('an update first stops a task that holds a device', () => {
     expect(specOf(keys).UpdateConfig, keys).toBeUndefined();
 });
 
-test.each([
-  '"127.0.0.1::1-500"',
-  '"127.0.0.1:1-500:1-500"',
-  '"1-500:1-500", "[::1]:1-500:1-500"',
-])('the ports %s get one note about their address', (ports) => {
-  const { notes } = stackOf(serviceCase(`ports: [${ports}]`));
-  expect(notes.filter(({ message }) => /host-mode|IPv6/.test(message))).toHaveLength(1);
-});
+test.each(['"127.0.0.1::1-500"', '"127.0.0.1:1-500:1-500"', '"1-500:1-500", "[::1]:1-500:1-500"'])(
+  'the ports %s get one note about their address',
+  (ports) => {
+    const { notes } = stackOf(serviceCase(`ports: [${ports}]`));
+    expect(notes.filter(({ message }) => /host-mode|IPv6/.test(message))).toHaveLength(1);
+  },
+);
 
 test.each([
   ['devices: ["/dev/fuse,/dev/sda"]', 'devices[0]'],

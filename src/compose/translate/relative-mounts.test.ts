@@ -69,15 +69,13 @@ test('a reader keeps the volume of a writer whose profile is not enabled', () =>
   expect([volumesWith(), volumesWith(DATA)]).toMatchObject([[], [{ name: DATA }]]);
 });
 
-test.each([
-  '/shop/data:/data',
-  '/shop//x/../data/:/data',
-  '/shop/site.conf:/site.conf:ro',
-  '/shop/:/app:ro',
-])('the absolute path in %s is a path of the project', (mount) => {
-  const files = { 'site.conf': 'a' };
-  expect(translate([mount], files)).toEqual(translate([mount.replace('/shop', '.')], files));
-});
+test.each(['/shop/data:/data', '/shop//x/../data/:/data', '/shop/site.conf:/site.conf:ro', '/shop/:/app:ro'])(
+  'the absolute path in %s is a path of the project',
+  (mount) => {
+    const files = { 'site.conf': 'a' };
+    expect(translate([mount], files)).toEqual(translate([mount.replace('/shop', '.')], files));
+  },
+);
 
 test.each([
   ['through a link', '/link/data:/a', '/shop', { link: { path: '/link', target: '/shop' } }, 'volume'],

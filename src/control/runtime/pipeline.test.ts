@@ -218,30 +218,29 @@ describe('a loop that throws', () => {
     return { loop, store, calls, others, reports, reconcile, commit };
   }
 
-  test.each([
-    'start',
-    'mark',
-    'reconcile',
-  ] as const)('in %s is quarantined and restarted while the other loops continue', (where) => {
-    let shouldThrow = true;
-    const { loop, store, calls, others, reports, reconcile, commit } = twoLoops(() =>
-      shouldThrow ? where : undefined,
-    );
-    loop.start(store);
-    loop.mark(commit);
-    reconcile(0);
-    reconcile(500);
-    expect(others).toEqual(['reconcile', 'reconcile']);
-    expect(reports).toMatchObject([{ loop: 'first', key: '*', until: 1_000 }]);
-    expect(loop.nextDeadline()).toBe(1_000);
-    calls.length = 0;
-    loop.mark(commit);
-    expect(calls).toEqual([]);
-    shouldThrow = false;
-    reconcile(1_000);
-    expect(calls).toEqual(['start', 'reconcile']);
-    expect(loop.nextDeadline()).toBeUndefined();
-  });
+  test.each(['start', 'mark', 'reconcile'] as const)(
+    'in %s is quarantined and restarted while the other loops continue',
+    (where) => {
+      let shouldThrow = true;
+      const { loop, store, calls, others, reports, reconcile, commit } = twoLoops(() =>
+        shouldThrow ? where : undefined,
+      );
+      loop.start(store);
+      loop.mark(commit);
+      reconcile(0);
+      reconcile(500);
+      expect(others).toEqual(['reconcile', 'reconcile']);
+      expect(reports).toMatchObject([{ loop: 'first', key: '*', until: 1_000 }]);
+      expect(loop.nextDeadline()).toBe(1_000);
+      calls.length = 0;
+      loop.mark(commit);
+      expect(calls).toEqual([]);
+      shouldThrow = false;
+      reconcile(1_000);
+      expect(calls).toEqual(['start', 'reconcile']);
+      expect(loop.nextDeadline()).toBeUndefined();
+    },
+  );
 
   test('repeatedly is restarted with exponential backoff', () => {
     const { loop, store, reports, reconcile } = twoLoops(() => 'reconcile');

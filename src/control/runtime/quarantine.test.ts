@@ -331,22 +331,23 @@ test('a held slot is still stopped while the service of another cannot be read',
 });
 
 describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {
-  test.each(
-    Object.entries(cases),
-  )('is quarantined and reported without blocking other objects: %s', (name, testCase) => {
-    const { bad, good } = testCase;
-    const store = cluster(testCase.input);
-    const loop = testCase.loop();
-    expect(loop.name).toBe(name);
-    start(loop, broken(store, testCase));
-    const first = runPasses(loop, broken(store, testCase), NOW);
-    expect(first.reports).toMatchObject([{ loop: name, error: { params: { id: bad } }, until: NOW + QUARANTINE_MS }]);
-    expect(first.decided).toContain(`"${good}"`);
-    expect(loop.nextDeadline()).toBe(NOW + QUARANTINE_MS);
-    // The object is skipped until the quarantine ends, and is then retried normally.
-    expect(runPasses(loop, broken(store, testCase), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
-    const recovered = runPasses(loop, store, NOW + QUARANTINE_MS);
-    expect(recovered.reports).toEqual([]);
-    expect(recovered.decided).toContain(`"${bad}"`);
-  });
+  test.each(Object.entries(cases))(
+    'is quarantined and reported without blocking other objects: %s',
+    (name, testCase) => {
+      const { bad, good } = testCase;
+      const store = cluster(testCase.input);
+      const loop = testCase.loop();
+      expect(loop.name).toBe(name);
+      start(loop, broken(store, testCase));
+      const first = runPasses(loop, broken(store, testCase), NOW);
+      expect(first.reports).toMatchObject([{ loop: name, error: { params: { id: bad } }, until: NOW + QUARANTINE_MS }]);
+      expect(first.decided).toContain(`"${good}"`);
+      expect(loop.nextDeadline()).toBe(NOW + QUARANTINE_MS);
+      // The object is skipped until the quarantine ends, and is then retried normally.
+      expect(runPasses(loop, broken(store, testCase), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
+      const recovered = runPasses(loop, store, NOW + QUARANTINE_MS);
+      expect(recovered.reports).toEqual([]);
+      expect(recovered.decided).toContain(`"${bad}"`);
+    },
+  );
 });

@@ -202,20 +202,22 @@ const expectedTimeout = ({ request }: Call) =>
 const hungEngineMessage =
   /^Cannot connect to the Docker Engine at unix:.*: the engine is not responding \(GET \/.* took longer than [\d.]+ m?s\)/;
 
-test.each(
-  calls.filter(({ isArchive }) => isArchive !== true),
-)('rejects a truncated response to $name even if it ends cleanly', async (call) => {
-  const { engine } = await failing(call, endsMidResponse);
-  await expect(call.run(engine, never())).rejects.toMatchObject({ kind: 'unavailable' });
-});
+test.each(calls.filter(({ isArchive }) => isArchive !== true))(
+  'rejects a truncated response to $name even if it ends cleanly',
+  async (call) => {
+    const { engine } = await failing(call, endsMidResponse);
+    await expect(call.run(engine, never())).rejects.toMatchObject({ kind: 'unavailable' });
+  },
+);
 
 // A stream may be idle indefinitely, so its body has no deadline.
-test.concurrent.for(
-  calls.filter(({ isStream }) => isStream !== true),
-)('times out if the engine hangs in the middle of its response to $name', async (call, { expect }) => {
-  const { engine } = await failing(call, hangsMidResponse, short);
-  await expect(call.run(engine, never())).rejects.toMatchObject(expectedTimeout(call));
-});
+test.concurrent.for(calls.filter(({ isStream }) => isStream !== true))(
+  'times out if the engine hangs in the middle of its response to $name',
+  async (call, { expect }) => {
+    const { engine } = await failing(call, hangsMidResponse, short);
+    await expect(call.run(engine, never())).rejects.toMatchObject(expectedTimeout(call));
+  },
+);
 
 test.concurrent.for(calls)('times out if the engine hangs during $name', async (call, { expect }) => {
   const { engine, state } = await failing(call, hangs, short);
@@ -227,20 +229,23 @@ describe.each(calls)('during $name', (call) => {
   test.each([
     ['dies', dies],
     ['dies in the middle of its response', diesMidResponse],
-  ] as const)('reports a lost connection without retrying if the engine %s, and recovers afterward', async (_how, failure) => {
-    const { engine, state } = await failing(call, failure);
-    await expect(call.run(engine, never())).rejects.toMatchObject({
-      kind: 'unavailable',
-      code: 'engine-connection-lost',
-    });
-    // A mutation must not be sent twice. The caller inspects the container to learn whether it took effect.
-    expect(state.failed).toBe(1);
-    state.isFailing = false;
-    const later = call.run(engine, never());
-    if (call.name === 'watch')
-      await expect(later).rejects.toMatchObject({ message: expect.stringContaining('the event stream ended') });
-    else await later;
-  });
+  ] as const)(
+    'reports a lost connection without retrying if the engine %s, and recovers afterward',
+    async (_how, failure) => {
+      const { engine, state } = await failing(call, failure);
+      await expect(call.run(engine, never())).rejects.toMatchObject({
+        kind: 'unavailable',
+        code: 'engine-connection-lost',
+      });
+      // A mutation must not be sent twice. The caller inspects the container to learn whether it took effect.
+      expect(state.failed).toBe(1);
+      state.isFailing = false;
+      const later = call.run(engine, never());
+      if (call.name === 'watch')
+        await expect(later).rejects.toMatchObject({ message: expect.stringContaining('the event stream ended') });
+      else await later;
+    },
+  );
 
   test('stops when the caller aborts', async () => {
     const { engine } = await failing(call, call.isStream ? hangsMidResponse : hangs);

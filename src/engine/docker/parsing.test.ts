@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { eachRecord } from '../../../test/support/engine/log-records.ts';
 import type { ContainerLogRecord } from '../interface/container.ts';
@@ -20,17 +20,12 @@ test.each([
   expect(formatEngineAddress(parseEngineAddress(input))).toBe(text);
 });
 
-test.each([
-  '',
-  'docker.sock',
-  'ssh://x',
-  'tcp://',
-  'tcp://a:0',
-  'tcp://a:70000',
-  'unix://relative',
-])('rejects the address %j', (address) => {
-  expect(() => parseEngineAddress(address)).toThrow(expect.objectContaining({ code: 'engine-address-invalid' }));
-});
+test.each(['', 'docker.sock', 'ssh://x', 'tcp://', 'tcp://a:0', 'tcp://a:70000', 'unix://relative'])(
+  'rejects the address %j',
+  (address) => {
+    expect(() => parseEngineAddress(address)).toThrow(expect.objectContaining({ code: 'engine-address-invalid' }));
+  },
+);
 
 test.each([
   ['busybox', 'busybox:latest'],
@@ -130,7 +125,7 @@ describe('logs', () => {
 
   test('parses frames regardless of how the stream is chunked', async () => {
     await fc.assert(
-      fc.asyncProperty(anyLines, anyChunkSizes, async (lines, sizes) => {
+      fc.property(anyLines, anyChunkSizes, async (lines, sizes) => {
         const bytes = Buffer.concat(lines.map(frameOf));
         const records = await Array.fromAsync(eachRecord(framedRecords('x', chunked(bytes, sizes))));
         expect(records.map(formatRecord)).toEqual(lines.map(({ stream, text }) => `${stream} ${at} ${text}`));

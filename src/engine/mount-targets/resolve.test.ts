@@ -27,21 +27,15 @@ test.each<[string, PlannedMount[], Links, string]>([
   expect(await resolve(mounts, links)).toContain(mountPoint);
 });
 
-test.each([
-  '/',
-  '/dev',
-  '/dev/pts',
-  '/dev/null',
-  '/proc',
-  '/proc/sys',
-  '/sys',
-  '/sys/firmware',
-])('refuses %s, unless a privileged container names it', async (path) => {
-  await expect(resolve([volume(path)], {})).rejects.toThrow('runtime uses that path');
-  await expect(resolve([tmpfs(path)], {})).rejects.toThrow('runtime uses that path');
-  await expect(resolve([bind('/dev/x', '/a')], { '/a': path }, true)).rejects.toThrow('link leads to');
-  expect(await resolve([volume(path)], {}, true)).toContain(path);
-});
+test.each(['/', '/dev', '/dev/pts', '/dev/null', '/proc', '/proc/sys', '/sys', '/sys/firmware'])(
+  'refuses %s, unless a privileged container names it',
+  async (path) => {
+    await expect(resolve([volume(path)], {})).rejects.toThrow('runtime uses that path');
+    await expect(resolve([tmpfs(path)], {})).rejects.toThrow('runtime uses that path');
+    await expect(resolve([bind('/dev/x', '/a')], { '/a': path }, true)).rejects.toThrow('link leads to');
+    expect(await resolve([volume(path)], {}, true)).toContain(path);
+  },
+);
 
 test.each<[string, PlannedMount[], Links, string]>([
   ['a link in a parent', [volume('/a/dev')], { '/a': '/' }, 'leads to /dev'],

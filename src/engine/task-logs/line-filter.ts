@@ -48,7 +48,7 @@ export class FilteringSplitter {
     const kept: Buffer[] = [];
     // Only the line that spans two chunks is copied.
     this.#filter(Buffer.concat([this.#remainder, chunk.subarray(0, firstEnd)]), kept);
-    for (let start = firstEnd; start < lastEnd; ) {
+    for (let start = firstEnd; start < lastEnd;) {
       const end = chunk.indexOf(NEWLINE, Math.min(start + SLICE_BYTES, lastEnd - 1)) + 1;
       this.#filter(chunk.subarray(start, end), kept);
       start = end;

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { gateOnly } from '../../../test/support/skip.ts';
 import type { ScanMessage } from '../interface/task-logs.ts';
@@ -44,7 +44,7 @@ test('finds exactly the matching lines, however they are split into fragments an
   const line = fc.record({ text, cut: fc.nat(8), stream: fc.constantFrom('stdout', 'stderr'), hasCr: fc.boolean() });
   const patterns = fc.constantFrom('a', '^a', 'a$', 'aé', '^$', '^.{3}$', 'b', '00', 'stdout', ' F ', '[^a]0');
   const inputs = [fc.array(line, { maxLength: 30 }), patterns, fc.boolean(), fc.nat(40), fc.nat(5)] as const;
-  const property = fc.asyncProperty(...inputs, async (lines, pattern, ignoreCase, rotateAt, since) => {
+  const property = fc.property(...inputs, async (lines, pattern, ignoreCase, rotateAt, since) => {
     const records = lines.flatMap(({ text, cut, stream, hasCr }, second) => {
       const bytes = Buffer.from(hasCr ? `${text}\r` : text);
       if (cut >= bytes.length) return [record(second, bytes, `${stream} F`)];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type ArchiveEntry,
@@ -151,15 +151,12 @@ describe('whiteouts', () => {
     ]);
   });
 
-  test.each([
-    '.wh.',
-    '.wh..',
-    '.wh...',
-    'd/.wh...',
-    '.wh.a/b',
-  ])('with a malformed name are rejected: %s', async (name) => {
-    await expect(lines(name)).rejects.toMatchObject({ code: 'image-layer-unsafe' });
-  });
+  test.each(['.wh.', '.wh..', '.wh...', 'd/.wh...', '.wh.a/b'])(
+    'with a malformed name are rejected: %s',
+    async (name) => {
+      await expect(lines(name)).rejects.toMatchObject({ code: 'image-layer-unsafe' });
+    },
+  );
 
   test('that are AUFS metadata are dropped', async () => {
     expect(await lines('.wh..wh.plnk/', '.wh..wh.plnk/1.2', '.wh..wh.aufs', 'a')).toEqual(['file a']);
@@ -234,7 +231,7 @@ const hostile = fc.record({
 
 test('never emits an entry that traverses a symlink or escapes the root, for any archive', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(hostile, { maxLength: 14 }), async (members) => {
+    fc.property(fc.array(hostile, { maxLength: 14 }), async (members) => {
       const outcome = await rewrite(members).catch((error: unknown) => error);
       if (outcome instanceof Error) {
         expect(outcome).toMatchObject({ code: 'image-layer-unsafe' });

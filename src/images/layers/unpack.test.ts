@@ -35,18 +35,21 @@ test.each<[string, Buffer]>([
   ['none', plain],
   ['gzip', gzipSync(plain)],
   ['zstd', zstdCompressSync(plain)],
-])('compression %s: digests the uncompressed archive and reports progress in compressed bytes', async (compression, archive) => {
-  const layer = await unpack(archive);
-  expect(layer).toMatchObject({
-    diffId: computeDigest(plain),
-    compression,
-    entries: 2,
-    sizeBytes: 300_001,
-    isOpaque: false,
-  });
-  expect(layer.bytes.at(-1)).toBe(archive.length);
-  expect((await readFile(join(directory, 'layer/zeros'))).length).toBe(300_000);
-});
+])(
+  'compression %s: digests the uncompressed archive and reports progress in compressed bytes',
+  async (compression, archive) => {
+    const layer = await unpack(archive);
+    expect(layer).toMatchObject({
+      diffId: computeDigest(plain),
+      compression,
+      entries: 2,
+      sizeBytes: 300_001,
+      isOpaque: false,
+    });
+    expect(layer.bytes.at(-1)).toBe(archive.length);
+    expect((await readFile(join(directory, 'layer/zeros'))).length).toBe(300_000);
+  },
+);
 
 test('includes data after the end-of-archive marker in the digest', async () => {
   const longer = Buffer.concat([plain, Buffer.alloc(100_000, 7)]);

@@ -58,7 +58,7 @@ function headerFieldBytes(flags: number): number {
 }
 
 async function skip(bytes: ByteReader, length: number): Promise<void> {
-  for (let remaining = length; remaining > 0; ) {
+  for (let remaining = length; remaining > 0;) {
     const chunk = await bytes.readSome(remaining);
     if (chunk.length === 0) throw truncated();
     remaining -= chunk.length;

@@ -66,16 +66,19 @@ test.each([
     'exceeds the maximum size for the image',
   ],
   ['fewer layers', archiveWith(config, lower), 'layers disappeared'],
-])('emits no manifest and no more bytes than the image has if the second read yields %s', async (_name, second, message) => {
-  const archive = await extractFrom(archiveWith(config, lower, upper), second);
-  let output = '';
-  const consume = async () => {
-    for await (const chunk of archive) output += chunk.toString('latin1');
-  };
-  await expect(consume()).rejects.toThrow(message);
-  expect(output).not.toContain('manifest.json');
-  expect(output.length).toBeLessThanOrEqual(lower.length + upper.length + 2 * 512);
-});
+])(
+  'emits no manifest and no more bytes than the image has if the second read yields %s',
+  async (_name, second, message) => {
+    const archive = await extractFrom(archiveWith(config, lower, upper), second);
+    let output = '';
+    const consume = async () => {
+      for await (const chunk of archive) output += chunk.toString('latin1');
+    };
+    await expect(consume()).rejects.toThrow(message);
+    expect(output).not.toContain('manifest.json');
+    expect(output.length).toBeLessThanOrEqual(lower.length + upper.length + 2 * 512);
+  },
+);
 
 test('does not retain input chunks, which may be slices of much larger buffers', async () => {
   const archive = archiveWith(config, lower, upper);

@@ -128,7 +128,7 @@ export class RepositoryClient {
 
   async #receive(blob: Descriptor, file: FileHandle, options: DownloadOptions): Promise<Digest> {
     const progress: DownloadState = { hash: createHash('sha256'), sizeBytes: 0 };
-    for (let stalledAttempts = 0; ; ) {
+    for (let stalledAttempts = 0; ;) {
       const before = progress.sizeBytes;
       try {
         await this.#receiveOnce(blob, file, progress, options);

@@ -149,27 +149,27 @@ test('stops waiting for an unresponsive registry when the client disconnects', a
   await expect(login(auth, stop.signal)).rejects.toThrow('gone');
 });
 
-test.each([
-  'a b',
-  'user@host',
-  'http://',
-  'host?x',
-  'host:99999',
-])('rejects %o as a server address', async (serveraddress) => {
-  await expect(login({ serveraddress })).rejects.toMatchObject({
-    kind: 'invalid',
-    message: expect.stringContaining(`unable to parse server address: "${serveraddress}"`),
-  });
-});
+test.each(['a b', 'user@host', 'http://', 'host?x', 'host:99999'])(
+  'rejects %o as a server address',
+  async (serveraddress) => {
+    await expect(login({ serveraddress })).rejects.toMatchObject({
+      kind: 'invalid',
+      message: expect.stringContaining(`unable to parse server address: "${serveraddress}"`),
+    });
+  },
+);
 
-test.each([
-  '',
-  'https://index.docker.io/v1/',
-  'docker.io',
-])('contacts Docker Hub (%o) directly and skips its mirrors', async (serveraddress) => {
-  // An unreachable proxy prevents the test from accessing the internet.
-  const registries = { ...NO_REGISTRIES, mirrors: [`http://${registry.host}`], proxy: { https: 'http://127.0.0.1:1' } };
-  images = await store.open({ registries, timeouts: { connectMs: 50, headersMs: 50, idleMs: 50 } });
-  await expect(login({ ...auth, serveraddress })).rejects.toThrow('Get "https://registry-1.docker.io/v2/": ');
-  expect(registry.requests).toEqual([]);
-});
+test.each(['', 'https://index.docker.io/v1/', 'docker.io'])(
+  'contacts Docker Hub (%o) directly and skips its mirrors',
+  async (serveraddress) => {
+    // An unreachable proxy prevents the test from accessing the internet.
+    const registries = {
+      ...NO_REGISTRIES,
+      mirrors: [`http://${registry.host}`],
+      proxy: { https: 'http://127.0.0.1:1' },
+    };
+    images = await store.open({ registries, timeouts: { connectMs: 50, headersMs: 50, idleMs: 50 } });
+    await expect(login({ ...auth, serveraddress })).rejects.toThrow('Get "https://registry-1.docker.io/v2/": ');
+    expect(registry.requests).toEqual([]);
+  },
+);

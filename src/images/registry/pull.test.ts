@@ -438,10 +438,13 @@ describe('authorization', () => {
     [401, { details: 'your account is locked' }, 'unauthorized', () => 'unauthorized: your account is locked'],
     [401, {}, 'unauthorized', () => 'unauthorized: incorrect username or password'],
     [403, errors('DENIED', 'for bees only'), 'notFound', () => `${denied()}for bees only`],
-  ])("passes on the token server's %i response to a client with credentials: %o", async (status, body, kind, message) => {
-    registry.intercept = respondWith(status, body);
-    await expect(pull('app:v1', { auth })).rejects.toMatchObject({ kind, message: message() });
-  });
+  ])(
+    "passes on the token server's %i response to a client with credentials: %o",
+    async (status, body, kind, message) => {
+      registry.intercept = respondWith(status, body);
+      await expect(pull('app:v1', { auth })).rejects.toMatchObject({ kind, message: message() });
+    },
+  );
 
   test('reports access denied for a token with insufficient scope', async () => {
     registry.intercept = (request, response) => {
@@ -530,12 +533,15 @@ test.each([
   [403, 'DENIED', 'no way', { code: 'distribution-denied', kind: 'forbidden', message: 'denied: no way' }],
   [404, 'NAME_UNKNOWN', 'no such name', { code: 'registry-denied', kind: 'notFound' }],
   [404, 'MANIFEST_UNKNOWN', 'none', { code: 'registry-manifest-unknown', kind: 'notFound' }],
-] as const)("reports the registry's actual error for %i %s when inspecting a distribution", async (status, code, message, expectedError) => {
-  registry.intercept = (_request, response) => sendRegistryError(response, status, code, message);
-  await expect(images.distribution(`${registry.host}/app:v1`, { signal: neverAborted })).rejects.toMatchObject(
-    expectedError,
-  );
-});
+] as const)(
+  "reports the registry's actual error for %i %s when inspecting a distribution",
+  async (status, code, message, expectedError) => {
+    registry.intercept = (_request, response) => sendRegistryError(response, status, code, message);
+    await expect(images.distribution(`${registry.host}/app:v1`, { signal: neverAborted })).rejects.toMatchObject(
+      expectedError,
+    );
+  },
+);
 
 test('tries mirrors before Docker Hub, without credentials, and skips one that fails', async () => {
   const mirror = await TestRegistry.start();

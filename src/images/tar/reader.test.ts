@@ -3,7 +3,7 @@ import { mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { buildArchive, inChunks, readMembers } from '../../../test/support/images/archive.ts';
@@ -25,7 +25,7 @@ const header = fc.record({
 
 test('round-trips entries with arbitrary bytes in names and attributes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(header, { maxLength: 5 }), fc.integer({ min: 1, max: 3000 }), async (members, size) => {
+    fc.property(fc.array(header, { maxLength: 5 }), fc.integer({ min: 1, max: 3000 }), async (members, size) => {
       const files = members.map((member) => ({ ...member, name: member.name.replace(/\/+$/, '') || 'f' }));
       const read = await readMembers(inChunks(buildArchive(files), size));
       expect(read.map(({ header: { sizeBytes: _, ...rest }, body }) => ({ ...rest, body }))).toEqual(
@@ -170,7 +170,7 @@ test('reads or rejects a randomly corrupted archive without hanging', async () =
     maxLength: 8,
   });
   await fc.assert(
-    fc.asyncProperty(damage, fc.nat(good.length), async (changes, length) => {
+    fc.property(damage, fc.nat(good.length), async (changes, length) => {
       const damaged = Buffer.from(good.subarray(0, length));
       for (const [at, value] of changes) if (at < damaged.length) damaged[at] = value;
       const outcome = await readMembers(inChunks(damaged)).catch((error: unknown) => error);

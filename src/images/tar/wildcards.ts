@@ -88,7 +88,7 @@ function startsWith(tokens: readonly Token[], items: readonly string[]): boolean
 function matchTokens(tokens: readonly Token[], items: readonly string[]): boolean {
   let retry: { readonly token: number; readonly item: number } | undefined;
   let token = 0;
-  for (let item = 0; item < items.length; ) {
+  for (let item = 0; item < items.length;) {
     const test = tokens[token];
     if (test === 'any') {
       token++;

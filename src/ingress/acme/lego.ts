@@ -27,8 +27,7 @@ type DnsOrder = AcmeOrder & { readonly dnsProvider: DnsProvider; readonly accoun
 
 /** `pem` has the chain and the private key. `reason` contains no credentials. */
 type LegoResult =
-  | { readonly kind: 'issued'; readonly pem: string }
-  | { readonly kind: 'failed'; readonly reason: string };
+  { readonly kind: 'issued'; readonly pem: string } | { readonly kind: 'failed'; readonly reason: string };
 
 /**
  * Orders a certificate for a new key, which lego never sees.

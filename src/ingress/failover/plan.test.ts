@@ -75,13 +75,9 @@ test.for(['192.0.2.1', '192.0.2.2', '198.51.100.1', '192.0.2.0', '192.0.2.255'])
   expect(() => place(address)).toThrow('choose');
 });
 
-test.for([
-  '2001:db8::1',
-  '192.0.2.9/24',
-  '127.0.0.2',
-  '224.0.0.18',
-  '0.0.0.0',
-  '192.0.2.9 dev lo',
-])('rejects the setting %s', (text) => {
-  expect(floatingAddressType.parse(text)).toBeUndefined();
-});
+test.for(['2001:db8::1', '192.0.2.9/24', '127.0.0.2', '224.0.0.18', '0.0.0.0', '192.0.2.9 dev lo'])(
+  'rejects the setting %s',
+  (text) => {
+    expect(floatingAddressType.parse(text)).toBeUndefined();
+  },
+);

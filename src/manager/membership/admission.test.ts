@@ -71,19 +71,17 @@ test.each([
   { before: '1500', probedMtu: 0, kind: 'joinRejected', after: '1500' },
   { before: '1000', probedMtu: 1000, kind: 'joined', after: '1000' },
   { before: '1000', probedMtu: 800, kind: 'joinRejected', after: '1000' },
-])('lets no node lower the path MTU below 1280: from $before to $probedMtu', async ({
-  before,
-  probedMtu,
-  kind,
-  after,
-}) => {
-  const { join, store } = await setUpAdmission({
-    'ruche.network.encryption': 'true',
-    'ruche.network.path-mtu': before,
-  });
-  expect((await join({ probedMtu })).response?.kind).toBe(kind);
-  expect(store.cluster()?.Spec.Labels?.['ruche.network.path-mtu']).toBe(after);
-});
+])(
+  'lets no node lower the path MTU below 1280: from $before to $probedMtu',
+  async ({ before, probedMtu, kind, after }) => {
+    const { join, store } = await setUpAdmission({
+      'ruche.network.encryption': 'true',
+      'ruche.network.path-mtu': before,
+    });
+    expect((await join({ probedMtu })).response?.kind).toBe(kind);
+    expect(store.cluster()?.Spec.Labels?.['ruche.network.path-mtu']).toBe(after);
+  },
+);
 
 test('uses the address that the node advertises', async () => {
   const { join } = await setUpAdmission();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PatternMatcher } from './patterns.ts';
 
@@ -19,9 +19,9 @@ test.each(['(', '(a)\\1', '(?=a)', '*'])('reports %s as invalid', (pattern) => {
   expect(compile(pattern)).toBeUndefined();
 });
 
-test('compares a literal as a regular expression would', () => {
+test('compares a literal as a regular expression would', async () => {
   const join = (...parts: string[]) => fc.array(fc.constantFrom(...parts), { maxLength: 4 }).map((all) => all.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(join('a', '/', '\\.', '^', '$'), join('a', '/', '.'), (pattern, text) => {
       expect(compile(pattern)?.(text)).toBe(new RegExp(pattern).test(text));
     }),

@@ -101,7 +101,7 @@ class Parser {
 
   #pipe(tokens: readonly Token[], line: number): Pipe {
     const commands: Operand[][] = [[]];
-    for (let at = 0; at < tokens.length; ) {
+    for (let at = 0; at < tokens.length;) {
       const token = tokens[at];
       if (token === undefined) break;
       if (token.kind === '|') {

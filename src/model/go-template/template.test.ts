@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
 import { expandContainer, expandTemplate, type TemplateContext } from '../index.ts';
@@ -81,7 +81,7 @@ describe("invalid templates are rejected with Go's error messages", () => {
     expect(() => expandTemplate(text, context)).toThrow(message);
   });
 
-  test('arbitrary input never throws anything but a RucheError', () => {
+  test('arbitrary input never throws anything but a RucheError', async () => {
     const templateLike = fc.string({
       unit: fc.constantFrom(
         '{{',
@@ -107,7 +107,7 @@ describe("invalid templates are rejected with Go's error messages", () => {
       ),
       maxLength: 12,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(templateLike, (text) => {
         try {
           expandTemplate(text, context);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { nodeDescriptionSchema } from '../node/node.ts';
 import { serviceSpecSchema } from '../service/service-spec.ts';
@@ -13,11 +13,11 @@ const description = {
   Engine: { EngineVersion: '1', Labels: { __proto__x: 'a' }, Plugins: [{ Type: 'Volume', Name: 'local' }] },
 };
 
-test('accepts decoder output and unknown fields from later versions', () => {
+test('accepts decoder output and unknown fields from later versions', async () => {
   expect(findTypeMismatch(nodeDescriptionSchema, description)).toBeUndefined();
   expect(findTypeMismatch(nodeDescriptionSchema, {})).toBeUndefined();
   expect(findTypeMismatch(nodeDescriptionSchema, { ...description, Later: [new Map()] })).toBeUndefined();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json(), (text) => {
       let decoded: unknown;
       try {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { TSchema } from 'typebox';
 import { describe, expect, test } from 'vitest';
 import { gateOnly } from '../../../test/support/skip.ts';
@@ -64,9 +64,9 @@ describe("syntax errors use Go's messages", () => {
     expect(() => parseJson('{}x', 'text')).toThrow("invalid character 'x' after top-level value");
   });
 
-  test('occur for exactly the inputs that JSON.parse rejects', () => {
+  test('occur for exactly the inputs that JSON.parse rejects', async () => {
     const jsonLike = fc.string({ unit: fc.constantFrom(...'{}[]",:\\ntrueflas01.eE+- '), maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(jsonLike, fc.json()), (text) => {
         let isJson = true;
         try {
@@ -155,13 +155,13 @@ describe('decoding', () => {
     expect(() => decodeJson(sample, '{"Labels":{"__proto__":"x"}}')).toThrow('the key "__proto__" in Labels');
   });
 
-  test('preserves 64-bit integers exactly', () => {
+  test('preserves 64-bit integers exactly', async () => {
     const decodeField = (text: string) => decodeJson(sample, `{"Count":${text}}`).Count;
     expect(decodeField('9007199254740991')).toBe(9007199254740991);
     expect(decodeField('9007199254740993')).toBe(9007199254740993n);
     expect(decodeField('18446744073709551615')).toBe(18446744073709551615n);
     expect(decodeJson(sample, '{"Signed":-0}').Signed).toBe(0);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (Signed) => {
         expect(encodeJson(decodeJson(sample, `{"Signed":${Signed}}`))).toBe(`{"Signed":${Signed}}`);
       }),
@@ -177,12 +177,12 @@ describe('decoding', () => {
     expect(decodeJson(sample, '{"Name":"\\ud800x"}').Name).toBe('\ufffdx');
   });
 
-  test('normalizes base64 as Go does', () => {
+  test('normalizes base64 as Go does', async () => {
     const decodeField = (text: string) => decodeJson(sample, JSON.stringify({ Data: text })).Data;
     expect(decodeField('aGVs\r\nbG8=')).toBe('aGVsbG8=');
     expect(decodeField('aGVsbG9=')).toBe('aGVsbG8=');
     expect(decodeField('aH==')).toBe('aA==');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (data) => {
         const text = Buffer.from(data).toString('base64');
         expect(decodeField(text)).toBe(text);

@@ -23,16 +23,12 @@ test('parses all forms of a device', () => {
   ]);
 });
 
-test.each([
-  'all',
-  '2',
-  'device=0:1',
-  'a.com/gpu:all',
-  'a.com/gpu:2',
-  'a.com/gpu=GPU-1',
-])('parses the GPUs %s', (text) => {
-  expect(gpusType.parse(text)?.map(formatGpuRequest)).toEqual([text]);
-});
+test.each(['all', '2', 'device=0:1', 'a.com/gpu:all', 'a.com/gpu:2', 'a.com/gpu=GPU-1'])(
+  'parses the GPUs %s',
+  (text) => {
+    expect(gpusType.parse(text)?.map(formatGpuRequest)).toEqual([text]);
+  },
+);
 
 test.each([
   ['devices', ''],

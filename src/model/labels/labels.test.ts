@@ -15,18 +15,12 @@ test('sets the mesh mode for all published ports or for individual ones', () => 
   expect(modesOf('snat, 8080=local')).toEqual(['snat', 'local']);
 });
 
-test.each([
-  '',
-  'hide',
-  '8080',
-  '8080=',
-  '0=snat',
-  '70000=snat',
-  'snat,local',
-  '80=snat,80=local',
-])('rejects %j', (value) => {
-  expect(() => checkLabels({ 'ruche.mesh': value }, 'service')).toThrow('keep, snat or local');
-});
+test.each(['', 'hide', '8080', '8080=', '0=snat', '70000=snat', 'snat,local', '80=snat,80=local'])(
+  'rejects %j',
+  (value) => {
+    expect(() => checkLabels({ 'ruche.mesh': value }, 'service')).toThrow('keep, snat or local');
+  },
+);
 
 test.each<[string, LabelRule]>(Object.entries(labelRegistry))('the default of %s is valid', (_name, rule) => {
   const isValid = rule.default === undefined || rule.type.parse(rule.default) !== undefined;

@@ -21,13 +21,10 @@ test.each(['127.0.0.0/8', '192.0.0.0/2', 'ff00::/8'])('rejects the address pool 
   expect(() => checkInitRequest({ DefaultAddrPool: [pool] })).toThrow(`default address pool ${pool} overlaps`);
 });
 
-test.each([
-  '10.0.0.0/24',
-  '126.0.0.0/8',
-  '128.0.0.0/16',
-  'fd00::/64',
-  '2001:db8::/64',
-])('accepts the subnet %s', (subnet) => expect(() => network(subnet)).not.toThrow());
+test.each(['10.0.0.0/24', '126.0.0.0/8', '128.0.0.0/16', 'fd00::/64', '2001:db8::/64'])(
+  'accepts the subnet %s',
+  (subnet) => expect(() => network(subnet)).not.toThrow(),
+);
 
 test('requires auxiliary addresses to be in their subnet', () => {
   expect(() => network('10.1.0.0/24', { router: '10.1.0.9' })).not.toThrow();

@@ -13,16 +13,12 @@ test("parses named and discrete resources in Docker's syntax", () => {
   expect(parseGenericResources([])).toEqual([]);
 });
 
-test.each([
-  ['gpu'],
-  ['=1'],
-  ['gpu='],
-  ['gpu=a,b'],
-  ['gpu=a', 'gpu=1'],
-  ['gpu=1', 'gpu=2'],
-])('rejects %j %j', (...texts) => {
-  expect(parseGenericResources(texts)).toBeUndefined();
-});
+test.each([['gpu'], ['=1'], ['gpu='], ['gpu=a,b'], ['gpu=a', 'gpu=1'], ['gpu=1', 'gpu=2']])(
+  'rejects %j %j',
+  (...texts) => {
+    expect(parseGenericResources(texts)).toBeUndefined();
+  },
+);
 
 test('sets one environment variable per resource kind', () => {
   expect(genericResourceEnv([named('gpu', 'UUID1'), named('gpu', 'UUID2'), discrete('ssd', 3)])).toEqual([

@@ -15,11 +15,9 @@ test('warns about an old runc, with the fix for its engine', () => {
   expect(runcWarning({ Version: '1.4.1', Engine: 'embedded' })).toBeUndefined();
 });
 
-test.each([
-  'null',
-  '7',
-  '{"Version": 1, "Components": 1}',
-  '{"Version": "1.1.5\\n", "Components": [null]}',
-])('ignores the malformed report %s', (json) => {
-  expect(dockerRuncReport(JSON.parse(json))).toBeUndefined();
-});
+test.each(['null', '7', '{"Version": 1, "Components": 1}', '{"Version": "1.1.5\\n", "Components": [null]}'])(
+  'ignores the malformed report %s',
+  (json) => {
+    expect(dockerRuncReport(JSON.parse(json))).toBeUndefined();
+  },
+);

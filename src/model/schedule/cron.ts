@@ -12,8 +12,7 @@ export interface CronSchedule {
 }
 
 export type ParsedCron =
-  | { readonly kind: 'valid'; readonly schedule: CronSchedule }
-  | { readonly kind: 'invalid'; readonly reason: string };
+  { readonly kind: 'valid'; readonly schedule: CronSchedule } | { readonly kind: 'invalid'; readonly reason: string };
 
 const UTC = 'UTC';
 const MAX_EXPRESSION_LENGTH = 256;

@@ -12,12 +12,7 @@ import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
 import type { UpdateReason } from './update-reason.ts';
 
 export type UpdateState =
-  | 'updating'
-  | 'paused'
-  | 'completed'
-  | 'rollback_started'
-  | 'rollback_paused'
-  | 'rollback_completed';
+  'updating' | 'paused' | 'completed' | 'rollback_started' | 'rollback_paused' | 'rollback_completed';
 
 export interface UpdateStatus {
   readonly State: UpdateState;

@@ -22,9 +22,9 @@ test('an unrelated invalid argument gets no hint', () => {
   expect(userNamespaceHint(['running chown', 'bind: Invalid argument'])).toBeUndefined();
 });
 
-test.each([
-  "chmod: changing permissions of '/dev/null': Operation not permitted",
-  'Error: setsockopt EPERM',
-])('%s, which has no known cause, gets the way out', (line) => {
-  expect(userNamespaceHint([line])).toContain('userns_mode: host');
-});
+test.each(["chmod: changing permissions of '/dev/null': Operation not permitted", 'Error: setsockopt EPERM'])(
+  '%s, which has no known cause, gets the way out',
+  (line) => {
+    expect(userNamespaceHint([line])).toContain('userns_mode: host');
+  },
+);

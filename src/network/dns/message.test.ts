@@ -1,5 +1,5 @@
 import { decode, encode, type Packet } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { codes, labelsOf, readQuery, types, wireName, writeErrorResponse, writeResponse } from './message.ts';
 
@@ -8,9 +8,9 @@ const query = (name: string, overrides: Partial<Packet> = {}) =>
 
 const small = { maxBytes: 512, rotation: 0 };
 
-test('parses queries that another DNS library encodes', () => {
+test('parses queries that another DNS library encodes', async () => {
   const label = fc.stringMatching(/^[A-Za-z0-9_-]{1,20}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(label, { minLength: 1, maxLength: 8 }),
       fc.option(fc.integer({ min: 1, max: 0xffff })),
@@ -46,12 +46,12 @@ test('parses queries that another DNS library encodes', () => {
   );
 });
 
-test('handles arbitrary input and never responds to a response', () => {
+test('handles arbitrary input and never responds to a response', async () => {
   const bytes = fc.uint8Array({ maxLength: 300 });
   const broken = fc
     .tuple(fc.constant(query('tasks.web.example')), fc.nat(40), bytes)
     .map(([good, index, rest]) => Buffer.concat([good.subarray(0, index), rest]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(bytes.map(Buffer.from), broken), (message) => {
       const parsed = readQuery(message);
       const answer =

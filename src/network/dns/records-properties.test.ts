@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { createLookup } from '../../../test/support/network/dns.ts';
@@ -58,8 +58,8 @@ const states = fc.array(
 const serviceNames = [...services, 'any'].flatMap((name) => [name, `tasks.${name}`]);
 const taskNames = services.flatMap((service) => numbers.map((slot) => `${service}.${slot}.${idOf(service, slot)}`));
 
-test('never resolves to removed records or to other networks, after any sequence of updates', () => {
-  fc.assert(
+test('never resolves to removed records or to other networks, after any sequence of updates', async () => {
+  await fc.assert(
     fc.property(states, (steps) => {
       const resolver = new Resolver({ clock: new ManualClock(), servers: async () => [] });
       let before = new Map<string, EndpointRecord>();

@@ -56,17 +56,17 @@ test.each([
   expect((await readFile(forwardingPath, 'latin1')).trim()).toBe(after);
 });
 
-test.each([
-  'ruche-1a2b-web1',
-  'ruche-1a2b-net-demo',
-])('keeps the host locked for a stopped daemon that still has a link to %s', async (namespace) => {
-  const link = `7: ruche._web1@if2: <UP> mtu 1500\\    link/ether 02:42:a9:fe:ff:01 link-netns ${namespace}`;
-  const { createLock } = await setUp('1', `5: veth1@if2: <UP> mtu 1500 link-netns blue\n${link}\n`);
-  await expect(createLock('ruche').acquire()).rejects.toThrow(`ip netns delete ${namespace}`);
-  const restarted = createLock('ruche-1a2b');
-  expect(await restarted.tryAcquire()).toBe(true);
-  restarted.release();
-});
+test.each(['ruche-1a2b-web1', 'ruche-1a2b-net-demo'])(
+  'keeps the host locked for a stopped daemon that still has a link to %s',
+  async (namespace) => {
+    const link = `7: ruche._web1@if2: <UP> mtu 1500\\    link/ether 02:42:a9:fe:ff:01 link-netns ${namespace}`;
+    const { createLock } = await setUp('1', `5: veth1@if2: <UP> mtu 1500 link-netns blue\n${link}\n`);
+    await expect(createLock('ruche').acquire()).rejects.toThrow(`ip netns delete ${namespace}`);
+    const restarted = createLock('ruche-1a2b');
+    expect(await restarted.tryAcquire()).toBe(true);
+    restarted.release();
+  },
+);
 
 test('does not acquire the lock while the marker file cannot be written', async () => {
   const lock = (await setUp('0')).createLock();

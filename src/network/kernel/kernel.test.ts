@@ -153,24 +153,24 @@ describe('a namespace that was not in any earlier plan', () => {
     return { kernel, changes, reads };
   }
 
-  test.each([
-    sandbox,
-    container,
-  ])('keeps the link that an engine created when only %s is invalidated', async (invalidated) => {
-    const links = new Map([
-      [sandbox, ['t1']],
-      [container, ['eth0']],
-    ]);
-    const { kernel, changes, reads } = setUp(links);
-    await kernel.reconcile(unplaced);
-    kernel.invalidate([container, sandbox]);
-    await kernel.reconcile(unplaced);
-    kernel.invalidate([invalidated]);
-    reads.splice(0);
-    await kernel.reconcile(placed);
-    expect(changes).toEqual([]);
-    expect(new Set(reads)).toEqual(new Set([invalidated, container]));
-  });
+  test.each([sandbox, container])(
+    'keeps the link that an engine created when only %s is invalidated',
+    async (invalidated) => {
+      const links = new Map([
+        [sandbox, ['t1']],
+        [container, ['eth0']],
+      ]);
+      const { kernel, changes, reads } = setUp(links);
+      await kernel.reconcile(unplaced);
+      kernel.invalidate([container, sandbox]);
+      await kernel.reconcile(unplaced);
+      kernel.invalidate([invalidated]);
+      reads.splice(0);
+      await kernel.reconcile(placed);
+      expect(changes).toEqual([]);
+      expect(new Set(reads)).toEqual(new Set([invalidated, container]));
+    },
+  );
 
   test('is read only once if it lacks nothing but its rules', async () => {
     const { kernel, changes, reads } = setUp(new Map([[sandbox, ['t1']]]).set(container, ['eth0']));

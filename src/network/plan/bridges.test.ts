@@ -149,32 +149,32 @@ test.each([
   expect([desired.networks, rejected]).toEqual([[], [expect.stringContaining(reason)]]);
 });
 
-test.each([
-  false,
-  true,
-])('gives an IPv6-only task a gateway bridge that is internal if its network is (%s)', (Internal) => {
-  const networks = [
-    network('six', { Subnets: ['fd00::/64'], Internal }),
-    network('four', { Subnets: ['10.0.1.0/24'] }),
-  ];
-  const { desired } = bridged([...networks, task('a', 'six'), task('both', 'six'), task('both', 'four')]);
-  expect(desired.networks.at(-1)).toMatchObject({
-    isInternal: Internal,
-    tasks: [{ id: 'a', addresses: ['172.19.0.2/20'], hasDefaultRoute: !Internal, hasDnsRoute: Internal }],
-  });
-});
+test.each([false, true])(
+  'gives an IPv6-only task a gateway bridge that is internal if its network is (%s)',
+  (Internal) => {
+    const networks = [
+      network('six', { Subnets: ['fd00::/64'], Internal }),
+      network('four', { Subnets: ['10.0.1.0/24'] }),
+    ];
+    const { desired } = bridged([...networks, task('a', 'six'), task('both', 'six'), task('both', 'four')]);
+    expect(desired.networks.at(-1)).toMatchObject({
+      isInternal: Internal,
+      tasks: [{ id: 'a', addresses: ['172.19.0.2/20'], hasDefaultRoute: !Internal, hasDnsRoute: Internal }],
+    });
+  },
+);
 
-test.each([
-  'macvlan',
-  'ipvlan',
-])('a task only on a %s network reaches a stub resolver through a gateway bridge', (Name) => {
-  const records = [network('lan', { Driver: { Name, ConfigFrom: 'config' } }), task('a', 'lan')];
-  expect(bridged(records).allocated).toEqual([]);
-  const { allocated, leases } = bridged(records, {}, [], true);
-  expect(allocated).toEqual(['a 172.18.0.2/20']);
-  expect(bridged(records, leases, []).allocated).toEqual(allocated);
-  expect(bridged([...records, bridge('own'), task('a', 'own')], {}, [], true).leases).not.toHaveProperty('4la');
-});
+test.each(['macvlan', 'ipvlan'])(
+  'a task only on a %s network reaches a stub resolver through a gateway bridge',
+  (Name) => {
+    const records = [network('lan', { Driver: { Name, ConfigFrom: 'config' } }), task('a', 'lan')];
+    expect(bridged(records).allocated).toEqual([]);
+    const { allocated, leases } = bridged(records, {}, [], true);
+    expect(allocated).toEqual(['a 172.18.0.2/20']);
+    expect(bridged(records, leases, []).allocated).toEqual(allocated);
+    expect(bridged([...records, bridge('own'), task('a', 'own')], {}, [], true).leases).not.toHaveProperty('4la');
+  },
+);
 
 test.each([
   ['macvlan', false, 'route 4 default metric 2048 via 172.19.0.1 dev eth0'],

@@ -91,8 +91,7 @@ function deleteAsGroup(names: readonly string[]): readonly NetlinkRequest[] {
 
 /** One element of a batch: a netlink request, or a line of a program's input. */
 export type Command =
-  | NetlinkRequest
-  | { readonly object: 'line'; readonly program: 'nft' | 'wg' | 'sh'; readonly line: string };
+  NetlinkRequest | { readonly object: 'line'; readonly program: 'nft' | 'wg' | 'sh'; readonly line: string };
 
 /** Returns the batches for commands in one namespace: one for each program, and one for all netlink requests. */
 export function batchesOf(namespace: string, commands: readonly Command[]): readonly Batch[] {

@@ -49,22 +49,22 @@ test("allocates from the node's IP range and reuses a released address last", ()
   expect(() => freeAddress({}, new Set())).toThrow('--subnet');
 });
 
-test.each([
-  'macvlan',
-  'ipvlan',
-] as const)('routes the replies of a second %s link through its own routers', (driver) => {
-  const addresses = ['192.0.2.64/24', '198.51.100.64/24', 'fd00::64/64'];
-  const gateways = ['192.0.2.1', '198.51.100.1', 'fd00::1'];
-  const stages = deviceLinkStages({ ...link, driver, mode: 'any', addresses, gateways, table: 7 });
-  const lines = stages.flat().flatMap(batchLines);
-  expect(lines.filter((line) => line.includes('table'))).toEqual([
-    'route add 192.0.2.0/24 table 7 dev eth0',
-    'route add 198.51.100.0/24 table 7 dev eth0',
-    'route add fd00::/64 table 7 dev eth0',
-    'route add default table 7 via 192.0.2.1 dev eth0',
-    'route add ::/0 table 7 via fd00::1 dev eth0',
-    'rule add from 192.0.2.64 table 7',
-    'rule add from 198.51.100.64 table 7',
-    'rule add from fd00::64 table 7',
-  ]);
-});
+test.each(['macvlan', 'ipvlan'] as const)(
+  'routes the replies of a second %s link through its own routers',
+  (driver) => {
+    const addresses = ['192.0.2.64/24', '198.51.100.64/24', 'fd00::64/64'];
+    const gateways = ['192.0.2.1', '198.51.100.1', 'fd00::1'];
+    const stages = deviceLinkStages({ ...link, driver, mode: 'any', addresses, gateways, table: 7 });
+    const lines = stages.flat().flatMap(batchLines);
+    expect(lines.filter((line) => line.includes('table'))).toEqual([
+      'route add 192.0.2.0/24 table 7 dev eth0',
+      'route add 198.51.100.0/24 table 7 dev eth0',
+      'route add fd00::/64 table 7 dev eth0',
+      'route add default table 7 via 192.0.2.1 dev eth0',
+      'route add ::/0 table 7 via fd00::1 dev eth0',
+      'rule add from 192.0.2.64 table 7',
+      'rule add from 198.51.100.64 table 7',
+      'rule add from fd00::64 table 7',
+    ]);
+  },
+);

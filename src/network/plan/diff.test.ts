@@ -460,17 +460,20 @@ test('recreates a veth pair if one end is missing', () => {
 test.each([
   ['IPv4', ['10.0.1.3/24'], [`${SANDBOX} wait`, 'r-web1 nft']],
   ['IPv6', ['10.0.1.3/24', 'fd00::3/64'], [`${SANDBOX} wait`, 'r-web1 nft', 'r-web1 wait']],
-])('links a task with %s to an existing bridge, and waits only for ends that may be late', (_, addresses, lastStage) => {
-  const tasks = demoNetwork().tasks.map((task) => ({ ...task, addresses }));
-  const desired = planNode(demoDesiredState(demoNetwork({ tasks })));
-  const sandbox = withoutLinks(desired.get(SANDBOX) ?? [], ({ name }) => name !== bridgePortName(taskId));
-  const stages = diffPlan(desired, new Map([...desired, [SANDBOX, sandbox], ['r-web1', []]]), isSandbox);
-  expect(stages.map((stage) => stage.map(({ namespace, program }) => `${namespace} ${program}`))).toEqual([
-    [`${SANDBOX} netlink`],
-    ['r-web1 netlink'],
-    lastStage,
-  ]);
-});
+])(
+  'links a task with %s to an existing bridge, and waits only for ends that may be late',
+  (_, addresses, lastStage) => {
+    const tasks = demoNetwork().tasks.map((task) => ({ ...task, addresses }));
+    const desired = planNode(demoDesiredState(demoNetwork({ tasks })));
+    const sandbox = withoutLinks(desired.get(SANDBOX) ?? [], ({ name }) => name !== bridgePortName(taskId));
+    const stages = diffPlan(desired, new Map([...desired, [SANDBOX, sandbox], ['r-web1', []]]), isSandbox);
+    expect(stages.map((stage) => stage.map(({ namespace, program }) => `${namespace} ${program}`))).toEqual([
+      [`${SANDBOX} netlink`],
+      ['r-web1 netlink'],
+      lastStage,
+    ]);
+  },
+);
 
 test("sets a link's sysctls again when it is recreated", () => {
   const lines = diffLines(new Map([...complete].filter(([name]) => name !== SANDBOX))).flat();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { BusyRecords } from '../../../test/support/network/busy-records.ts';
@@ -12,9 +12,9 @@ import { diffPlan } from './diff.ts';
 import { changedElements } from './memoize.ts';
 import { planNode } from './plan.ts';
 
-test('finds the elements that only one of two lists has, in any order', () => {
+test('finds the elements that only one of two lists has, in any order', async () => {
   const objects = Array.from({ length: 12 }, (_, number) => ({ number }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.shuffledSubarray(objects), fc.shuffledSubarray(objects), (one, other) => {
       expect(changedElements(one, other)).toEqual([
         one.filter((element) => !other.includes(element)),

@@ -60,10 +60,15 @@ test.each([
   ['keep', true, ['10.0.0.3/24', '10.0.0.4/24']],
   ['snat', false, ['10.0.0.3/24', '10.0.0.4/24']],
   ['local', true, ['10.0.0.3/24']],
-] as const)('chooses the backends and client address handling for mesh mode %s', (mode, preservesClientIp, backends) => {
-  const { networks } = buildDesiredState(records(mode), { owner: 'r', nodeId: here }, noAllocations);
-  expect(networks[0]?.published).toMatchObject([{ preservesClientIp, backends: backends.map((address) => [address]) }]);
-});
+] as const)(
+  'chooses the backends and client address handling for mesh mode %s',
+  (mode, preservesClientIp, backends) => {
+    const { networks } = buildDesiredState(records(mode), { owner: 'r', nodeId: here }, noAllocations);
+    expect(networks[0]?.published).toMatchObject([
+      { preservesClientIp, backends: backends.map((address) => [address]) },
+    ]);
+  },
+);
 
 const byKey = (list: readonly EndpointRecord[]) => new Map(list.map((record) => [endpointRecordKey(record), record]));
 const nodes = [here, there].map(

@@ -25,17 +25,17 @@ async function tryBind(protocol: 'tcp' | 'udp', port: number): Promise<string> {
   }
 }
 
-test.each([
-  'tcp',
-  'udp',
-] as const)('prevents other processes from binding a %s port until it is released', async (protocol) => {
-  const port = unusedPort();
-  expect(await ports.bindPorts([`${protocol}/${port}`])).toEqual([]);
-  expect(await ports.bindPorts([`${protocol}/${port}`])).toEqual([]);
-  expect(await tryBind(protocol, port)).toContain('EADDRINUSE');
-  expect(await ports.bindPorts([])).toEqual([]);
-  await expect.poll(() => tryBind(protocol, port)).toBe('bind succeeded');
-});
+test.each(['tcp', 'udp'] as const)(
+  'prevents other processes from binding a %s port until it is released',
+  async (protocol) => {
+    const port = unusedPort();
+    expect(await ports.bindPorts([`${protocol}/${port}`])).toEqual([]);
+    expect(await ports.bindPorts([`${protocol}/${port}`])).toEqual([]);
+    expect(await tryBind(protocol, port)).toContain('EADDRINUSE');
+    expect(await ports.bindPorts([])).toEqual([]);
+    await expect.poll(() => tryBind(protocol, port)).toBe('bind succeeded');
+  },
+);
 
 test('reports a conflict if a process listens on the port at any address', async () => {
   const port = unusedPort();

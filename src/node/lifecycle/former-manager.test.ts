@@ -19,12 +19,12 @@ test.for<[ReadonlyArray<keyof typeof responses>, boolean]>([
   [['hangs', 'confirms'], false],
   [['objects', 'hangs', 'objects', 'objects'], true],
   [['objects', 'objects', 'confirms', 'confirms'], false],
-])('decides by a majority, without waiting for the rest, if the other managers respond with %j', async ([
-  others,
-  expected,
-]) => {
-  const call = (target: NodeId) => responses[others[Number(target)] ?? expect.unreachable()]();
-  const peers = { call, closeWhenIdle: () => undefined } as unknown as Peers;
-  const managers = ['suspect', ...others.keys()].map(String) as NodeId[];
-  expect(await isFormerManager(peers, 'suspect' as NodeId, managers, new AbortController().signal)).toBe(expected);
-});
+])(
+  'decides by a majority, without waiting for the rest, if the other managers respond with %j',
+  async ([others, expected]) => {
+    const call = (target: NodeId) => responses[others[Number(target)] ?? expect.unreachable()]();
+    const peers = { call, closeWhenIdle: () => undefined } as unknown as Peers;
+    const managers = ['suspect', ...others.keys()].map(String) as NodeId[];
+    expect(await isFormerManager(peers, 'suspect' as NodeId, managers, new AbortController().signal)).toBe(expected);
+  },
+);

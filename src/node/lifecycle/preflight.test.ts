@@ -69,15 +69,15 @@ test('accepts the feature level of version 0.5, and a node without one', async (
   await requireSupportedLevel(stateDirectory, '0.1.0');
 });
 
-test.each([
-  'manager',
-  'worker',
-] as const)('rejects a %s whose level is too high, and names the version to install', async (role) => {
-  await writeMemberAtLevel(90, role);
-  await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
-    `feature level 90, but Ruche 0.5.0 only supports levels up to ${featureLevels.NewestLevel}: install Ruche 9.0.0 or later`,
-  );
-});
+test.each(['manager', 'worker'] as const)(
+  'rejects a %s whose level is too high, and names the version to install',
+  async (role) => {
+    await writeMemberAtLevel(90, role);
+    await expect(requireSupportedLevel(stateDirectory, '0.5.0')).rejects.toThrow(
+      `feature level 90, but Ruche 0.5.0 only supports levels up to ${featureLevels.NewestLevel}: install Ruche 9.0.0 or later`,
+    );
+  },
+);
 
 test.each([
   ['manager', 1],

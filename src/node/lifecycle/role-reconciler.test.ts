@@ -134,17 +134,17 @@ test('waits 6 s before acting on a demotion that the local store contradicts', a
   expect(await advance(1)).toEqual(DEMOTION);
 });
 
-test.each([
-  'manager',
-  undefined,
-] as const)('keeps the Raft log while the role confirmed by a quorum is %s', async (role) => {
-  const { roles, world, advance } = await start('manager');
-  world.roleByQuorum = role;
-  roles.setDesired('worker', 1);
-  for (let round = 0; round < 5; round++) expect(await advance(6_000)).toEqual([]);
-  world.roleByQuorum = 'worker';
-  expect(await advance(6_000)).toEqual(DEMOTION);
-});
+test.each(['manager', undefined] as const)(
+  'keeps the Raft log while the role confirmed by a quorum is %s',
+  async (role) => {
+    const { roles, world, advance } = await start('manager');
+    world.roleByQuorum = role;
+    roles.setDesired('worker', 1);
+    for (let round = 0; round < 5; round++) expect(await advance(6_000)).toEqual([]);
+    world.roleByQuorum = 'worker';
+    expect(await advance(6_000)).toEqual(DEMOTION);
+  },
+);
 
 test('demotes immediately when removed from Raft, and delays the next promotion by 3 s', async () => {
   const { roles, world, advance } = await start('manager');

@@ -9,7 +9,7 @@ export function serveTaskLogs(peers: Peers, manager: () => Pick<Manager, 'dispat
     const sessionOwner = manager();
     if (sessionOwner === undefined) throw managerError('node-logs-unavailable', { nodeId });
     const controller = new AbortController();
-    stream.closed.then((reason) => controller.abort(reason ?? rpcError('stream-ended', { name: taskLogs.name })));
+    void stream.closed.then((reason) => controller.abort(reason ?? rpcError('stream-ended', { name: taskLogs.name })));
     const batches = sessionOwner.dispatcher.taskLogs(nodeId, taskId, options, controller.signal);
     for await (const records of batches) await stream.send({ records });
     stream.end();

@@ -26,36 +26,37 @@ const layouts: Record<string, (seconds: number) => Record<string, string>> = {
   }),
 };
 
-test.each(
-  Object.entries(layouts),
-)('derives rates from cgroup %s, and skips a process of another container', async (_, layout) => {
-  const clock = new ManualClock(0);
-  const files = (seconds: number): Record<string, string> => ({
-    ...layout(seconds),
-    '/proc/stat': `cpu  ${seconds * 100} 0 0 ${seconds * 100} 0 0 0 0\ncpu0 1\ncpu1 1\n`,
-    '/proc/meminfo': 'MemTotal:   4 kB\nMemAvailable:   3 kB\n',
-    '/proc/7/net/dev': `    lo: ${seconds} 0 0 0 0 0 0 0 ${seconds} 0\n  eth0: ${seconds * 10} 0 0 0 0 0 0 0 ${seconds * 20} 0\n`,
-  });
-  const archive = { add: vi.fn() };
-  const sampler = new UsageSampler({
-    archive,
-    clock,
-    log: { warn: vi.fn() },
-    containers: () =>
-      ['abc', 'def'].map((id) => ({ taskId: id, serviceId: 'web', containerId: id, pid: 7 }) as TaskContainer),
-    disks: () => [90, 20].map((freeBytes) => ({ totalBytes: 100, freeBytes, totalInodes: 0, freeInodes: 0 })),
-    read: (path) => files(clock.now() / 1_000)[path],
-  });
-  await sampler.sample(0);
-  clock.advance(USAGE_INTERVAL_MS);
-  await sampler.sample(clock.now());
-  expect(sampler.history.query({ kind: 'node', id: '', maxAge: 9, origin: clock.now() }, 0)).toEqual({
-    points: [{ age: 0, values: [1e9, 2e9, 1024, 4096, 80, 100] }],
-    latest: [{ id: 'abc', age: 0, values: [5e8, 4000, 10, 20, 30, 40] }],
-  });
-  const series = new Map(Object.entries({ node: [1e9, 2e9, 1024, 4096, 80, 100], web: [5e8, 4000, 10, 20, 30, 40] }));
-  expect(archive.add).toHaveBeenCalledExactlyOnceWith(USAGE_INTERVAL_MS, series);
-});
+test.each(Object.entries(layouts))(
+  'derives rates from cgroup %s, and skips a process of another container',
+  async (_, layout) => {
+    const clock = new ManualClock(0);
+    const files = (seconds: number): Record<string, string> => ({
+      ...layout(seconds),
+      '/proc/stat': `cpu  ${seconds * 100} 0 0 ${seconds * 100} 0 0 0 0\ncpu0 1\ncpu1 1\n`,
+      '/proc/meminfo': 'MemTotal:   4 kB\nMemAvailable:   3 kB\n',
+      '/proc/7/net/dev': `    lo: ${seconds} 0 0 0 0 0 0 0 ${seconds} 0\n  eth0: ${seconds * 10} 0 0 0 0 0 0 0 ${seconds * 20} 0\n`,
+    });
+    const archive = { add: vi.fn() };
+    const sampler = new UsageSampler({
+      archive,
+      clock,
+      log: { warn: vi.fn() },
+      containers: () =>
+        ['abc', 'def'].map((id) => ({ taskId: id, serviceId: 'web', containerId: id, pid: 7 }) as TaskContainer),
+      disks: () => [90, 20].map((freeBytes) => ({ totalBytes: 100, freeBytes, totalInodes: 0, freeInodes: 0 })),
+      read: (path) => files(clock.now() / 1_000)[path],
+    });
+    await sampler.sample(0);
+    clock.advance(USAGE_INTERVAL_MS);
+    await sampler.sample(clock.now());
+    expect(sampler.history.query({ kind: 'node', id: '', maxAge: 9, origin: clock.now() }, 0)).toEqual({
+      points: [{ age: 0, values: [1e9, 2e9, 1024, 4096, 80, 100] }],
+      latest: [{ id: 'abc', age: 0, values: [5e8, 4000, 10, 20, 30, 40] }],
+    });
+    const series = new Map(Object.entries({ node: [1e9, 2e9, 1024, 4096, 80, 100], web: [5e8, 4000, 10, 20, 30, 40] }));
+    expect(archive.add).toHaveBeenCalledExactlyOnceWith(USAGE_INTERVAL_MS, series);
+  },
+);
 
 test('retains one hour, adds up the tasks of a service, and corrects for clock skew', () => {
   const history = new UsageHistory();

@@ -89,7 +89,7 @@ export class UsageSampler {
   async run(): Promise<void> {
     const { clock, log } = this.#options;
     const { signal } = this.#stopping;
-    for (let due = 0; ; ) {
+    for (let due = 0; ;) {
       due = (Math.floor(Math.max(due, clock.now()) / USAGE_INTERVAL_MS) + 1) * USAGE_INTERVAL_MS;
       await sleep(clock, due - clock.now(), signal);
       if (signal.aborted) return;

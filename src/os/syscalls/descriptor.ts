@@ -53,7 +53,7 @@ export class Descriptor implements Disposable {
   write(chunks: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     return this.#writes.run(async () => {
       for (const chunk of chunks) {
-        for (let offset = 0; offset < chunk.length; ) {
+        for (let offset = 0; offset < chunk.length;) {
           signal?.throwIfAborted();
           const length = unlessBlocked(() => writeSync(this.fd, chunk, offset));
           if (length === undefined) await this.until('writable');

@@ -232,20 +232,20 @@ test('a leader whose store is blocked for 4 s keeps leadership, and loses it aft
   expect(second.log.leadership().leader).not.toBe('n1');
 });
 
-test.each([
-  'slow',
-  'full',
-] as const)('a leader whose disk stays %s transfers leadership only if the others have a quorum', async (mood) => {
-  const three = await startCluster(['n1', 'n2', 'n3']);
-  const two = await startCluster(['n1', 'n2']);
-  for (const { wal, log } of [...three.slice(0, 1), ...two.slice(0, 1)]) {
-    wal.mode = mood;
-    void Promise.allSettled([log.propose(entry(1))]);
-  }
-  await advance(12_000);
-  expect(three[1]?.log.leadership().leader).toMatch(/n2|n3/);
-  expect(two[1]?.log.leadership().leader).toBe('n1');
-});
+test.each(['slow', 'full'] as const)(
+  'a leader whose disk stays %s transfers leadership only if the others have a quorum',
+  async (mood) => {
+    const three = await startCluster(['n1', 'n2', 'n3']);
+    const two = await startCluster(['n1', 'n2']);
+    for (const { wal, log } of [...three.slice(0, 1), ...two.slice(0, 1)]) {
+      wal.mode = mood;
+      void Promise.allSettled([log.propose(entry(1))]);
+    }
+    await advance(12_000);
+    expect(three[1]?.log.leadership().leader).toMatch(/n2|n3/);
+    expect(two[1]?.log.leadership().leader).toBe('n1');
+  },
+);
 
 test('a read on the only voter waits for a write that was acknowledged to a learner', async () => {
   const network = new TestNetwork();

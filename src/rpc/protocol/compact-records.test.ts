@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { RucheError } from '../../base/index.ts';
@@ -57,9 +57,9 @@ const anyRecord = fc.oneof(
   taskFields.map(taskRecord).map(reversed),
 );
 
-test('decodes any records with their content and their digest intact', () => {
+test('decodes any records with their content and their digest intact', async () => {
   const byKey = (records: readonly EndpointRecord[]) => new Map(records.map((one) => [endpointRecordKey(one), one]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(anyRecord, { selector: endpointRecordKey }), (records) => {
       const decoded = roundTrip(records);
       expect([decoded.length, byKey(decoded)]).toEqual([records.length, byKey(records)]);
@@ -93,11 +93,11 @@ test('a shared decoder reuses a record only if its header is the same too', () =
   expect(roundTrip([changed], decoder)).toEqual([changed]);
 });
 
-test('rejects truncated records, and throws only coded errors for damaged ones', () => {
+test('rejects truncated records, and throws only coded errors for damaged ones', async () => {
   const bytes = encodeCompactRecords([taskRecord(), taskRecord()]);
   for (let length = 1; length < bytes.length; length++)
     expect(() => decodeCompactRecords(bytes.subarray(0, length), decodeRecord)).toThrow('is truncated');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(bytes.length - 1), fc.nat(255), (position, value) => {
       const damaged = Uint8Array.from(bytes).fill(value, position, position + 1);
       try {

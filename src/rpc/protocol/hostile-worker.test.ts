@@ -139,20 +139,19 @@ test('finds the fields of sessions, joins, calls and responses', () => {
   );
 });
 
-test.each(cases.map((field) => [field.path, field] as const))('rejects or sanitizes hostile text in %s', (_, {
-  schema,
-  withText,
-  codec,
-}) => {
-  const valid = String(example(schema));
-  expect(receivedStrings(codec, withText(valid))).toContain(valid);
-  const allowed = ALLOWED[schema['x-sanitize'] ?? ''];
-  for (const text of ATTACKS.flatMap((attack) => [valid + attack, attack + valid, `-${valid}${attack}`])) {
-    const received = receivedStrings(codec, withText(text));
-    if (allowed === undefined) expect(received, text).toBeUndefined();
-    else expect(received?.find((string) => string.includes('marker'))).toMatch(allowed);
-  }
-});
+test.each(cases.map((field) => [field.path, field] as const))(
+  'rejects or sanitizes hostile text in %s',
+  (_, { schema, withText, codec }) => {
+    const valid = String(example(schema));
+    expect(receivedStrings(codec, withText(valid))).toContain(valid);
+    const allowed = ALLOWED[schema['x-sanitize'] ?? ''];
+    for (const text of ATTACKS.flatMap((attack) => [valid + attack, attack + valid, `-${valid}${attack}`])) {
+      const received = receivedStrings(codec, withText(text));
+      if (allowed === undefined) expect(received, text).toBeUndefined();
+      else expect(received?.find((string) => string.includes('marker'))).toMatch(allowed);
+    }
+  },
+);
 
 test.each([
   ['description.description.TLSInfo.CertIssuerSubject', ['A', 'A==', 'AAA', 'AAAA=']],

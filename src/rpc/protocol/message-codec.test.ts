@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Packr, pack } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
@@ -193,10 +193,10 @@ describe('messages round-trip', () => {
       description: { Hostname: 'h', Internal: {} },
     });
   });
-  test('preserves any plain data exactly', () => {
+  test('preserves any plain data exactly', async () => {
     const leaf = fc.oneof(fc.string(), fc.boolean(), fc.integer(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n));
     const name = fc.string({ minLength: 1 }).filter((text) => text !== '__proto__');
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.dictionary(name, fc.oneof(leaf, fc.array(leaf, { maxLength: 4 })), { noNullPrototype: true }),
         (data) => {
@@ -281,13 +281,13 @@ describe('invalid messages are rejected', () => {
     const message = { kind: 'statuses', sessionId: 's', batch: 1, statuses: [{ taskId: 't', status }] };
     expect(codeOf(encode(1, message))).toBe('message-malformed');
   });
-  test.each([
-    'address',
-    'listenProblem',
-  ])('a join request with an oversized %s, which the response would echo', (field) => {
-    const join = { kind: 'join', version: 1, token: 't', request: 'pem', availability: 'pause', description: {} };
-    expect(codeOf(encode(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
-  });
+  test.each(['address', 'listenProblem'])(
+    'a join request with an oversized %s, which the response would echo',
+    (field) => {
+      const join = { kind: 'join', version: 1, token: 't', request: 'pem', availability: 'pause', description: {} };
+      expect(codeOf(encode(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
+    },
+  );
   test('a network record with a malformed driver', () => {
     const network = { Kind: 'network', Network: net, Name: 'lan', VxlanID: 0, DataPathPort: 4789, Subnets: [] };
     const empty = { kind: 'complete', fence, tasks: [], removedTasks: [], templates: [], removedTemplates: [] };
@@ -331,7 +331,7 @@ describe('invalid messages are rejected', () => {
     const description = { Hostname: 'x'.repeat(MAX_MESSAGE_BYTES) };
     expect(() => encodeAgentMessage({ kind: 'description', sessionId: 's', description })).toThrow(/split it/);
   });
-  test('random and corrupt bytes, always with a coded error', () => {
+  test('random and corrupt bytes, always with a coded error', async () => {
     const encoded = agentMessages.map(encodeAgentMessage);
     const corrupted = fc
       .tuple(
@@ -344,7 +344,7 @@ describe('invalid messages are rejected', () => {
         return bytes;
       });
     const random = fc.uint8Array({ maxLength: 200 }).map((bytes) => Uint8Array.from([1, ...bytes]));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(corrupted, random), (bytes) => {
         expect(['accepted', 'message-version', 'message-kind', 'message-malformed']).toContain(codeOf(bytes));
       }),

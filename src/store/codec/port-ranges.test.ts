@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LEVEL_0_6, type PortConfig, portKey, type Service } from '../../model/index.ts';
 import type { Transaction } from '../change.ts';
@@ -37,11 +37,11 @@ test('a range of 10,000 ports takes about as many bytes as one port', () => {
   expect(sizeOf(10_000)).toBeLessThan(1.1 * sizeOf(1));
 });
 
-test('decodes any mix of ranges to the same transaction', () => {
+test('decodes any mix of ranges to the same transaction', async () => {
   const ranges = fc
     .tuple(fc.constantFrom(1, 2, 50, 65_476), fc.nat(60), fc.subarray<Protocol>(['tcp', 'udp', 'sctp']), fc.nat(1))
     .map((args) => range(...args));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(ranges, fc.constant([{ TargetPort: 80 }])), { maxLength: 5 }), (lists) => {
       const transaction = publishing(lists.flat());
       expect(decode(encodeTransaction(transaction))).toEqual(transaction);

@@ -50,7 +50,7 @@ export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
   let objects = 0;
   for (const table of kindNames) {
     const rows: readonly Tables[TableName][] = state.tables[table];
-    for (let from = 0; from < rows.length; ) {
+    for (let from = 0; from < rows.length;) {
       const slice = sliceFrom(rows, from);
       const packed = slice.map((object) => toStoredForm(table, object));
       yield new Uint8Array(packer.pack({ table, objects: packed }));

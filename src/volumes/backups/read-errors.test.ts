@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { requiresRestic } from '../../../test/support/backups.ts';
 import { createFastRepository } from '../../../test/support/restic-repository.ts';
@@ -19,10 +19,10 @@ import { Restic } from './restic.ts';
 
 const never = new AbortController().signal;
 
-test('a failed download is found among any other lines, and is no evidence', () => {
+test('a failed download is found among any other lines, and is no evidence', async () => {
   const failure = 'Load(<data/0123abcd99>, 0, 0) returned error, retrying after 1s: 503 Service Unavailable';
   const others = fc.array(fc.constantFrom('', 'Fatal: repository contains errors', 'pack ffffffff: not referenced'));
-  fc.assert(
+  await fc.assert(
     fc.property(others, others, (before, after) => {
       const stderr = [...before, failure, ...after, ''].join('\n');
       expect(classifyReadErrors(stderr)).toEqual({ evidence: undefined, failedDownload: failure });

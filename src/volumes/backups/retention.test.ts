@@ -87,20 +87,20 @@ test('nothing expires in the first day after a restore of the cluster', () => {
   expect([expiredAfter(23), expiredAfter(24)]).toEqual([[], ['2030-01-01']]);
 });
 
-test.each([
-  'format=2',
-  'slot=damaged',
-])('a backup with the tag %s never expires, nor do the images it may need', (tag) => {
-  const refused = ['2020-01-01', '2020-01-02'].map((time) => {
-    const snapshot = stored(time, { Kind: 'cluster' });
-    return { ...snapshot, tags: [...(snapshot.tags ?? []), tag] };
-  });
-  const image = stored('2020-01-03', { Kind: 'image', Image: `sha256:${'a'.repeat(64)}` });
-  const others = [stored('2030-01-01'), stored('2030-01-02')];
-  expect(kept([...refused, image, ...others], NOTHING)).toEqual([
-    '2020-01-01',
-    '2020-01-02',
-    '2020-01-03',
-    '2030-01-02',
-  ]);
-});
+test.each(['format=2', 'slot=damaged'])(
+  'a backup with the tag %s never expires, nor do the images it may need',
+  (tag) => {
+    const refused = ['2020-01-01', '2020-01-02'].map((time) => {
+      const snapshot = stored(time, { Kind: 'cluster' });
+      return { ...snapshot, tags: [...(snapshot.tags ?? []), tag] };
+    });
+    const image = stored('2020-01-03', { Kind: 'image', Image: `sha256:${'a'.repeat(64)}` });
+    const others = [stored('2030-01-01'), stored('2030-01-02')];
+    expect(kept([...refused, image, ...others], NOTHING)).toEqual([
+      '2020-01-01',
+      '2020-01-02',
+      '2020-01-03',
+      '2030-01-02',
+    ]);
+  },
+);

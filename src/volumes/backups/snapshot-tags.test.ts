@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { backupOptions, parseSnapshot, tagOf } from './snapshot-tags.ts';
 
@@ -41,7 +41,7 @@ test.each([
   expect(withTags(tags).Problem).toEqual(problem && expect.stringContaining(problem));
 });
 
-test('whatever a backup is named, its tags are read without a problem', () => {
+test('whatever a backup is named, its tags are read without a problem', async () => {
   const kinds = fc.constantFrom('files', 'dump', 'cluster', 'image');
   const property = fc.property(kinds, fc.string({ minLength: 1, unit: 'binary' }), fc.nat(9999), (Kind, name, Slot) => {
     const names = { Volume: name, Service: name, Image: name, Slot };
@@ -50,5 +50,5 @@ test('whatever a backup is named, its tags are read without a problem', () => {
     expect(snapshot).toMatchObject({ Kind, ...names });
     expect(snapshot.Problem).toBeUndefined();
   });
-  fc.assert(property, { seed: 160 });
+  await fc.assert(property, { seed: 160 });
 });

@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { volumeFileSamples } from '../../../test/support/volume-files.ts';
 import { isRefusedFile } from '../errors.ts';
@@ -44,13 +44,13 @@ describe.each(volumeFileSamples)('the format $name', ({ format, value }) => {
     expect(await readFile(file, 'utf8')).toBe(text);
   });
 
-  test('refuses a value of another type in any field', () => {
+  test('refuses a value of another type in any field', async () => {
     const typeOf = (each: unknown) => (Array.isArray(each) || each === null ? String(each === null) : typeof each);
     const property = fc.property(fc.constantFrom(...Object.entries(value)), fc.jsonValue(), ([field, own], other) => {
       fc.pre(typeOf(own) !== typeOf(other));
       const decode = () => format.decode(JSON.stringify({ ...value, [field]: other }), 'file');
       expect(decode).toThrow(expect.toSatisfy(isRefusedFile));
     });
-    fc.assert(property, { seed: 160 });
+    await fc.assert(property, { seed: 160 });
   });
 });

@@ -24,17 +24,17 @@ async function markedNode() {
   return { disk, marks, problem };
 }
 
-test.each([
-  'marked',
-  'unmarked',
-] as const)('detects a volume that was deleted and created again, for a record that is %s', async (State) => {
-  const { disk, marks, problem } = await markedNode();
-  expect(await marks.isProtected('data', never)).toBe(true);
-  delete disk.fingerprint;
-  expect(await problem({ State })).toBe('missing');
-  disk.fingerprint = 'second';
-  expect([await problem({ State }), await marks.isProtected('data', never)]).toEqual(['replaced', false]);
-});
+test.each(['marked', 'unmarked'] as const)(
+  'detects a volume that was deleted and created again, for a record that is %s',
+  async (State) => {
+    const { disk, marks, problem } = await markedNode();
+    expect(await marks.isProtected('data', never)).toBe(true);
+    delete disk.fingerprint;
+    expect(await problem({ State })).toBe('missing');
+    disk.fingerprint = 'second';
+    expect([await problem({ State }), await marks.isProtected('data', never)]).toEqual(['replaced', false]);
+  },
+);
 
 test('refuses a superseded copy to an older state and to a new record, but not to a later generation', async () => {
   const { marks, problem } = await markedNode();

@@ -444,12 +444,12 @@ test('a task whose volume was network storage gets no local volume in its place'
   await expect(check(volume.Name)).resolves.toEqual({});
 });
 
-test.each([
-  'dump',
-  'load',
-] as const)('a %s runs in no container that merely has the ID as its name', async (operation) => {
-  const { State, run } = await open();
-  State.Running = true;
-  const request = { operation, operationId: 'op', containerId: 'db', command: 'true', volumes: [volume] };
-  await expect(run(request)).rejects.toThrow("the task's container is not running");
-});
+test.each(['dump', 'load'] as const)(
+  'a %s runs in no container that merely has the ID as its name',
+  async (operation) => {
+    const { State, run } = await open();
+    State.Running = true;
+    const request = { operation, operationId: 'op', containerId: 'db', command: 'true', volumes: [volume] };
+    await expect(run(request)).rejects.toThrow("the task's container is not running");
+  },
+);

@@ -141,7 +141,7 @@ function encodeHole({ path, start, end }: Hole): Buffer[] {
 
 function decodeCommand(frame: Buffer): Command {
   const attributes = new Map<number, Buffer>();
-  for (let at = COMMAND_HEADER_BYTES; at < frame.length; ) {
+  for (let at = COMMAND_HEADER_BYTES; at < frame.length;) {
     const start = at + ATTRIBUTE_HEADER_BYTES;
     const end = start + frame.readUInt16LE(at + 2);
     attributes.set(frame.readUInt16LE(at), frame.subarray(start, end));

@@ -90,20 +90,18 @@ test('any version can follow any other, also after an interrupted update', async
   }
 });
 
-test.each([
-  'a',
-  'a/b',
-  'a/own',
-  'a/b/c',
-])("the application's file %s is replaced only on request, and only if it is a conflict", async (path) => {
-  for (const { base, next } of pairs) {
-    setFiles({ [path]: 'x' });
-    const conflicts = await update([base], next);
-    expect(actualFiles()[path]).toBe('x');
-    await update([base], next, { overwrites: true });
-    expect(actualFiles()[path] === 'x').toBe(conflicts.length === 0);
-  }
-});
+test.each(['a', 'a/b', 'a/own', 'a/b/c'])(
+  "the application's file %s is replaced only on request, and only if it is a conflict",
+  async (path) => {
+    for (const { base, next } of pairs) {
+      setFiles({ [path]: 'x' });
+      const conflicts = await update([base], next);
+      expect(actualFiles()[path]).toBe('x');
+      await update([base], next, { overwrites: true });
+      expect(actualFiles()[path] === 'x').toBe(conflicts.length === 0);
+    }
+  },
+);
 
 test('nothing is written or deleted through a link', async () => {
   setFiles({ 'own/b': '1' });
@@ -118,16 +116,11 @@ test('an incomplete download changes nothing', async () => {
   expect(fs.readdirSync(root)).toEqual(['a']);
 });
 
-test.each([
-  '..',
-  '../a',
-  '/a',
-  'a/',
-  'a/b',
-  'a',
-  'missing/b',
-])('a manifest with the file a cannot have the path %s', (path) => {
-  const entries = entriesOf({ a: '1' });
-  expect(isProjectManifest({ stack: 'shop', entries })).toBe(true);
-  expect(isProjectManifest({ stack: 'shop', entries: [...entries, { ...entries[1], path }] })).toBe(false);
-});
+test.each(['..', '../a', '/a', 'a/', 'a/b', 'a', 'missing/b'])(
+  'a manifest with the file a cannot have the path %s',
+  (path) => {
+    const entries = entriesOf({ a: '1' });
+    expect(isProjectManifest({ stack: 'shop', entries })).toBe(true);
+    expect(isProjectManifest({ stack: 'shop', entries: [...entries, { ...entries[1], path }] })).toBe(false);
+  },
+);

@@ -24,14 +24,12 @@ test('follows links that stay in the volume', () => {
   expect(() => readThrough('link')).toThrow('too many symbolic links');
 });
 
-test.for([
-  'NODE/NAME',
-  '../NAME',
-  'conf/../../NAME/x',
-  '../NAME/../volume/conf/file',
-])('fails in the same way for %s, whether or not the node has that path', (target) => {
-  for (const name of ['present', 'absent'])
-    expect(() => readThrough(target.replace('NAME', name))).toThrow(
-      /^a symbolic link leads from link out of the volume$/,
-    );
-});
+test.for(['NODE/NAME', '../NAME', 'conf/../../NAME/x', '../NAME/../volume/conf/file'])(
+  'fails in the same way for %s, whether or not the node has that path',
+  (target) => {
+    for (const name of ['present', 'absent'])
+      expect(() => readThrough(target.replace('NAME', name))).toThrow(
+        /^a symbolic link leads from link out of the volume$/,
+      );
+  },
+);

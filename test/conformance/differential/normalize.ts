@@ -132,7 +132,7 @@ function keyOf({ Name, Names, Spec, ServiceID, Slot, DesiredState, State }: Reco
 /** Splits a multiplexed stream into its frames, such as `1 text`, where 1 is the stream. */
 function logLines(stream: Buffer): string[] {
   const lines: string[] = [];
-  for (let offset = 0; offset < stream.length; ) {
+  for (let offset = 0; offset < stream.length;) {
     const end = offset + FRAME_HEADER_LENGTH + stream.readUInt32BE(offset + 4);
     lines.push(`${stream[offset]} ${stream.subarray(offset + FRAME_HEADER_LENGTH, end)}`);
     offset = end;

@@ -30,60 +30,52 @@ async function expectStillServing(): Promise<void> {
 /** A container spec with an unimplemented mount type. */
 const withMount = { Image: 'busybox:latest', Mounts: [{ Type: 'cluster', Source: 'v', Target: '/v' }] };
 
-describe.each([
-  'a b',
-  '-',
-  '..',
-  'a/b',
-  'a%zz',
-  'a\0b',
-  'a\nb',
-  'ä',
-  'A:@',
-  'x'.repeat(5000),
-])('names like %#', (Name) => {
-  const query = encodeURIComponent(Name);
+describe.each(['a b', '-', '..', 'a/b', 'a%zz', 'a\0b', 'a\nb', 'ä', 'A:@', 'x'.repeat(5000)])(
+  'names like %#',
+  (Name) => {
+    const query = encodeURIComponent(Name);
 
-  test('never cause a server error', async () => {
-    const { socket } = fixture.daemon;
-    const container = { Image: 'busybox', Cmd: ['true'] };
-    const created = await apiCall(socket, 'POST', '/containers/create', container);
-    const { Id } = created.body as { Id: string };
-    const withHostConfig = (HostConfig: object) => ({ ...container, HostConfig });
-    const requests: readonly (readonly [string, string, unknown?])[] = [
-      ['POST', `/containers/create?name=${query}`, container],
-      ['POST', '/containers/create', { Image: Name }],
-      ['POST', '/containers/create', withHostConfig({ Mounts: [{ Type: 'volume', Source: Name, Target: '/v' }] })],
-      ['POST', '/containers/create', withHostConfig({ Binds: [`${Name}:/v`] })],
-      ['POST', '/containers/create', withHostConfig({ VolumesFrom: [Name] })],
-      ['POST', `/containers/${Id}/rename?name=${query}`],
-      ['POST', `/commit?container=${Id}&repo=${query}`],
-      ['POST', '/volumes/create', { Name }],
-      ['POST', '/networks/create', { Name }],
-      ['POST', '/networks/create', { Name, Driver: 'overlay' }],
-      ['POST', '/networks/create', { Name, ConfigOnly: true }],
-      ['POST', '/services/create', spec({ Name })],
-      ['POST', '/secrets/create', { Name, Data: 'eA==' }],
-      ['POST', '/configs/create', { Name, Data: 'eA==' }],
-      ['POST', `/images/busybox/tag?repo=${query}`],
-      ['POST', `/images/busybox/tag?repo=x&tag=${query}`],
-      ['POST', `/images/create?fromSrc=-&repo=${query}`],
-      ['POST', `/build?t=${query}`],
-      ['GET', `/images/get?names=${query}`],
-      ...['containers', 'images', 'exec'].map((kind) => ['GET', `/${kind}/${query}/json`] as const),
-      ...['containers', 'images', 'volumes', 'networks', 'services', 'secrets', 'configs', 'nodes'].map(
-        (kind) => ['DELETE', `/${kind}/${query}`] as const,
-      ),
-    ];
-    const failures: string[] = [];
-    for (const [method, path, body] of requests) {
-      const response = await apiCall(socket, method, path, body);
-      if (response.status >= 500)
-        failures.push(`${method} ${path.slice(0, 40)}: ${JSON.stringify(response.body).slice(0, 200)}`);
-    }
-    expect([created.status, failures]).toEqual([201, []]);
-  });
-});
+    test('never cause a server error', async () => {
+      const { socket } = fixture.daemon;
+      const container = { Image: 'busybox', Cmd: ['true'] };
+      const created = await apiCall(socket, 'POST', '/containers/create', container);
+      const { Id } = created.body as { Id: string };
+      const withHostConfig = (HostConfig: object) => ({ ...container, HostConfig });
+      const requests: readonly (readonly [string, string, unknown?])[] = [
+        ['POST', `/containers/create?name=${query}`, container],
+        ['POST', '/containers/create', { Image: Name }],
+        ['POST', '/containers/create', withHostConfig({ Mounts: [{ Type: 'volume', Source: Name, Target: '/v' }] })],
+        ['POST', '/containers/create', withHostConfig({ Binds: [`${Name}:/v`] })],
+        ['POST', '/containers/create', withHostConfig({ VolumesFrom: [Name] })],
+        ['POST', `/containers/${Id}/rename?name=${query}`],
+        ['POST', `/commit?container=${Id}&repo=${query}`],
+        ['POST', '/volumes/create', { Name }],
+        ['POST', '/networks/create', { Name }],
+        ['POST', '/networks/create', { Name, Driver: 'overlay' }],
+        ['POST', '/networks/create', { Name, ConfigOnly: true }],
+        ['POST', '/services/create', spec({ Name })],
+        ['POST', '/secrets/create', { Name, Data: 'eA==' }],
+        ['POST', '/configs/create', { Name, Data: 'eA==' }],
+        ['POST', `/images/busybox/tag?repo=${query}`],
+        ['POST', `/images/busybox/tag?repo=x&tag=${query}`],
+        ['POST', `/images/create?fromSrc=-&repo=${query}`],
+        ['POST', `/build?t=${query}`],
+        ['GET', `/images/get?names=${query}`],
+        ...['containers', 'images', 'exec'].map((kind) => ['GET', `/${kind}/${query}/json`] as const),
+        ...['containers', 'images', 'volumes', 'networks', 'services', 'secrets', 'configs', 'nodes'].map(
+          (kind) => ['DELETE', `/${kind}/${query}`] as const,
+        ),
+      ];
+      const failures: string[] = [];
+      for (const [method, path, body] of requests) {
+        const response = await apiCall(socket, method, path, body);
+        if (response.status >= 500)
+          failures.push(`${method} ${path.slice(0, 40)}: ${JSON.stringify(response.body).slice(0, 200)}`);
+      }
+      expect([created.status, failures]).toEqual([201, []]);
+    });
+  },
+);
 
 describe('requests', () => {
   test.each([

@@ -40,16 +40,16 @@ describe('a manager with the embedded engine and a worker with a Docker Engine',
       expect((await cluster.manager.get(`/networks/${path}`)).status, path).toBe(status);
   });
 
-  test.each([
-    'node1',
-    'node2',
-  ])('adds an alias to a created container that is already on the network (%s)', async (node) => {
-    const docker = (line: string) => cluster.node(node).dockerOk(line.split(' '));
-    await docker(`create --name on-${node} --network shared --stop-timeout 0 busybox sleep 9999`);
-    await docker(`network connect --alias alias-${node} shared on-${node}`);
-    await docker(`start on-${node}`);
-    await expect.poll(() => docker(`exec on-${node} ping -c1 -W1 alias-${node}`)).toContain('1 packets received');
-  });
+  test.each(['node1', 'node2'])(
+    'adds an alias to a created container that is already on the network (%s)',
+    async (node) => {
+      const docker = (line: string) => cluster.node(node).dockerOk(line.split(' '));
+      await docker(`create --name on-${node} --network shared --stop-timeout 0 busybox sleep 9999`);
+      await docker(`network connect --alias alias-${node} shared on-${node}`);
+      await docker(`start on-${node}`);
+      await expect.poll(() => docker(`exec on-${node} ping -c1 -W1 alias-${node}`)).toContain('1 packets received');
+    },
+  );
 
   test('rejects a bridge network with the name of an overlay network', async () => {
     for (const node of ['node1', 'node2'])

@@ -183,21 +183,20 @@ test('force-new-cluster keeps the settings that it is not given, and applies --a
   expect(await docker('node inspect -f {{.Spec.Availability}} manager')).toBe('pause');
 });
 
-test.each([
-  '--default-addr-pool 10.99.0.0/16',
-  '--default-addr-pool-mask-length 26',
-  '--data-path-port 7789',
-])('force-new-cluster rejects %s', async (option) => {
-  const { stderr } = await manager.docker([
-    'swarm',
-    'init',
-    '--force-new-cluster',
-    '--advertise-addr',
-    manager.address,
-    ...option.split(' '),
-  ]);
-  expect(stderr).toContain(`cannot change ${option.split(' ')[0]},`);
-});
+test.each(['--default-addr-pool 10.99.0.0/16', '--default-addr-pool-mask-length 26', '--data-path-port 7789'])(
+  'force-new-cluster rejects %s',
+  async (option) => {
+    const { stderr } = await manager.docker([
+      'swarm',
+      'init',
+      '--force-new-cluster',
+      '--advertise-addr',
+      manager.address,
+      ...option.split(' '),
+    ]);
+    expect(stderr).toContain(`cannot change ${option.split(' ')[0]},`);
+  },
+);
 
 test('a worker without managers reconnects only if the join request changes none of its settings', async () => {
   const token = await docker('swarm join-token -q worker');

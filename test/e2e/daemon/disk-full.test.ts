@@ -41,7 +41,7 @@ const freeSpace = (): Promise<void> => rm(ballast(), { force: true });
 async function fillDisk(): Promise<void> {
   const file = await open(ballast(), 'a');
   try {
-    for (let size = 1024 * 1024; size >= 512; ) {
+    for (let size = 1024 * 1024; size >= 512;) {
       try {
         await file.write(Buffer.alloc(size, 1));
       } catch (error) {

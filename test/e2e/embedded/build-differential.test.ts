@@ -146,21 +146,22 @@ describe('builds match BuildKit', { ...requiresReferenceDocker, timeout: BUILD_T
     expect(actual).toEqual(expected);
   });
 
-  test.for(
-    SEEDS,
-  )('builds the same image from a generated Dockerfile, and again after a change: seed %i', async (seed) => {
-    const { dockerfile, change } = generateBuild(seed);
-    const directory = `${context}-${seed}`;
-    await succeed('cp', ['-a', context, directory]);
-    await writeFile(join(directory, 'Dockerfile'), dockerfile);
-    for (const { script = '', flags = [] } of [{}, change]) {
-      await inContext(`cd ${directory}; ${script}`);
-      const [actual, expected] = await onBoth(async (engine) =>
-        engine.observe(await engine.succeed(['build', '-q', '--network=none', ...flags, directory])),
-      );
-      expect(actual, `${dockerfile}\n${script}${flags}`).toEqual(expected);
-    }
-  });
+  test.for(SEEDS)(
+    'builds the same image from a generated Dockerfile, and again after a change: seed %i',
+    async (seed) => {
+      const { dockerfile, change } = await generateBuild(seed);
+      const directory = `${context}-${seed}`;
+      await succeed('cp', ['-a', context, directory]);
+      await writeFile(join(directory, 'Dockerfile'), dockerfile);
+      for (const { script = '', flags = [] } of [{}, change]) {
+        await inContext(`cd ${directory}; ${script}`);
+        const [actual, expected] = await onBoth(async (engine) =>
+          engine.observe(await engine.succeed(['build', '-q', '--network=none', ...flags, directory])),
+        );
+        expect(actual, `${dockerfile}\n${script}${flags}`).toEqual(expected);
+      }
+    },
+  );
 
   test.for(FAILURES)('fails on both: %j', async (dockerfile) => {
     await writeDockerfile(dockerfile);
@@ -211,28 +212,27 @@ describe('builds match BuildKit', { ...requiresReferenceDocker, timeout: BUILD_T
       await buildBase('ENV MODE=old');
     });
 
-    test.for([{ name: 'everything' }, ...CACHE_CHANGES])('reuses the same steps after a change of $name', async ({
-      script,
-      flags = [],
-      base,
-    }: (typeof CACHE_CHANGES)[number]) => {
-      if (script !== undefined) await inContext(script);
-      if (base !== undefined) await buildBase(base);
-      const [actual, expected] = await onBoth(async (engine) => {
-        const observed = await engine.observe(
-          await engine.succeed(['build', '-q', '--network=none', ...flags, context]),
-        );
-        const seen = stamps.get(engine) ?? [];
-        stamps.set(engine, seen);
-        for (const name of ['stamp-base', 'stamp-last']) {
-          const stamp = observed.files[name] ?? expect.unreachable(`${name} is missing`);
-          if (!seen.includes(stamp)) seen.push(stamp);
-          observed.files[name] = `stamp ${seen.indexOf(stamp)}`;
-        }
-        return observed;
-      });
-      expect(actual).toEqual(expected);
-    });
+    test.for([{ name: 'everything' }, ...CACHE_CHANGES])(
+      'reuses the same steps after a change of $name',
+      async ({ script, flags = [], base }: (typeof CACHE_CHANGES)[number]) => {
+        if (script !== undefined) await inContext(script);
+        if (base !== undefined) await buildBase(base);
+        const [actual, expected] = await onBoth(async (engine) => {
+          const observed = await engine.observe(
+            await engine.succeed(['build', '-q', '--network=none', ...flags, context]),
+          );
+          const seen = stamps.get(engine) ?? [];
+          stamps.set(engine, seen);
+          for (const name of ['stamp-base', 'stamp-last']) {
+            const stamp = observed.files[name] ?? expect.unreachable(`${name} is missing`);
+            if (!seen.includes(stamp)) seen.push(stamp);
+            observed.files[name] = `stamp ${seen.indexOf(stamp)}`;
+          }
+          return observed;
+        });
+        expect(actual).toEqual(expected);
+      },
+    );
 
     test('notices new content with the same size and time, which BuildKit misses', async () => {
       await inContext('cp -p dir/sub/g old; echo i > dir/sub/g; touch -r old dir/sub/g');

@@ -1,5 +1,5 @@
 // Generates valid Dockerfiles for the context of build-scenarios.ts. Few names are used, so that the instructions affect each other.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** A script that runs in the context, or flags for the next build. */
 interface InputChange {
@@ -59,8 +59,13 @@ const change = fc.oneof<Array<fc.Arbitrary<InputChange>>>(
   name.map((each) => ({ flags: [`--build-arg=${each}=given.value`] })),
 );
 
+interface GeneratedBuild {
+  readonly dockerfile: string;
+  readonly change: InputChange;
+}
+
 /** Returns a Dockerfile, and a change of one input. The last step reads every input, so the change always matters. */
-export function generateBuild(seed: number): { readonly dockerfile: string; readonly change: InputChange } {
+export async function generateBuild(seed: number): Promise<GeneratedBuild> {
   const dockerfile = text`ARG ${name}=global
 FROM busybox AS stage0
 RUN mkdir -m 777 /seen
@@ -73,7 +78,11 @@ ARG A B C
 RUN --mount=target=/m mkdir /inputs && cp -a /m/a /m/dir /m/file-link /inputs && echo "$A,$B,$C" > /inputs/arguments
 FROM stage3
 COPY --from=inputs /inputs /inputs`;
-  const [sample] = fc.sample(fc.record({ dockerfile, change }), { seed, numRuns: 1, unbiased: true });
+  const [sample] = await fc.sample<GeneratedBuild>(fc.record({ dockerfile, change }), {
+    seed,
+    numRuns: 1,
+    plugins: [fc.unbiased()],
+  });
   if (sample === undefined) throw new Error('no Dockerfile was generated');
   return sample;
 }

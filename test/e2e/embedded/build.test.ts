@@ -193,19 +193,19 @@ describe('docker build and docker push on the embedded engine', requiresDockerd,
     expect(await docker(`build ${await context(`FROM busybox\nRUN ${command}`)}`)).toContain(expected);
   });
 
-  test.each([
-    '/z/y/link',
-    '/dev',
-  ])('a trigger cannot write a kernel setting through a cache mount at %s', async (target) => {
-    // The setting belongs to the step's own network namespace.
-    const base = await context(`FROM busybox
+  test.each(['/z/y/link', '/dev'])(
+    'a trigger cannot write a kernel setting through a cache mount at %s',
+    async (target) => {
+      // The setting belongs to the step's own network namespace.
+      const base = await context(`FROM busybox
 RUN mkdir -p /z/y && ln -s /dev /z/y/link
 ONBUILD RUN --mount=type=cache,id=devices,target=/c ln -sf /proc/sys/net/ipv4/ip_default_ttl /c/null
 ONBUILD RUN --mount=type=cache,id=devices,target=${target} echo 77`);
-    await docker(`build -t hostile ${base}`);
-    await expect(docker(`build ${await context('FROM hostile')}`)).rejects.toThrow(`cannot mount at ${target}:`);
-    await expectNoLeftovers();
-  });
+      await docker(`build -t hostile ${base}`);
+      await expect(docker(`build ${await context('FROM hostile')}`)).rejects.toThrow(`cannot mount at ${target}:`);
+      await expectNoLeftovers();
+    },
+  );
 
   test('keeps what a step writes to a volume or beside a mount, but no mount point', async () => {
     const directory = await context(`FROM busybox

@@ -4,7 +4,7 @@ import { lstat, mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, writeFile
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { computeDigest } from '../../../src/images/digest.ts';
 import { DEFAULT_LAYER_LIMITS } from '../../../src/images/layers/limits.ts';
@@ -296,7 +296,7 @@ describe('an archive cannot write outside its layer directory', () => {
   test('with links, ".." segments, whiteouts and devices', async () => {
     const before = await snapshotOutsideLayer();
     await fc.assert(
-      fc.asyncProperty(fc.array(hostile, { minLength: 1, maxLength: 12 }), async (members) => {
+      fc.property(fc.array(hostile, { minLength: 1, maxLength: 12 }), async (members) => {
         const resolvedMembers = members.map((each) => ({
           ...each,
           linkName: (each.linkName ?? '').replace('JAIL', jail),
@@ -329,7 +329,7 @@ describe('an archive cannot write outside its layer directory', () => {
       { minLength: 1, maxLength: 6 },
     );
     await fc.assert(
-      fc.asyncProperty(corruptions, async (changes) => {
+      fc.property(corruptions, async (changes) => {
         const corrupted = Buffer.from(validArchive);
         for (const [at, value] of changes) corrupted[at] = value;
         await unpack(withChecksums(corrupted));

@@ -93,27 +93,26 @@ test('keeps the log of a removed container through an outage and a crash of the 
   await expect.poll(() => readdir(`${fixture.daemon.directory}/state/engine/log-shipping`), POLL).toEqual([]);
 });
 
-test.for([
-  'resumes',
-  'is killed',
-  'outlives the daemon',
-])('neither blocks nor loses lines if the collector stops reading and %s', async (outcome) => {
-  let rsyslog = await startRsyslog();
-  await rsyslog.suspend();
-  // The messages have 12 MB, which is more than the socket buffers hold.
-  const tag = outcome.replaceAll(' ', '-');
-  expect(await docker('wait', await docker('run', '-d', '--name', tag, 'busybox', 'seq', '150000'))).toBe('0');
-  await expect.poll(() => inNetwork('ss', '-tn'), POLL).toMatch(/ESTAB.*:5514/);
-  if (outcome === 'is killed') {
-    await killAndWait(rsyslog.child);
-    rsyslog = await startRsyslog();
-  } else if (outcome === 'outlives the daemon') {
-    await fixture.daemon.kill();
-    await fixture.daemon.launch();
-  }
-  rsyslog.child.kill('SIGCONT');
-  await rsyslog.expectNumbers(tag, 150_000);
-});
+test.for(['resumes', 'is killed', 'outlives the daemon'])(
+  'neither blocks nor loses lines if the collector stops reading and %s',
+  async (outcome) => {
+    let rsyslog = await startRsyslog();
+    await rsyslog.suspend();
+    // The messages have 12 MB, which is more than the socket buffers hold.
+    const tag = outcome.replaceAll(' ', '-');
+    expect(await docker('wait', await docker('run', '-d', '--name', tag, 'busybox', 'seq', '150000'))).toBe('0');
+    await expect.poll(() => inNetwork('ss', '-tn'), POLL).toMatch(/ESTAB.*:5514/);
+    if (outcome === 'is killed') {
+      await killAndWait(rsyslog.child);
+      rsyslog = await startRsyslog();
+    } else if (outcome === 'outlives the daemon') {
+      await fixture.daemon.kill();
+      await fixture.daemon.launch();
+    }
+    rsyslog.child.kill('SIGCONT');
+    await rsyslog.expectNumbers(tag, 150_000);
+  },
+);
 
 test('continues from the saved position after restarts of the daemon and the container', async () => {
   const rsyslog = await startRsyslog();

@@ -250,17 +250,17 @@ describe('a volume in the pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs
     expect(historyOf('former')).toHaveLength(1);
   });
 
-  test.each([
-    pooled('was-pooled'),
-    plain('was-plain'),
-  ])('is restored from the trash, which has the volume $Name', async (removed) => {
-    await create(removed, 'removed');
-    await transport.forget(NODE, removed, true, never);
-    const volume = pooled(removed.Name);
-    const id = await trashedId(volume.Name);
-    await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
-    expect([await isPooled(pathOf(volume.Name)), await noteOf(volume.Name)]).toEqual([true, 'removed']);
-  });
+  test.each([pooled('was-pooled'), plain('was-plain')])(
+    'is restored from the trash, which has the volume $Name',
+    async (removed) => {
+      await create(removed, 'removed');
+      await transport.forget(NODE, removed, true, never);
+      const volume = pooled(removed.Name);
+      const id = await trashedId(volume.Name);
+      await swap('op', volume, await transport.cloneSnapshot(NODE, id, { operationId: 'op', volume }, never));
+      expect([await isPooled(pathOf(volume.Name)), await noteOf(volume.Name)]).toEqual([true, 'removed']);
+    },
+  );
 
   test('is deleted with its history if it belongs to a preview', async () => {
     await create(pooled('preview'), 'first');

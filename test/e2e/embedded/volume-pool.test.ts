@@ -153,15 +153,14 @@ describe('the volume pool', skipUnless(existsSync('/usr/bin/btrfs'), 'btrfs-prog
   test.each([
     { volumePoolFreeBytes: 0, allocatedMib: 700, maxMib: 1300 },
     { volumePoolFreeBytes: 5000 * MIB, allocatedMib: 4500, maxMib: 5300 },
-  ])('has room to allocate $allocatedMib MiB at once on a large disk', async ({
-    allocatedMib,
-    maxMib,
-    ...settings
-  }) => {
-    const { subvolume, settle } = await createPool('8G', settings);
-    expect(await settle()).toBeLessThan(maxMib);
-    await allocate(join(subvolume, 'video'), allocatedMib * MIB);
-  });
+  ])(
+    'has room to allocate $allocatedMib MiB at once on a large disk',
+    async ({ allocatedMib, maxMib, ...settings }) => {
+      const { subvolume, settle } = await createPool('8G', settings);
+      expect(await settle()).toBeLessThan(maxMib);
+      await allocate(join(subvolume, 'video'), allocatedMib * MIB);
+    },
+  );
 
   test('gives the space of deleted files back after a while, and keeps the data that it has to move', async () => {
     const { clock, file, open, pool, subvolume, take, settle } = await createPool('8G');

@@ -43,18 +43,18 @@ describe('service logs when the engine on one of two nodes hangs', requiresDocke
     await fixture?.dispose();
   });
 
-  test.each([
-    '0',
-    '1',
-  ])('returns the logs of the healthy node before it reports the other one (follow=%s)', async (follow) => {
-    const path = `/services/talker/logs?stdout=1&stderr=1&follow=${follow}`;
-    const logRequest = request({ socketPath: fixture.daemon.socket, path, agent: false }).end();
-    const [response] = (await once(logRequest, 'response')) as [IncomingMessage];
-    const [chunk] = await once(response, 'data');
-    expect(String(chunk)).toContain('started');
-    expect(String(chunk)).not.toContain('incomplete log stream');
-    logRequest.destroy();
-  });
+  test.each(['0', '1'])(
+    'returns the logs of the healthy node before it reports the other one (follow=%s)',
+    async (follow) => {
+      const path = `/services/talker/logs?stdout=1&stderr=1&follow=${follow}`;
+      const logRequest = request({ socketPath: fixture.daemon.socket, path, agent: false }).end();
+      const [response] = (await once(logRequest, 'response')) as [IncomingMessage];
+      const [chunk] = await once(response, 'data');
+      expect(String(chunk)).toContain('started');
+      expect(String(chunk)).not.toContain('incomplete log stream');
+      logRequest.destroy();
+    },
+  );
 
   test('the CLI prints the available logs and a warning, at the end or inline when following', async () => {
     const DOCKER_HOST = `unix://${fixture.daemon.socket}`;

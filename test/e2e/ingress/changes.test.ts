@@ -216,25 +216,26 @@ function testWaiting(): void {
     expect(received).toEqual(['new /stayed 10']);
   });
 
-  test.each([
-    45_000, 120_000, 400_000,
-  ])('an upload of %d bytes that its client has sent and left never arrives complete', async (bytes) => {
-    await beginOutage();
-    const canceled = postOverHttp2('/canceled', bytes);
-    const leaving = [post('/left', bytes), post('/chunked', bytes, { 'transfer-encoding': 'chunked' })];
-    leaving.push(postOverHttp2('/left', bytes));
-    const staying = [post('/stayed', bytes, { 'transfer-encoding': 'chunked' }), postOverHttp2('/stayed', bytes)];
-    await waitForWaiting(6);
-    // The kernel has all of each upload, and delivers it even after its socket has been closed.
-    await Promise.all([...leaving, canceled].map(({ sent }) => sent));
-    canceled.cancel();
-    for (const { leave } of leaving) leave();
-    await finishChange('new', 2);
+  test.each([45_000, 120_000, 400_000])(
+    'an upload of %d bytes that its client has sent and left never arrives complete',
+    async (bytes) => {
+      await beginOutage();
+      const canceled = postOverHttp2('/canceled', bytes);
+      const leaving = [post('/left', bytes), post('/chunked', bytes, { 'transfer-encoding': 'chunked' })];
+      leaving.push(postOverHttp2('/left', bytes));
+      const staying = [post('/stayed', bytes, { 'transfer-encoding': 'chunked' }), postOverHttp2('/stayed', bytes)];
+      await waitForWaiting(6);
+      // The kernel has all of each upload, and delivers it even after its socket has been closed.
+      await Promise.all([...leaving, canceled].map(({ sent }) => sent));
+      canceled.cancel();
+      for (const { leave } of leaving) leave();
+      await finishChange('new', 2);
 
-    expect(await Promise.all(staying.map(({ status }) => status))).toEqual([200, 200]);
-    await waitForWaiting(0);
-    expect(received).toEqual(staying.map(() => `new /stayed ${bytes}`));
-  });
+      expect(await Promise.all(staying.map(({ status }) => status))).toEqual([200, 200]);
+      await waitForWaiting(0);
+      expect(received).toEqual(staying.map(() => `new /stayed ${bytes}`));
+    },
+  );
 
   test('an upload that its client has left half sent is aborted', async () => {
     await beginOutage();
@@ -386,16 +387,15 @@ function testAssets(): void {
     return [...statuses].sort();
   }
 
-  test.each([
-    {},
-    { sticky: 'true' },
-    { path: '/app', 'strip-path': 'true' },
-  ])('the assets of both versions are found, with the labels %o', async (labels) => {
-    await startVersions(labels);
-    for (const path of ['/app/v1.js', '/app/v2.js?x=1', '/app/v2.CSS', '/app/v2.woff2'])
-      expect(await statusesOf(at(path)), path).toEqual([200]);
-    expect(await statusesOf(at('/app/v2', { headers: { 'sec-fetch-dest': 'style' } }))).toEqual([200]);
-  });
+  test.each([{}, { sticky: 'true' }, { path: '/app', 'strip-path': 'true' }])(
+    'the assets of both versions are found, with the labels %o',
+    async (labels) => {
+      await startVersions(labels);
+      for (const path of ['/app/v1.js', '/app/v2.js?x=1', '/app/v2.CSS', '/app/v2.woff2'])
+        expect(await statusesOf(at(path)), path).toEqual([200]);
+      expect(await statusesOf(at('/app/v2', { headers: { 'sec-fetch-dest': 'style' } }))).toEqual([200]);
+    },
+  );
 
   test('a repeated request is compressed, keeps its address, and does not move a session', async () => {
     await startVersions({ sticky: 'true' });

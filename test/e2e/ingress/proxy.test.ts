@@ -289,34 +289,34 @@ describe('route options', () => {
     expect(proxy.report?.OmittedRoutes).toMatchObject([{ Count: 295, Reason: expect.stringContaining('hashed') }]);
   });
 
-  test.each([
-    'start',
-    'reload',
-  ])('leaves out only the route that makes a %s fail, until it is repaired', async (load) => {
-    records.putService('web', { host: 'a.test', port, tls: 'off' });
-    await startTask('web', 1);
-    if (load === 'reload') await apply();
-    else await mkdir(directory);
-    // No valid input is known that HAProxy rejects, so a damaged file stands in for one.
-    const damaged = [['users', [{ name: 'two words', password: 'x', isHashed: false }]]];
-    await writeFile(join(directory, 'passwords.json'), JSON.stringify(damaged));
-    records.putService('admin', { host: 'a.test', path: '/admin', port, tls: 'off', 'basic-auth': 'secret:users' });
-    records.putService('bank', { host: 'bank.test', port, tls: 'off' }, 'bank');
-    await startTask('bank', 2);
-    await apply();
-    await waitForStatus(plain('bank.test'));
-    const admin = plain('a.test', { path: '/admin' });
-    expect([await statusOf(plain('a.test')), await statusOf(admin)]).toEqual([200, 503]);
-    await expect
-      .poll(() => proxy.report?.OmittedRoutes)
-      .toEqual([
-        { Count: 1, Reason: expect.stringContaining("route: 'user'"), Routes: [{ ServiceID: 'admin', Name: '' }] },
-      ]);
-    expect(proxy.report?.Problem).toBeUndefined();
-    setUsers('users', 'ann:secret');
-    await waitForStatus(admin, 401);
-    await expect.poll(() => proxy.report?.OmittedRoutes).toBeUndefined();
-  });
+  test.each(['start', 'reload'])(
+    'leaves out only the route that makes a %s fail, until it is repaired',
+    async (load) => {
+      records.putService('web', { host: 'a.test', port, tls: 'off' });
+      await startTask('web', 1);
+      if (load === 'reload') await apply();
+      else await mkdir(directory);
+      // No valid input is known that HAProxy rejects, so a damaged file stands in for one.
+      const damaged = [['users', [{ name: 'two words', password: 'x', isHashed: false }]]];
+      await writeFile(join(directory, 'passwords.json'), JSON.stringify(damaged));
+      records.putService('admin', { host: 'a.test', path: '/admin', port, tls: 'off', 'basic-auth': 'secret:users' });
+      records.putService('bank', { host: 'bank.test', port, tls: 'off' }, 'bank');
+      await startTask('bank', 2);
+      await apply();
+      await waitForStatus(plain('bank.test'));
+      const admin = plain('a.test', { path: '/admin' });
+      expect([await statusOf(plain('a.test')), await statusOf(admin)]).toEqual([200, 503]);
+      await expect
+        .poll(() => proxy.report?.OmittedRoutes)
+        .toEqual([
+          { Count: 1, Reason: expect.stringContaining("route: 'user'"), Routes: [{ ServiceID: 'admin', Name: '' }] },
+        ]);
+      expect(proxy.report?.Problem).toBeUndefined();
+      setUsers('users', 'ann:secret');
+      await waitForStatus(admin, 401);
+      await expect.poll(() => proxy.report?.OmittedRoutes).toBeUndefined();
+    },
+  );
 
   test('shows its errors and maintenance as a page, and does not interpret a replacement', async () => {
     const routes = {
@@ -475,18 +475,16 @@ test('no spelling of a path evades its allowlist', async () => {
 });
 
 // HAProxy 3 removes h2c from a list before any rule sees it, so the list has another name of that protocol.
-test.each([
-  'h2c',
-  'H2C',
-  'other, HTTP/2.0',
-  'TLS/1.0',
-])('an upgrade to %s cannot open a tunnel for requests', async (upgrade) => {
-  records.putService('web', { host: 'a.test', port, tls: 'off' });
-  await startTask('web', 1);
-  await apply();
-  const { status, echo } = await send(plain('a.test', { headers: { connection: 'Upgrade', upgrade } }));
-  expect([status, echo?.headers.upgrade]).toEqual([200, undefined]);
-});
+test.each(['h2c', 'H2C', 'other, HTTP/2.0', 'TLS/1.0'])(
+  'an upgrade to %s cannot open a tunnel for requests',
+  async (upgrade) => {
+    records.putService('web', { host: 'a.test', port, tls: 'off' });
+    await startTask('web', 1);
+    await apply();
+    const { status, echo } = await send(plain('a.test', { headers: { connection: 'Upgrade', upgrade } }));
+    expect([status, echo?.headers.upgrade]).toEqual([200, undefined]);
+  },
+);
 
 test('only trusted proxies can use the PROXY protocol', async () => {
   records.configure({ ...ports, TrustedProxies: ['127.0.0.9/32'], ProxyProtocol: true });
@@ -898,26 +896,26 @@ test('loses no request if a host name moves and its old task stops while the rel
   expect([next, (await load.stop()).failures]).toEqual(['t2', []]);
 });
 
-test.each([
-  'chunked',
-  'close-delimited',
-])('reports a task as busy until its %s response ends, even if its route is gone', async (framing) => {
-  const server = await listen(createHttpServer(), port, '127.0.1.1');
-  onTestFinished(() => void server.close().closeAllConnections());
-  records.putService('web', { host: 'web.test', port, tls: 'off' });
-  records.putTask('t1', 'web', '127.0.1.1');
-  await apply();
-  const status = statusOf(plain('web.test'));
-  const [, response] = (await once(server, 'request')) as [unknown, ServerResponse];
-  if (framing === 'close-delimited') response.setHeader('Connection', 'close').removeHeader('Transfer-Encoding');
-  response.write('first part');
-  records.putService('web', {});
-  await apply();
-  expect(proxy.report?.BusyTasks).toEqual(['t1']);
-  response.end();
-  expect(await status).toBe(200);
-  await expect.poll(() => proxy.report?.BusyTasks).toBeUndefined();
-});
+test.each(['chunked', 'close-delimited'])(
+  'reports a task as busy until its %s response ends, even if its route is gone',
+  async (framing) => {
+    const server = await listen(createHttpServer(), port, '127.0.1.1');
+    onTestFinished(() => void server.close().closeAllConnections());
+    records.putService('web', { host: 'web.test', port, tls: 'off' });
+    records.putTask('t1', 'web', '127.0.1.1');
+    await apply();
+    const status = statusOf(plain('web.test'));
+    const [, response] = (await once(server, 'request')) as [unknown, ServerResponse];
+    if (framing === 'close-delimited') response.setHeader('Connection', 'close').removeHeader('Transfer-Encoding');
+    response.write('first part');
+    records.putService('web', {});
+    await apply();
+    expect(proxy.report?.BusyTasks).toEqual(['t1']);
+    response.end();
+    expect(await status).toBe(200);
+    await expect.poll(() => proxy.report?.BusyTasks).toBeUndefined();
+  },
+);
 
 test('keeps the port of a running task across reloads until its new port is open', async () => {
   await startTask('web', 1);
@@ -973,27 +971,27 @@ describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
   test.each([
     { replicas: 2, attemptsOfGet: 1 },
     { replicas: 3, attemptsOfGet: 2 },
-  ])('an aborted POST runs once, and an aborted GET spares one of $replicas tasks', async ({
-    replicas,
-    attemptsOfGet,
-  }) => {
-    let attempts = 0;
-    await serve(replicas, ({ url, socket }) => {
-      attempts += 1;
-      if (url === '/reset') socket.resetAndDestroy();
-      else socket.end();
-    });
-    const outcomeOf = async (path: string, ...options: string[]) => {
-      attempts = 0;
-      return [await statusAfterReuse(path, ...options), attempts];
-    };
-    for (const path of ['/close', '/reset']) {
-      expect(await outcomeOf(path), path).toEqual(['502', attemptsOfGet]);
-      expect(await outcomeOf(path, '-d', 'order'), path).toEqual(['502', 1]);
-      expect(await outcomeOf(path, '-X', 'GET', '-d', 'query'), path).toEqual(['502', 1]);
-    }
-    await expect.poll(async () => (await proxy.readTraffic())[0]?.requests.get('5xx')).toBe(6);
-  });
+  ])(
+    'an aborted POST runs once, and an aborted GET spares one of $replicas tasks',
+    async ({ replicas, attemptsOfGet }) => {
+      let attempts = 0;
+      await serve(replicas, ({ url, socket }) => {
+        attempts += 1;
+        if (url === '/reset') socket.resetAndDestroy();
+        else socket.end();
+      });
+      const outcomeOf = async (path: string, ...options: string[]) => {
+        attempts = 0;
+        return [await statusAfterReuse(path, ...options), attempts];
+      };
+      for (const path of ['/close', '/reset']) {
+        expect(await outcomeOf(path), path).toEqual(['502', attemptsOfGet]);
+        expect(await outcomeOf(path, '-d', 'order'), path).toEqual(['502', 1]);
+        expect(await outcomeOf(path, '-X', 'GET', '-d', 'query'), path).toEqual(['502', 1]);
+      }
+      await expect.poll(async () => (await proxy.readTraffic())[0]?.requests.get('5xx')).toBe(6);
+    },
+  );
 
   test.each([1, 3])('a GET to %d tasks survives one closed connection', async (replicas) => {
     let attempts = 0;
@@ -1001,28 +999,28 @@ describe.each(['--http1.1', '--http2'])('with curl %s', (version) => {
     expect(await statusAfterReuse('/')).toBe('200');
   });
 
-  test.each([
-    'loaded',
-    'added',
-  ])('the %s task that drops connections causes status 503 until it accepts them', async (how) => {
-    if (how === 'added') {
-      records.putService('web', { host: 'a.test', port });
-      await apply();
-    }
-    await serve(1, (_request, response) => response.setHeader('Connection', 'close').end());
-    const rule = `ip daddr 127.0.1.1 tcp dport ${port} tcp flags syn drop`;
-    await succeed('nft', [`table ip drop${port} { chain input { type filter hook input priority 0; ${rule}; }; }`]);
-    // HAProxy must do this without the daemon.
-    proxy.close();
-    try {
-      const { stdout, status } = await curl(['/', '/']);
-      expect([status, stdout]).toEqual([0, expect.stringMatching(/Service unavailable.*503$/s)]);
-    } finally {
-      await succeed('nft', [`delete table ip drop${port}`]);
-    }
-    await waitForStatus(secure('a.test'));
-    proxy = newProxy();
-  });
+  test.each(['loaded', 'added'])(
+    'the %s task that drops connections causes status 503 until it accepts them',
+    async (how) => {
+      if (how === 'added') {
+        records.putService('web', { host: 'a.test', port });
+        await apply();
+      }
+      await serve(1, (_request, response) => response.setHeader('Connection', 'close').end());
+      const rule = `ip daddr 127.0.1.1 tcp dport ${port} tcp flags syn drop`;
+      await succeed('nft', [`table ip drop${port} { chain input { type filter hook input priority 0; ${rule}; }; }`]);
+      // HAProxy must do this without the daemon.
+      proxy.close();
+      try {
+        const { stdout, status } = await curl(['/', '/']);
+        expect([status, stdout]).toEqual([0, expect.stringMatching(/Service unavailable.*503$/s)]);
+      } finally {
+        await succeed('nft', [`delete table ip drop${port}`]);
+      }
+      await waitForStatus(secure('a.test'));
+      proxy = newProxy();
+    },
+  );
 
   test('a silent task causes status 504, and one that does not speak HTTP causes an error too', async () => {
     await serve(1, ({ url, socket }) => url === '/invalid' && socket.write('nonsense\r\n\r\n'), { timeout: '3s' });

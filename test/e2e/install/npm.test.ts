@@ -1,5 +1,5 @@
-// The README's installation, as an ordinary user who has only Git, npm and the machine's own Node.js. The tests continue one session.
-import { copyFile, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+// The README's installation, as an ordinary user who has only Git, npm and Node.js. The tests continue one session.
+import { copyFile, cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -43,6 +43,8 @@ beforeAll(async () => {
   for (const server of SERVERS) await providePool(machines, server, cleanup);
   home = await mkdtemp(join(tmpdir(), 'ruche-npm-'));
   for (const name of ['system', 'checkout']) await mkdir(join(home, name));
+  await symlink(process.execPath, join(home, 'system/node'));
+  await symlink(await succeed('which', ['npm']), join(home, 'system/npm'));
   const ssh = `ssh -i ${home}/key -o BatchMode=yes -o UserKnownHostsFile=${home}/hosts -o StrictHostKeyChecking=accept-new`;
   await writeFile(join(home, 'system/ssh'), `#!/bin/sh\nexec /usr/bin/${ssh} "$@"\n`, { mode: 0o755 });
   await copyFile(join(machines.directory, 'key'), join(home, 'key'));

@@ -63,13 +63,14 @@ async function listFilterChains(namespace: string): Promise<readonly string[]> {
     .sort();
 }
 
-test.each(
-  NAMESPACE_KINDS,
-)('the %s namespace has the same devices, MTUs, qdiscs and offloads as the baseline', async (kind) => {
-  const expected = await describeDevices(baseline.serverNamespaces[kind]);
-  expect(expected.size).toBeGreaterThan(0);
-  expect(await describeDevices(product.serverNamespaces[kind])).toEqual(expected);
-});
+test.each(NAMESPACE_KINDS)(
+  'the %s namespace has the same devices, MTUs, qdiscs and offloads as the baseline',
+  async (kind) => {
+    const expected = await describeDevices(baseline.serverNamespaces[kind]);
+    expect(expected.size).toBeGreaterThan(0);
+    expect(await describeDevices(product.serverNamespaces[kind])).toEqual(expected);
+  },
+);
 
 test.each(NAMESPACE_KINDS)('the %s namespace has the same sysctls as the baseline', async (kind) => {
   const expected = await readSysctls(baseline.serverNamespaces[kind]);

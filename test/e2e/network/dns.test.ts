@@ -153,16 +153,16 @@ test('answers queries over TCP and resolves container hostnames', async () => {
   expect(pinged).toContain('PING asker (10.215.0.');
 });
 
-test.each([
-  'asker',
-  'hidden',
-])("answers UDP and TCP queries from %s at Docker's address, 127.0.0.11", async (service) => {
-  const namespace = await taskNamespace(service);
-  const vip = await resolveOverTcp(namespace, NAME_SERVER, service);
-  expect(vip).toMatch(/^10\.21[56]\.0\.\d+$/);
-  expect(await resolveOverTcp(namespace, '127.0.0.11', service)).toBe(vip);
-  expect(await startDnsPoller(namespace, '127.0.0.11', service)()).toMatchObject({ lost: 0, answers: [vip] });
-});
+test.each(['asker', 'hidden'])(
+  "answers UDP and TCP queries from %s at Docker's address, 127.0.0.11",
+  async (service) => {
+    const namespace = await taskNamespace(service);
+    const vip = await resolveOverTcp(namespace, NAME_SERVER, service);
+    expect(vip).toMatch(/^10\.21[56]\.0\.\d+$/);
+    expect(await resolveOverTcp(namespace, '127.0.0.11', service)).toBe(vip);
+    expect(await startDnsPoller(namespace, '127.0.0.11', service)()).toMatchObject({ lost: 0, answers: [vip] });
+  },
+);
 
 test("forwards external names to the host's DNS server, even a local one, or to the service's, except on internal networks", async () => {
   const [server] = await hostNameServers();

@@ -86,13 +86,16 @@ test.each([
     '"policy drop" in chain ip strict forward',
   ],
   ['the MTU is too small', localHost, 'ip link set eth0 mtu 1400', remoteCheck, 'packets of 1500 bytes are dropped'],
-])('%s: reports the problem and suggests a command that succeeds', async (_description, namespace, command, name, detail) => {
-  await nodes.in(namespace, ['sh', '-c', command]);
-  const found = (await runDoctor())[name];
-  expect(found?.detail).toContain(detail);
-  const [fix = ''] = found?.fix?.split(', or ') ?? [];
-  expect((await nodes.in(namespace, ['sh', '-c', fix.replace(/^run "(.*)"$/, '$1')])).status).toBe(0);
-});
+])(
+  '%s: reports the problem and suggests a command that succeeds',
+  async (_description, namespace, command, name, detail) => {
+    await nodes.in(namespace, ['sh', '-c', command]);
+    const found = (await runDoctor())[name];
+    expect(found?.detail).toContain(detail);
+    const [fix = ''] = found?.fix?.split(', or ') ?? [];
+    expect((await nodes.in(namespace, ['sh', '-c', fix.replace(/^run "(.*)"$/, '$1')])).status).toBe(0);
+  },
+);
 
 test.each([
   ['only ping is forwarded, as with ufw', 'forward', 'ip protocol tcp drop'],

@@ -55,16 +55,17 @@ test('the kernel state of each node matches its plan', async () => {
   for (const host of HOSTS) await expectAsPlanned(nodes, host);
 });
 
-test.each(
-  HOSTS,
-)('an external client reaches the tasks on all nodes through node %i, and its address is preserved', async (host) => {
-  expect(await requestThreeTimes(nodes.bridgeNamespace, `tcp/${nodeAddress(host)}/8080`)).toEqual(
-    expectedResponses(OUTSIDER),
-  );
-  expect(await requestThreeTimes(nodes.bridgeNamespace, `udp/${nodeAddress(host)}/5353`)).toEqual(
-    expectedResponses(OUTSIDER),
-  );
-});
+test.each(HOSTS)(
+  'an external client reaches the tasks on all nodes through node %i, and its address is preserved',
+  async (host) => {
+    expect(await requestThreeTimes(nodes.bridgeNamespace, `tcp/${nodeAddress(host)}/8080`)).toEqual(
+      expectedResponses(OUTSIDER),
+    );
+    expect(await requestThreeTimes(nodes.bridgeNamespace, `udp/${nodeAddress(host)}/5353`)).toEqual(
+      expectedResponses(OUTSIDER),
+    );
+  },
+);
 
 const sctpTestTitle = hasSctp
   ? 'SCTP clients reach the tasks on all nodes through any node, and their address is preserved'
@@ -120,40 +121,40 @@ test('a client reaches a task through two nodes concurrently from the same sourc
 test.each([
   { task: 'on no other network', extraSubnets: [], firstPort: 21_000 },
   { task: 'that is also on another network', extraSubnets: ['10.77.1.0/24'], firstPort: 22_000 },
-])('a client that reuses its source ports through another node is accepted immediately by a task $task', async ({
-  extraSubnets,
-  firstPort,
-}) => {
-  for (const host of HOSTS) {
-    const { networks } = desiredNetworks(host, nodes, [3]);
-    const other = {
-      id: 'othernetworkofthesetasks0' as NetworkId,
-      vxlanId: 4097,
-      interface: 1,
-      providesDefaultRoute: false,
-    };
-    const others = extraSubnets.map((subnet) => plannedNetwork(nodes, host, { ...other, subnets: [subnet] }));
-    await nodes.apply(host, plannedNetworks(nodes, host, [...networks, ...others]));
-  }
-  // The task closes each connection first, so its socket enters TIME_WAIT. Whether such a socket would accept the next
-  // connection is random for each port, so the test uses 16 ports.
-  const program = `for (let localPort = ${firstPort}; localPort < ${firstPort + 16}; localPort++) {
+])(
+  'a client that reuses its source ports through another node is accepted immediately by a task $task',
+  async ({ extraSubnets, firstPort }) => {
+    for (const host of HOSTS) {
+      const { networks } = desiredNetworks(host, nodes, [3]);
+      const other = {
+        id: 'othernetworkofthesetasks0' as NetworkId,
+        vxlanId: 4097,
+        interface: 1,
+        providesDefaultRoute: false,
+      };
+      const others = extraSubnets.map((subnet) => plannedNetwork(nodes, host, { ...other, subnets: [subnet] }));
+      await nodes.apply(host, plannedNetworks(nodes, host, [...networks, ...others]));
+    }
+    // The task closes each connection first, so its socket enters TIME_WAIT. Whether such a socket would accept the next
+    // connection is random for each port, so the test uses 16 ports.
+    const program = `for (let localPort = ${firstPort}; localPort < ${firstPort + 16}; localPort++) {
     const socket = net.connect({ host: process.argv[1], port: 8080, localPort }, () => socket.write('x\\n'));
     socket.pipe(process.stdout, { end: false });
   }`;
-  const resets = async () => (await nodes.outside('nstat', '-asz', 'TcpOutRsts')).stdout.split('\n')[1];
-  const before = await resets();
-  for (const host of [1, 2, 1]) {
-    const { stdout } = await nodes.outside(process.execPath, '--no-warnings', '-e', program, nodeAddress(host));
-    expect(stdout).toBe(`task3 ${OUTSIDER}\n`.repeat(16));
-    // Flush conntrack. The entry of a connection whose source port was translated is lost in the same way when the
-    // client reuses its port.
-    await nodes.in(sandboxName(nodes.owner(3), INGRESS), ['conntrack', '-F']);
-  }
-  expect(before).toMatch(/^TcpOutRsts/);
-  expect(await resets()).toBe(before);
-  for (const host of HOSTS) await nodes.apply(host);
-});
+    const resets = async () => (await nodes.outside('nstat', '-asz', 'TcpOutRsts')).stdout.split('\n')[1];
+    const before = await resets();
+    for (const host of [1, 2, 1]) {
+      const { stdout } = await nodes.outside(process.execPath, '--no-warnings', '-e', program, nodeAddress(host));
+      expect(stdout).toBe(`task3 ${OUTSIDER}\n`.repeat(16));
+      // Flush conntrack. The entry of a connection whose source port was translated is lost in the same way when the
+      // client reuses its port.
+      await nodes.in(sandboxName(nodes.owner(3), INGRESS), ['conntrack', '-F']);
+    }
+    expect(before).toMatch(/^TcpOutRsts/);
+    expect(await resets()).toBe(before);
+    for (const host of HOSTS) await nodes.apply(host);
+  },
+);
 
 test('tasks reach published ports on any node, and external hosts', async () => {
   expect(await requestThreeTimes(nodes.namespace(1), `tcp/${nodeAddress(1)}/8080`)).toEqual(

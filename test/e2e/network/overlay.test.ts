@@ -396,13 +396,16 @@ async function expectDataPathUnreachable(namespace: string, host = 2, options = 
 test.each([
   ['exempts them from connection tracking', 'type filter hook prerouting priority -400; udp dport 4789 notrack', 4789],
   ['redirects them', 'type nat hook prerouting priority -150; udp dport 4000 redirect to 4789', 4000],
-])('a non-member cannot reach the VXLAN port when a third-party rule for its packets %s', async (_description, chain, port) => {
-  expect((await nodes.onHost(2, 'nft', `table ip other { chain other { ${chain}; }; }`)).stderr).toBe('');
-  const to = (at: number) =>
-    countPacketsOnHost(2, 'udp length 10', datagramSender(nodes.bridgeNamespace, `${nodeAddress(2)}:${at}`));
-  expect([await to(4788), await to(port)]).toEqual([1, 0]);
-  await nodes.onHost(2, 'nft', 'delete table ip other');
-});
+])(
+  'a non-member cannot reach the VXLAN port when a third-party rule for its packets %s',
+  async (_description, chain, port) => {
+    expect((await nodes.onHost(2, 'nft', `table ip other { chain other { ${chain}; }; }`)).stderr).toBe('');
+    const to = (at: number) =>
+      countPacketsOnHost(2, 'udp length 10', datagramSender(nodes.bridgeNamespace, `${nodeAddress(2)}:${at}`));
+    expect([await to(4788), await to(port)]).toEqual([1, 0]);
+    await nodes.onHost(2, 'nft', 'delete table ip other');
+  },
+);
 
 test("a task cannot use its node's address to reach the VXLAN port of another node", async () => {
   await expectDataPathUnreachable(nodes.namespace(1));
@@ -435,31 +438,32 @@ test('a container on a Docker bridge cannot reach the VXLAN port through masquer
   for (const host of [1, 2]) await expectDataPathUnreachable(namespace, host, `,bind=${nodeAddress(3)}`);
 });
 
-test.each([
-  false,
-  true,
-])('a container that sends from the VXLAN port does not receive VXLAN packets as replies (host firewall: %s)', async (hasFirewall) => {
-  const namespace = `${nodes.owner(1)}-compose`;
-  await nodes.apply(1, { ...desiredStateFor(1, nodes), hasFirewall });
-  await nodes.onHost(1, 'conntrack', '-F');
-  // Simulate the engine's NAT rules running before Ruche's rules, which would have changed the source port.
-  const flow = `-p udp -s 172.30.0.2 -d ${nodeAddress(2)} --sport 4789 --dport $port -t 60 --src-nat ${nodeAddress(1)}`;
-  const insertFlows = `for port in $(seq 49152 49183); do conntrack -I ${flow}; done`;
-  expect((await nodes.onHost(1, 'sh', '-ec', insertFlows)).status).toBe(0);
-  expect(await countPacketsIn(namespace, 'udp dport 4789', () => sendToEachPort(2, '10.77.2.11'))).toBe(0);
-  await nodes.apply(1);
-});
+test.each([false, true])(
+  'a container that sends from the VXLAN port does not receive VXLAN packets as replies (host firewall: %s)',
+  async (hasFirewall) => {
+    const namespace = `${nodes.owner(1)}-compose`;
+    await nodes.apply(1, { ...desiredStateFor(1, nodes), hasFirewall });
+    await nodes.onHost(1, 'conntrack', '-F');
+    // Simulate the engine's NAT rules running before Ruche's rules, which would have changed the source port.
+    const flow = `-p udp -s 172.30.0.2 -d ${nodeAddress(2)} --sport 4789 --dport $port -t 60 --src-nat ${nodeAddress(1)}`;
+    const insertFlows = `for port in $(seq 49152 49183); do conntrack -I ${flow}; done`;
+    expect((await nodes.onHost(1, 'sh', '-ec', insertFlows)).status).toBe(0);
+    expect(await countPacketsIn(namespace, 'udp dport 4789', () => sendToEachPort(2, '10.77.2.11'))).toBe(0);
+    await nodes.apply(1);
+  },
+);
 
-test.each([
-  4789, 4790,
-])('rewrites source port %d of tasks and containers, because replies would be mistaken for overlay traffic', async (port) => {
-  for (const from of [nodes.namespace(1), `${nodes.owner(1)}-compose`]) {
-    const send = (address: string) => datagramSender(from, `${address}:7,bind=:${port}`);
-    expect(await countPacketsOnHost(2, 'udp dport 7 udp sport > 49407', send(nodeAddress(2)))).toBe(1);
-    // The rule also applies to outside hosts, because they may join the cluster later.
-    expect(await countPacketsIn(nodes.bridgeNamespace, 'udp dport 7 udp sport > 49407', send(OUTSIDER))).toBe(1);
-  }
-});
+test.each([4789, 4790])(
+  'rewrites source port %d of tasks and containers, because replies would be mistaken for overlay traffic',
+  async (port) => {
+    for (const from of [nodes.namespace(1), `${nodes.owner(1)}-compose`]) {
+      const send = (address: string) => datagramSender(from, `${address}:7,bind=:${port}`);
+      expect(await countPacketsOnHost(2, 'udp dport 7 udp sport > 49407', send(nodeAddress(2)))).toBe(1);
+      // The rule also applies to outside hosts, because they may join the cluster later.
+      expect(await countPacketsIn(nodes.bridgeNamespace, 'udp dport 7 udp sport > 49407', send(OUTSIDER))).toBe(1);
+    }
+  },
+);
 
 test("a container cannot send from the VXLAN port with another node's address, which would receive the reply", async () => {
   for (const host of [1, 2]) {

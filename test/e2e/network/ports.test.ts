@@ -229,24 +229,27 @@ test("attaches a task on a macvlan network to its node's LAN, with an address al
 test.each([
   ['a swarm-scoped bridge network', ['-d', 'bridge', '--scope', 'swarm'], /^one .*172\.18\.0\.\d/],
   ['an IPv6-only network', ['-d', 'overlay', '--ipv6', '--subnet', 'fd66::/64'], /^one \[fd66::\w+\]/],
-])('tasks on %s resolve each other by name and have outbound access, even after a daemon restart', async (_description, flags, expected) => {
-  await daemon.dockerOk(['network', 'create', ...flags, 'near']);
-  await create('one', '--network', 'near', '-p', 'mode=host,published=8076,target=80');
-  await waitForResponse('outside', `${HOST}/8076`, `one ${OUTSIDER}`);
-  await daemon.kill();
-  await daemon.launch();
-  await create('other', '--cap-add=NET_RAW', '--network', 'near');
-  await waitForReplicas(daemon, 'other');
-  const other = await daemon.dockerOk(['ps', '-q', '-f', 'name=other']);
-  const script = `ping -c1 -W5 ${OUTSIDER} > /dev/null && wget -qO- http://one/cgi-bin/who`;
-  await expect.poll(() => daemon.dockerOk(['exec', other, 'sh', '-c', script])).toMatch(expected);
-  await remove('one', 'other');
-  await daemon.dockerOk(['network', 'rm', 'near']);
-  await waitFor(
-    'the route to the network is removed',
-    async () => !(await runOnHost(['ip', 'route'])).includes('172.18.'),
-  );
-});
+])(
+  'tasks on %s resolve each other by name and have outbound access, even after a daemon restart',
+  async (_description, flags, expected) => {
+    await daemon.dockerOk(['network', 'create', ...flags, 'near']);
+    await create('one', '--network', 'near', '-p', 'mode=host,published=8076,target=80');
+    await waitForResponse('outside', `${HOST}/8076`, `one ${OUTSIDER}`);
+    await daemon.kill();
+    await daemon.launch();
+    await create('other', '--cap-add=NET_RAW', '--network', 'near');
+    await waitForReplicas(daemon, 'other');
+    const other = await daemon.dockerOk(['ps', '-q', '-f', 'name=other']);
+    const script = `ping -c1 -W5 ${OUTSIDER} > /dev/null && wget -qO- http://one/cgi-bin/who`;
+    await expect.poll(() => daemon.dockerOk(['exec', other, 'sh', '-c', script])).toMatch(expected);
+    await remove('one', 'other');
+    await daemon.dockerOk(['network', 'rm', 'near']);
+    await waitFor(
+      'the route to the network is removed',
+      async () => !(await runOnHost(['ip', 'route'])).includes('172.18.'),
+    );
+  },
+);
 
 test('a host process keeps an ingress port until it exits, and the service and node report the conflict', async () => {
   const program = listenOnHost(8073);

@@ -97,13 +97,14 @@ async function survive(
 
 const victims = ['the primary', ...inSoakTier(['node1', 'node2', 'node3'])];
 
-test.each(
-  victims.flatMap((victim) => FAULTS.map((fault) => [fault, victim] as const)),
-)('loses no order in a %s of %s', async (fault, victim) => {
-  const { primary } = await database.waitForCopies();
-  await survive(fault, victim === 'the primary' ? primary : victim);
-  expect(await lostOrders()).toEqual([]);
-});
+test.each(victims.flatMap((victim) => FAULTS.map((fault) => [fault, victim] as const)))(
+  'loses no order in a %s of %s',
+  async (fault, victim) => {
+    const { primary } = await database.waitForCopies();
+    await survive(fault, victim === 'the primary' ? primary : victim);
+    expect(await lostOrders()).toEqual([]);
+  },
+);
 
 const overlaps = [
   // It continues with an outdated view of the lock, while the standby is being promoted.
@@ -115,33 +116,31 @@ const overlaps = [
   ]),
 ];
 
-test.each(overlaps)('loses no order while two primaries run after a $cause', async ({
-  cause,
-  isFrozen,
-  isAlarmed,
-  thaws,
-}) => {
-  const { primary, standbys } = await database.waitForCopies();
-  const signal = (name: string) =>
-    database.exec(primary, `kill -${name} $(grep -lx patroni /proc/[0-9]*/comm | cut -d / -f 3)`);
-  // Ruche stops sending orders there, so this writer is inside the container.
-  const insert = "INSERT INTO orders (item) VALUES ('direct-' || gen_random_uuid()) RETURNING item";
-  const direct = database.exec(primary, `printf '%s\\n' "${insert} \\watch 0.05" | psql -qAt || true`);
-  const alarm = `cd /opt/member; python3 -c "import failover; failover.take_lock('${await database.exec(primary, 'hostname')}')" 2>&1`;
-  const [synchronous = '', other = ''] = standbys;
-  await reportPause(cause, async () => {
-    expect(await database.exec(other, alarm)).toBe('');
-    if (isFrozen) await signal('STOP');
-    if (isAlarmed) expect(await database.exec(synchronous, alarm)).toContain('taking over');
-    if (thaws) await signal('CONT');
-    await database.waitForCopies(othersThan(primary)).finally(() => signal('CONT'));
-  });
-  const acknowledged = (await direct).split('\n').filter(Boolean);
-  expect(acknowledged.length).toBeGreaterThan(0);
-  expect(await lostOrders()).toEqual([]);
-  const stored = await database.query(primary, "SELECT item FROM orders WHERE item LIKE 'direct-%'");
-  expect(acknowledged.filter((item) => !stored.includes(item))).toEqual([]);
-});
+test.each(overlaps)(
+  'loses no order while two primaries run after a $cause',
+  async ({ cause, isFrozen, isAlarmed, thaws }) => {
+    const { primary, standbys } = await database.waitForCopies();
+    const signal = (name: string) =>
+      database.exec(primary, `kill -${name} $(grep -lx patroni /proc/[0-9]*/comm | cut -d / -f 3)`);
+    // Ruche stops sending orders there, so this writer is inside the container.
+    const insert = "INSERT INTO orders (item) VALUES ('direct-' || gen_random_uuid()) RETURNING item";
+    const direct = database.exec(primary, `printf '%s\\n' "${insert} \\watch 0.05" | psql -qAt || true`);
+    const alarm = `cd /opt/member; python3 -c "import failover; failover.take_lock('${await database.exec(primary, 'hostname')}')" 2>&1`;
+    const [synchronous = '', other = ''] = standbys;
+    await reportPause(cause, async () => {
+      expect(await database.exec(other, alarm)).toBe('');
+      if (isFrozen) await signal('STOP');
+      if (isAlarmed) expect(await database.exec(synchronous, alarm)).toContain('taking over');
+      if (thaws) await signal('CONT');
+      await database.waitForCopies(othersThan(primary)).finally(() => signal('CONT'));
+    });
+    const acknowledged = (await direct).split('\n').filter(Boolean);
+    expect(acknowledged.length).toBeGreaterThan(0);
+    expect(await lostOrders()).toEqual([]);
+    const stored = await database.query(primary, "SELECT item FROM orders WHERE item LIKE 'direct-%'");
+    expect(acknowledged.filter((item) => !stored.includes(item))).toEqual([]);
+  },
+);
 
 test("etcd's peer port responds only to a member's certificate", async () => {
   const request = (setUp: string) =>

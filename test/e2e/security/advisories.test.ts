@@ -58,13 +58,13 @@ const FAMILY_ERRORS = FAMILIES.map((family) => {
   return family < 46 ? constants.errno.EINVAL : constants.errno.ENOSYS;
 });
 
-test.each([
-  '--cap-add=AUDIT_WRITE',
-  '--cap-drop=ALL',
-])('allows exactly the other known families with %s', async (flag) => {
-  const calls = FAMILIES.map((family) => `${family}, ${INVALID_SOCKET_TYPE}, 0`);
-  expect(await socketErrors(calls, flag)).toEqual(FAMILY_ERRORS);
-});
+test.each(['--cap-add=AUDIT_WRITE', '--cap-drop=ALL'])(
+  'allows exactly the other known families with %s',
+  async (flag) => {
+    const calls = FAMILIES.map((family) => `${family}, ${INVALID_SOCKET_TYPE}, 0`);
+    expect(await socketErrors(calls, flag)).toEqual(FAMILY_ERRORS);
+  },
+);
 
 describe('32-bit x86 programs', appliesIf(process.arch === 'x64', 'needs amd64'), () => {
   const { EPERM } = constants.errno;

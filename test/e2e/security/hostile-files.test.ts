@@ -2,7 +2,7 @@ import { lstat, mkdir, mkdtemp, readdir, rm, utimes, writeFile } from 'node:fs/p
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../support/command.ts';
 import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
@@ -195,7 +195,7 @@ test('no operation on hostile images, volumes and containers reads, changes or r
     expect(await hostState(), `after ${args[0]} ${args[1]}`).toEqual(initialState);
     return response;
   };
-  const property = fc.asyncProperty(scenario, async ({ layers, uploads, choices }) => {
+  const property = fc.property(scenario, async ({ layers, uploads, choices }) => {
     let turn = 0;
     const choose = <T>(values: readonly T[]) => values[(choices[turn++ % choices.length] ?? 0) % values.length] as T;
     const paths = layers.flat().map((each) => `/${each.name.replace('/.wh..wh..opq', '')}`);
@@ -300,8 +300,10 @@ const redirection = fc.oneof(
   linkTarget,
 );
 const mountScenario = fc.record({
-  imageLinks: fc.dictionary(fc.constantFrom('a', 'b/a', 'v/a', 'dev', 'etc/hosts'), redirection, { minKeys: 1 }),
-  volumeLinks: fc.dictionary(fc.constantFrom('a', 'dev', 'pts', 'ptmx', 'console'), redirection),
+  imageLinks: fc.dictionary(fc.constantFrom<string>('a', 'b/a', 'v/a', 'dev', 'etc/hosts'), redirection, {
+    minKeys: 1,
+  }),
+  volumeLinks: fc.dictionary(fc.constantFrom<string>('a', 'dev', 'pts', 'ptmx', 'console'), redirection),
   mounts: fc.uniqueArray(
     fc.record({
       target: fc.constantFrom('/a', '/a/dev', '/b', '/b/a', '/v', '/v/a', '/v/a/dev'),
@@ -324,7 +326,7 @@ test('no mount target or volume content lets a task, a container, an exec or a b
   };
   const statusOf = async (...args: string[]) => (await fixture.daemon.docker(args)).status;
   let runs = 0;
-  const property = fc.asyncProperty(mountScenario, async ({ imageLinks, volumeLinks, mounts, execDirectory }) => {
+  const property = fc.property(mountScenario, async ({ imageLinks, volumeLinks, mounts, execDirectory }) => {
     const id = `mounts${runs++}`;
     const links = Object.entries(imageLinks).map(([path, target]) => member(`${path} -> ${target}`));
     await call(

@@ -85,4 +85,5 @@ test.each([
 test('keeps working if another node reports an MTU of zero', () => expectHarmless({ DataPathMTU: 0 }));
 
 test.each([1, 3])('keeps working if another node imitates the tunnel key of host %i', (host) =>
-  expectHarmless({ TunnelKeys: [{ Slot: 0, PublicKey: `${publicKey(host).slice(0, 20)}${'b'.repeat(22)}A=` }] }));
+  expectHarmless({ TunnelKeys: [{ Slot: 0, PublicKey: `${publicKey(host).slice(0, 20)}${'b'.repeat(22)}A=` }] }),
+);

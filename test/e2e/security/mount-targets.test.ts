@@ -79,17 +79,12 @@ describe.each(['embedded', 'docker', 'docker without root'] as const)(
       expect(await run('-v hostile:/v', 'ls /v')).toBe('link\nnull');
     });
 
-    test.each([
-      '/dev',
-      '/link',
-      '/hard',
-      '/é',
-      '/link/pts',
-      '/root',
-      '/root/sys',
-    ])('refuses a volume at %s', async (target) => {
-      await expect(run(`-v hostile:${target}:nocopy`, 'true')).rejects.toThrow(`cannot mount at ${target}:`);
-    });
+    test.each(['/dev', '/link', '/hard', '/é', '/link/pts', '/root', '/root/sys'])(
+      'refuses a volume at %s',
+      async (target) => {
+        await expect(run(`-v hostile:${target}:nocopy`, 'true')).rejects.toThrow(`cannot mount at ${target}:`);
+      },
+    );
 
     test('keeps ordinary links, deleted links, /dev/shm and nested volumes working', async () => {
       const flags = '-v /var/run/app --tmpfs /dev/shm -v outer:/data -v inner:/data/a/b -v /old/link -v /gone';

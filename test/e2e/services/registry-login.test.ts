@@ -74,27 +74,39 @@ const deniedPull = () => `pull access denied for ${registry.host}/app, repositor
 test.each<[string, Interceptor, string]>([
   ['basic authentication', withPassword, 'failed with status: 401 Unauthorized'],
   ['token authentication', withTokens, 'unauthorized: incorrect username or password'],
-])('a registry with %s requires a valid login for pulls and services, until logout', async (_description, interceptor, loginError) => {
-  registry.intercept = interceptor;
-  const wrong = await login('vinegar');
-  expect([wrong.status, wrong.stderr]).toEqual([1, expect.stringContaining(loginError)]);
-  const before = await pull();
-  expect([before.status, before.stderr]).toEqual([1, expect.stringContaining(deniedPull())]);
-  expect(before.stdout).not.toMatch(/Username|Login prior/);
+])(
+  'a registry with %s requires a valid login for pulls and services, until logout',
+  async (_description, interceptor, loginError) => {
+    registry.intercept = interceptor;
+    const wrong = await login('vinegar');
+    expect([wrong.status, wrong.stderr]).toEqual([1, expect.stringContaining(loginError)]);
+    const before = await pull();
+    expect([before.status, before.stderr]).toEqual([1, expect.stringContaining(deniedPull())]);
+    expect(before.stdout).not.toMatch(/Username|Login prior/);
 
-  expect((await login(password)).stdout).toContain('Login Succeeded');
-  expect((await pull()).stdout).toContain(`Status: Downloaded newer image for ${image}`);
-  await daemon.dockerOk(['rmi', image]);
-  const service = ['service', 'create', '-q', '--with-registry-auth', '--name', 'private', image, ...runUntilStopped()];
-  await daemon.dockerOk(service);
-  await waitForReplicas(daemon, 'private');
-  await daemon.dockerOk(['service', 'rm', 'private']);
-  await waitFor("the service's container is removed", async () => (await daemon.dockerOk(['ps', '-aq'])) === '');
+    expect((await login(password)).stdout).toContain('Login Succeeded');
+    expect((await pull()).stdout).toContain(`Status: Downloaded newer image for ${image}`);
+    await daemon.dockerOk(['rmi', image]);
+    const service = [
+      'service',
+      'create',
+      '-q',
+      '--with-registry-auth',
+      '--name',
+      'private',
+      image,
+      ...runUntilStopped(),
+    ];
+    await daemon.dockerOk(service);
+    await waitForReplicas(daemon, 'private');
+    await daemon.dockerOk(['service', 'rm', 'private']);
+    await waitFor("the service's container is removed", async () => (await daemon.dockerOk(['ps', '-aq'])) === '');
 
-  await daemon.dockerOk(['logout', registry.host]);
-  await daemon.dockerOk(['rmi', '-f', image]);
-  expect((await pull()).stderr).toContain(deniedPull());
-});
+    await daemon.dockerOk(['logout', registry.host]);
+    await daemon.dockerOk(['rmi', '-f', image]);
+    expect((await pull()).stderr).toContain(deniedPull());
+  },
+);
 
 test('the client stores the identity token from a token server instead of the password', async () => {
   registry.intercept = withTokens;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { History } from './history.ts';
 
@@ -84,8 +84,8 @@ const steps = fc.array(fc.record({ client: fc.nat(3), isWrite: fc.boolean(), isL
   maxLength: 60,
 });
 
-test('accepts any sequential execution, regardless of when the responses arrive', () => {
-  fc.assert(
+test('accepts any sequential execution, regardless of when the responses arrive', async () => {
+  await fc.assert(
     fc.property(steps, (generated) => {
       const history = new History('0');
       let value = '0';

@@ -28,23 +28,23 @@ test('fails a start-first update that shuts down the old task when it creates th
 });
 
 // Regression test for seed 652.
-test.each([
-  'in the same entry',
-  'in the previous entry',
-])('does not blame the update for a shutdown caused by a lost node that returns %s', (when) => {
-  const { world, ID, from, failures } = observedScene();
-  world.agents.setBehavior('web:2', { prepareMs: 1_000_000 });
-  world.updateService(ID, toImageWith('web:2', startFirst));
-  world.run(5);
-  const nodeReturns: Transaction = {
-    preconditions: [],
-    changes: [{ kind: 'put', table: 'node', object: world.node(from) }],
-  };
-  world.updateService(ID, toImageWith('web:3', startFirst));
-  world.setState(from, 'down');
-  const decisions = world.decide();
-  if (when === 'in the previous entry') world.apply([nodeReturns]);
-  world.apply(when === 'in the previous entry' ? decisions : [...decisions, nodeReturns]);
-  expect(only(world.running(ID)).DesiredState).toBe('shutdown');
-  expect(failures).toEqual([]);
-});
+test.each(['in the same entry', 'in the previous entry'])(
+  'does not blame the update for a shutdown caused by a lost node that returns %s',
+  (when) => {
+    const { world, ID, from, failures } = observedScene();
+    world.agents.setBehavior('web:2', { prepareMs: 1_000_000 });
+    world.updateService(ID, toImageWith('web:2', startFirst));
+    world.run(5);
+    const nodeReturns: Transaction = {
+      preconditions: [],
+      changes: [{ kind: 'put', table: 'node', object: world.node(from) }],
+    };
+    world.updateService(ID, toImageWith('web:3', startFirst));
+    world.setState(from, 'down');
+    const decisions = world.decide();
+    if (when === 'in the previous entry') world.apply([nodeReturns]);
+    world.apply(when === 'in the previous entry' ? decisions : [...decisions, nodeReturns]);
+    expect(only(world.running(ID)).DesiredState).toBe('shutdown');
+    expect(failures).toEqual([]);
+  },
+);

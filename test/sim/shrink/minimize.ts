@@ -7,7 +7,7 @@ export async function minimize<T>(
   stillFails: (subset: readonly T[]) => Promise<boolean>,
 ): Promise<readonly T[]> {
   let remaining = items;
-  for (let chunkCount = 2; remaining.length > 0; ) {
+  for (let chunkCount = 2; remaining.length > 0;) {
     const size = Math.ceil(remaining.length / chunkCount);
     let hasShrunk = false;
     for (let from = 0; from < remaining.length && !hasShrunk; from += size) {

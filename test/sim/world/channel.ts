@@ -3,8 +3,7 @@ import { type Micros, type Process, type Timeline, withProbability } from '../vi
 import { arrivalTime, type Link } from './link.ts';
 
 export type Item =
-  | { readonly kind: 'message'; readonly bytes: Uint8Array }
-  | { readonly kind: 'close'; readonly reason: string };
+  { readonly kind: 'message'; readonly bytes: Uint8Array } | { readonly kind: 'close'; readonly reason: string };
 
 export interface Path {
   readonly timeline: Timeline;

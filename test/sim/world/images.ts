@@ -5,16 +5,7 @@ import { randomBetween, randomStream, withProbability } from '../virtual/index.t
 
 /** Determines how a container behaves. The image tag is only a version and does not affect behavior. */
 export type ImageKind =
-  | 'steady'
-  | 'stubborn'
-  | 'checked'
-  | 'flaky'
-  | 'doomed'
-  | 'short'
-  | 'long'
-  | 'batch'
-  | 'broken'
-  | 'missing';
+  'steady' | 'stubborn' | 'checked' | 'flaky' | 'doomed' | 'short' | 'long' | 'batch' | 'broken' | 'missing';
 
 const imageKinds: readonly ImageKind[] = [
   'steady',

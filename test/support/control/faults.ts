@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { assert } from '../../../src/base/index.ts';
 import { isTerminal, type Node, type ServiceId } from '../../../src/model/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';

@@ -111,7 +111,7 @@ export async function joinAs(
 export async function commitChange(node: SwarmNode, build: (view: View) => readonly Change[]): Promise<void> {
   const manager = node.manager();
   assert(manager !== undefined, 'the node must be a manager');
-  for (const deadline = Date.now() + CHANGE_TIMEOUT_MS; ; ) {
+  for (const deadline = Date.now() + CHANGE_TIMEOUT_MS; ;) {
     try {
       const { applied } = await manager.update((view) => withRevisionPreconditions(view, build(view)));
       if (applied) return;

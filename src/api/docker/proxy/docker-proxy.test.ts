@@ -99,14 +99,17 @@ describe('versions', () => {
     ['1.40', '1.41', '1.12', 40],
     ['1.30', '1.48', '1.44', 44],
     ['1.51', '1.51', '1.44', 51],
-  ])('with a client at %s and an engine at %s (minimum %s), forwards with API 1.%i', async (client, maxVersion, minVersion, minor) => {
-    const port = await serve({ maxVersion, minVersion, handle: (_call, response) => sendJson(response, 200, []) });
-    const reply = await fetchText(port, `/v${client}/containers/json?all=1&filters=%7B%7D`);
-    expect(reply).toMatchObject({ status: 200, text: '[]' });
-    expect(reply.headers).toMatchObject({ 'api-version': '1.51', server: 'Ruche/0.0.0 (linux)' });
-    const [call] = stub.endpointCalls();
-    expect(call).toMatchObject({ minor, path: '/containers/json?all=1&filters=%7B%7D' });
-  });
+  ])(
+    'with a client at %s and an engine at %s (minimum %s), forwards with API 1.%i',
+    async (client, maxVersion, minVersion, minor) => {
+      const port = await serve({ maxVersion, minVersion, handle: (_call, response) => sendJson(response, 200, []) });
+      const reply = await fetchText(port, `/v${client}/containers/json?all=1&filters=%7B%7D`);
+      expect(reply).toMatchObject({ status: 200, text: '[]' });
+      expect(reply.headers).toMatchObject({ 'api-version': '1.51', server: 'Ruche/0.0.0 (linux)' });
+      const [call] = stub.endpointCalls();
+      expect(call).toMatchObject({ minor, path: '/containers/json?all=1&filters=%7B%7D' });
+    },
+  );
 
   test('does not proxy endpoints that do not belong to the engine', async () => {
     const port = await serve({ handle: (_call, response) => sendJson(response, 200, {}) });
@@ -337,23 +340,26 @@ describe('an unresponsive engine', () => {
     expect(await fetchText(port, '/containers/json')).toMatchObject(hang);
   });
 
-  test.each([
-    '/v1.41/containers/json',
-    '/v1.50/images/json',
-  ])('responds with 503 when the engine hangs in the middle of a document: %s', async (path) => {
-    const handle: StubOptions['handle'] = (call, response) =>
-      void (call.path === '/_ping' || response.write('[{"Id":'));
-    const port = await serve({ maxVersion: '1.41', handle }, fastProbing);
-    expect(await fetchText(port, path)).toMatchObject(hang);
-  });
+  test.each(['/v1.41/containers/json', '/v1.50/images/json'])(
+    'responds with 503 when the engine hangs in the middle of a document: %s',
+    async (path) => {
+      const handle: StubOptions['handle'] = (call, response) =>
+        void (call.path === '/_ping' || response.write('[{"Id":'));
+      const port = await serve({ maxVersion: '1.41', handle }, fastProbing);
+      expect(await fetchText(port, path)).toMatchObject(hang);
+    },
+  );
 
   test.each([
     ['GET', '/v1.50/containers/c/logs?stdout=1', {}],
     ['POST', '/v1.50/containers/c/attach?stream=1', { connection: 'Upgrade', upgrade: 'tcp' }],
-  ])('responds with 503 when the engine hangs while the stream type is determined: %s %s', async (method, path, headers) => {
-    const port = await serve({ maxVersion: '1.41', handle: () => undefined }, fastProbing);
-    expect(await fetchText(port, path, { method, headers })).toMatchObject(hang);
-  });
+  ])(
+    'responds with 503 when the engine hangs while the stream type is determined: %s %s',
+    async (method, path, headers) => {
+      const port = await serve({ maxVersion: '1.41', handle: () => undefined }, fastProbing);
+      expect(await fetchText(port, path, { method, headers })).toMatchObject(hang);
+    },
+  );
 
   test('does not abort a stream that has already started', async () => {
     let building: ServerResponse | undefined;

@@ -97,14 +97,14 @@ test('a worker sees no credentials, and cannot set cookies, redirect or serve a 
   expect(headers).toEqual(['application/octet-stream', null, null]);
 });
 
-test.each([
-  JSON.stringify({ message: 'no\u001b[2Jfile' }),
-  'no\u001b[2Jfile',
-])("a worker's error cannot control a terminal: %j", async (body) => {
-  const { call } = await start((_request, response) => response.writeHead(404).end(body));
-  const response = await call('/containers/web.1/archive');
-  expect([response.status, await response.json()]).toEqual([404, { message: 'no [2Jfile' }]);
-});
+test.each([JSON.stringify({ message: 'no\u001b[2Jfile' }), 'no\u001b[2Jfile'])(
+  "a worker's error cannot control a terminal: %j",
+  async (body) => {
+    const { call } = await start((_request, response) => response.writeHead(404).end(body));
+    const response = await call('/containers/web.1/archive');
+    expect([response.status, await response.json()]).toEqual([404, { message: 'no [2Jfile' }]);
+  },
+);
 
 test('a worker cannot upgrade a connection that the client did not ask to upgrade', async () => {
   const { call } = await start(({ socket }) =>

@@ -82,42 +82,44 @@ function overflow(store: Store): void {
 }
 
 describe('the feed', () => {
-  test.each([
-    undefined,
-    'a',
-  ])('misses no change when a client of stack %s switches managers at any point', async (stack) => {
-    const random = new SeededRandom(7);
-    const store = cluster({ nodes: 3, services: [inStack('s0', 'a'), inStack('s1', 'b')] });
-    const [one, other] = [managerOf(store), managerOf(store)];
-    const client = await new Client().connect(one, stack).sync();
-    for (let step = 1; step <= 600; step++) {
-      const number = random.below(8);
-      const [id, service, node] = [`t${number}`, `s${number % 2}`, `node${1 + (number % 3)}`];
-      const isHeads = random.below(2) === 0;
-      const actions = [
-        () =>
-          write(store, [put('task', taskObject(store, { id, service, node, state: isHeads ? 'running' : 'failed' }))]),
-        () => write(store, [{ kind: 'remove', table: 'task', id }]),
-        () => write(store, [put('node', nodeObject({ id: node, state: isHeads ? 'ready' : 'down' }))]),
-        () =>
-          write(store, [
-            {
-              kind: 'put',
-              table: 'service',
-              object: serviceObject(inStack(service, isHeads ? 'a' : 'b')),
-              newVersion: true,
-            },
-          ]),
-        () => client.connect(isHeads ? one : other, stack),
-        () => client.step(),
-      ];
-      await actions[random.below(actions.length)]?.();
-      if (step % 10 !== 0) continue;
-      await (await client.sync()).sync();
-      expect(client.objects).toEqual((await new Client().connect(one, stack).sync()).objects);
-    }
-    expect(client.resets).toBe(1);
-  });
+  test.each([undefined, 'a'])(
+    'misses no change when a client of stack %s switches managers at any point',
+    async (stack) => {
+      const random = new SeededRandom(7);
+      const store = cluster({ nodes: 3, services: [inStack('s0', 'a'), inStack('s1', 'b')] });
+      const [one, other] = [managerOf(store), managerOf(store)];
+      const client = await new Client().connect(one, stack).sync();
+      for (let step = 1; step <= 600; step++) {
+        const number = random.below(8);
+        const [id, service, node] = [`t${number}`, `s${number % 2}`, `node${1 + (number % 3)}`];
+        const isHeads = random.below(2) === 0;
+        const actions = [
+          () =>
+            write(store, [
+              put('task', taskObject(store, { id, service, node, state: isHeads ? 'running' : 'failed' })),
+            ]),
+          () => write(store, [{ kind: 'remove', table: 'task', id }]),
+          () => write(store, [put('node', nodeObject({ id: node, state: isHeads ? 'ready' : 'down' }))]),
+          () =>
+            write(store, [
+              {
+                kind: 'put',
+                table: 'service',
+                object: serviceObject(inStack(service, isHeads ? 'a' : 'b')),
+                newVersion: true,
+              },
+            ]),
+          () => client.connect(isHeads ? one : other, stack),
+          () => client.step(),
+        ];
+        await actions[random.below(actions.length)]?.();
+        if (step % 10 !== 0) continue;
+        await (await client.sync()).sync();
+        expect(client.objects).toEqual((await new Client().connect(one, stack).sync()).objects);
+      }
+      expect(client.resets).toBe(1);
+    },
+  );
 
   test('reveals neither the objects nor the removals of other stacks', async () => {
     const store = cluster({ nodes: 1, services: [inStack('theirs', 'b'), inStack('ours', 'a')], tasks: [{}] });
@@ -138,19 +140,19 @@ describe('the feed', () => {
     expect([client.resets, client.objects.size]).toEqual([2, 501]);
   });
 
-  test.each([
-    true,
-    false,
-  ])('sends a new snapshot after the manager missed commits (later commit: %s)', async (hasLater) => {
-    const store = cluster({ nodes: 2 });
-    const manager = managerOf(store);
-    const client = await new Client().connect(manager).sync();
-    manager.state.isDeaf = true;
-    write(store, [{ kind: 'remove', table: 'node', id: 'node2' }]);
-    manager.state.isDeaf = false;
-    if (hasLater) write(store, [put('node', nodeObject())]);
-    expect([...(await client.sync()).objects.keys()]).toEqual(['node1']);
-  });
+  test.each([true, false])(
+    'sends a new snapshot after the manager missed commits (later commit: %s)',
+    async (hasLater) => {
+      const store = cluster({ nodes: 2 });
+      const manager = managerOf(store);
+      const client = await new Client().connect(manager).sync();
+      manager.state.isDeaf = true;
+      write(store, [{ kind: 'remove', table: 'node', id: 'node2' }]);
+      manager.state.isDeaf = false;
+      if (hasLater) write(store, [put('node', nodeObject())]);
+      expect([...(await client.sync()).objects.keys()]).toEqual(['node1']);
+    },
+  );
 
   test('sends a new snapshot for a cursor from another epoch', async () => {
     const client = await new Client().connect(managerOf(cluster({ nodes: 1 }))).sync();

@@ -98,6 +98,7 @@ class NodeFollower {
     const { since = EARLIEST_TIME, tail } = search.query;
     // A node that did not respond still owes its existing lines, but it is too late for them to be part of a tail.
     const sentUntil = listing?.now ?? (this.#isMissing && tail === undefined ? since : search.startedAt);
+    // biome-ignore lint/complexity/useMathMinMax: These times are not of the type number.
     this.#since = since > sentUntil ? since : sentUntil;
   }
 

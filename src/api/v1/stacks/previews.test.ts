@@ -211,18 +211,16 @@ test("a grant for previews can change neither their stack nor another stack's pr
   }
 });
 
-test.each([
-  { Allow: ['images'] },
-  { Allow: ['secret'] },
-  { Allow: ['volume:shop_data'] },
-  { Stack: undefined },
-])('refuses a grant for previews with %o', async (fields) => {
-  const response = await api.send(admin, 'POST', '/ruche/v1/users', {
-    Name: 'wide',
-    Grants: [{ ...grant, ...fields }],
-  });
-  expect(response.body.message).toContain('a grant for previews');
-});
+test.each([{ Allow: ['images'] }, { Allow: ['secret'] }, { Allow: ['volume:shop_data'] }, { Stack: undefined }])(
+  'refuses a grant for previews with %o',
+  async (fields) => {
+    const response = await api.send(admin, 'POST', '/ruche/v1/users', {
+      Name: 'wide',
+      Grants: [{ ...grant, ...fields }],
+    });
+    expect(response.body.message).toContain('a grant for previews');
+  },
+);
 
 test('keeps the settings across deployments of the stack, and disables previews with its removal', async () => {
   await api.root('POST', `${STACKS}/shop/deploy`, withKey('shop', btoa('another key')));

@@ -68,16 +68,16 @@ test('a deployed tag that cannot be resolved is an error, and a new one is a war
   expect((await plan(stack({}, 'app:2'))).Warnings).toEqual([expect.stringContaining('cannot resolve app:2')]);
 });
 
-test.each([
-  'engine-returned-unauthorized',
-  'engine-returned-forbidden',
-] as const)('the failure %s names the command that logs in to the registry', async (code) => {
-  registry = () => Promise.reject(engineError(code, { text: 'denied' }));
-  await expect(plan(stack())).rejects.toThrow('ruche registry login --stack shop docker.io');
-  expect((await plan(stack({}, 'ghcr.io/acme/app:2'))).Warnings).toEqual([
-    expect.stringContaining('ruche registry login --stack shop ghcr.io'),
-  ]);
-});
+test.each(['engine-returned-unauthorized', 'engine-returned-forbidden'] as const)(
+  'the failure %s names the command that logs in to the registry',
+  async (code) => {
+    registry = () => Promise.reject(engineError(code, { text: 'denied' }));
+    await expect(plan(stack())).rejects.toThrow('ruche registry login --stack shop docker.io');
+    expect((await plan(stack({}, 'ghcr.io/acme/app:2'))).Warnings).toEqual([
+      expect.stringContaining('ruche registry login --stack shop ghcr.io'),
+    ]);
+  },
+);
 
 test('a registry that never responds ends the request with an error', async () => {
   registry = () => new Promise(() => undefined);

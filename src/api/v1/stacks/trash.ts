@@ -148,7 +148,7 @@ export async function restoreStack(
 
   const steps = restores.map(({ step }) => step);
   if (steps.length > 0) requireFeature(view, { name: 'restoring the data of a removed stack', level: LEVEL_0_7 });
-  for (let isComplete = false; !isComplete; )
+  for (let isComplete = false; !isComplete;)
     await commit(swarm, exchange.signal, 'the stack', (latest, now) => {
       const write = nextWrite(latest, now);
       isComplete = write === undefined;

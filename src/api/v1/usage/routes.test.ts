@@ -29,4 +29,5 @@ test.each([
 });
 
 test.each(['services/shop_web/usage?window=604801', 'tasks/shop_web.1/usage?window=3601'])('rejects %s', (path) =>
-  expect(api.root('GET', `/ruche/v1/${path}`)).rejects.toThrow());
+  expect(api.root('GET', `/ruche/v1/${path}`)).rejects.toThrow(),
+);

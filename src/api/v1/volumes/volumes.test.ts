@@ -192,16 +192,16 @@ test('starts a restore that replaces data only with a confirmation, and makes th
   expect((await api.send(operator, 'POST', `/ruche/v1/volume-operations/${ID}/cancel`)).body.Phase).toBe('failed');
 });
 
-test.each([
-  'drain',
-  'pause',
-] as const)('lets only an administrator restore to a node with the availability %s', async (state) => {
-  await addWorker(state, state);
-  const body = { Snapshots: ['own'], Name: 'shop_copy', Node: state, DryRun: true };
-  const { status, raw } = await restore(body);
-  expect([status, raw]).toEqual([403, expect.stringContaining(`its availability is ${state}`)]);
-  expect(await api.root('POST', '/ruche/v1/volume-operations/restore', body)).toMatchObject({ Hostname: state });
-});
+test.each(['drain', 'pause'] as const)(
+  'lets only an administrator restore to a node with the availability %s',
+  async (state) => {
+    await addWorker(state, state);
+    const body = { Snapshots: ['own'], Name: 'shop_copy', Node: state, DryRun: true };
+    const { status, raw } = await restore(body);
+    expect([status, raw]).toEqual([403, expect.stringContaining(`its availability is ${state}`)]);
+    expect(await api.root('POST', '/ruche/v1/volume-operations/restore', body)).toMatchObject({ Hostname: state });
+  },
+);
 
 test('lets an operator back up only the services that they could enter', async () => {
   const backUp = async (name: string) =>

@@ -43,11 +43,9 @@ test.for([
   ['node1,node2', [], ['unreachable', 'depends'], 0],
   ['node1,node2', [1], ['unreachable', 'depends'], 1],
   ['node1', [1], ['unreachable', 'depends'], 1],
-] as const)('with the name servers %s and a delegation to %j, the loss of node1 gives %j', ([
-  servers,
-  delegated,
-  outcomes,
-  risks,
-]) => {
-  expect(predict(servers, delegated)).toEqual([outcomes, risks]);
-});
+] as const)(
+  'with the name servers %s and a delegation to %j, the loss of node1 gives %j',
+  ([servers, delegated, outcomes, risks]) => {
+    expect(predict(servers, delegated)).toEqual([outcomes, risks]);
+  },
+);

@@ -14,8 +14,7 @@ const MAX_REASON_CHARACTERS = 400;
 
 /** What a manager reports about its own copy of an image. */
 export type CopyReport =
-  | { readonly kind: 'stored'; readonly image: ImageDescription }
-  | { readonly kind: 'failed'; readonly reason: string };
+  { readonly kind: 'stored'; readonly image: ImageDescription } | { readonly kind: 'failed'; readonly reason: string };
 
 /** Returns the transaction that records a manager's report, or undefined if the catalog already has it. */
 export function recordCopy(

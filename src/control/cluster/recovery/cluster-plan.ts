@@ -102,6 +102,7 @@ export function planClusterRestore(
     ...stateWarnings(view, request.IsRehearsal),
   ];
   const times = recoveries.flatMap(({ Volumes }) => Volumes.flatMap(({ Snapshot }) => Snapshot?.Time ?? []));
+  // biome-ignore lint/complexity/useMathMinMax: These times are not of the type number.
   const SavedAt = times.reduce((newest, time) => (time > newest ? time : newest), request.SavedAt);
   const Warnings = warnings.map(({ message }) => message);
   return { spec: { ...request, SavedAt, FormerNodes, Images, Warnings }, recoveries, warnings };

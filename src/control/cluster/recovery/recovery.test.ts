@@ -201,28 +201,28 @@ test('starts a stack on fewer machines only when all of its data is back, and re
   ]).toEqual([]);
 });
 
-test.each([
-  'require',
-  'prefer',
-])('waits for a volume without a backup until it is given up, with the affinity %s', (affinity) => {
-  const world = new RecoveryWorld([
-    stateful('app', ['one', 'two'], { Labels: { 'ruche.volume.affinity': affinity } }),
-    web,
-  ]);
-  world.save('app', 'files', 'one');
-  world.restoreOn(2);
-  world.work();
-  expect(world.counts('app', 'web')).toEqual([0, 0]);
-  expect(world.reasons).toEqual([expect.stringContaining('ruche volume reset two')]);
-  expect(() => world.start([web])).toThrow('is waiting for its data');
-  expect(backups.input(world.view, world.named('app').ID)).toBeUndefined();
-  world.giveUp('two');
-  world.work();
-  expect(world.counts('app', 'web')).toEqual([1, 1]);
-  expect([...world.view.find('volumeRecord', 'volume', 'one')]).toMatchObject([
-    { Generation: 2, Claims: [{ Slot: 1 }] },
-  ]);
-});
+test.each(['require', 'prefer'])(
+  'waits for a volume without a backup until it is given up, with the affinity %s',
+  (affinity) => {
+    const world = new RecoveryWorld([
+      stateful('app', ['one', 'two'], { Labels: { 'ruche.volume.affinity': affinity } }),
+      web,
+    ]);
+    world.save('app', 'files', 'one');
+    world.restoreOn(2);
+    world.work();
+    expect(world.counts('app', 'web')).toEqual([0, 0]);
+    expect(world.reasons).toEqual([expect.stringContaining('ruche volume reset two')]);
+    expect(() => world.start([web])).toThrow('is waiting for its data');
+    expect(backups.input(world.view, world.named('app').ID)).toBeUndefined();
+    world.giveUp('two');
+    world.work();
+    expect(world.counts('app', 'web')).toEqual([1, 1]);
+    expect([...world.view.find('volumeRecord', 'volume', 'one')]).toMatchObject([
+      { Generation: 2, Claims: [{ Slot: 1 }] },
+    ]);
+  },
+);
 
 test('repeats a failed load on another node, stops after three attempts, and tries again on request', () => {
   const world = new RecoveryWorld([stateful('db', ['data']), web]);
@@ -441,34 +441,34 @@ test('ends a deployment that was in progress, and warns about a migration that t
   expect(world.counts('db', 'web')).toEqual([1, 1]);
 });
 
-test.each([
-  true,
-  false,
-])('runs schedules, writes to the repository and mounts shared storage unless it is a rehearsal (%s)', (isRehearsal) => {
-  const VolumeOptions = {
-    DriverConfig: { Name: 'local', Options: { type: 'nfs', device: ':/srv', o: 'addr=192.0.2.1' } },
-  };
-  const shared = service('shared', 'web:1', {
-    container: { Mounts: [{ Type: 'volume', Source: 'nfs', Target: '/nfs', VolumeOptions }] },
-  });
-  const world = new RecoveryWorld([
-    stateful('db', ['data']),
-    shared,
-    job('report', 'job:1', { Labels: { 'ruche.cron.schedule': '* * * * *' } }),
-  ]);
-  world.save('db', 'files', 'data');
-  world.restoreOn(1, isRehearsal);
-  world.work();
-  const activities = [
-    world.named('report').Internal.Cron?.Totals.succeeded,
-    world.images.shared,
-    backups.input(world.view, CLUSTER_BACKUP),
-    backups.input(world.view, world.named('db').ID),
-    maintenanceJob({ maintain: noIo, verify: noIo }).input(world.view, ''),
-  ];
-  expect(activities.map(Boolean)).toEqual(activities.map(() => !isRehearsal));
-  if (isRehearsal) expect(() => stateBackupRequest(world.view, 'r', 0)).toThrow('only reads the backup repository');
-});
+test.each([true, false])(
+  'runs schedules, writes to the repository and mounts shared storage unless it is a rehearsal (%s)',
+  (isRehearsal) => {
+    const VolumeOptions = {
+      DriverConfig: { Name: 'local', Options: { type: 'nfs', device: ':/srv', o: 'addr=192.0.2.1' } },
+    };
+    const shared = service('shared', 'web:1', {
+      container: { Mounts: [{ Type: 'volume', Source: 'nfs', Target: '/nfs', VolumeOptions }] },
+    });
+    const world = new RecoveryWorld([
+      stateful('db', ['data']),
+      shared,
+      job('report', 'job:1', { Labels: { 'ruche.cron.schedule': '* * * * *' } }),
+    ]);
+    world.save('db', 'files', 'data');
+    world.restoreOn(1, isRehearsal);
+    world.work();
+    const activities = [
+      world.named('report').Internal.Cron?.Totals.succeeded,
+      world.images.shared,
+      backups.input(world.view, CLUSTER_BACKUP),
+      backups.input(world.view, world.named('db').ID),
+      maintenanceJob({ maintain: noIo, verify: noIo }).input(world.view, ''),
+    ];
+    expect(activities.map(Boolean)).toEqual(activities.map(() => !isRehearsal));
+    if (isRehearsal) expect(() => stateBackupRequest(world.view, 'r', 0)).toThrow('only reads the backup repository');
+  },
+);
 
 test('restores the files of one lost node while the rest of the stack runs', () => {
   const world = new RecoveryWorld([stateful('db', ['data']), web]);

@@ -123,22 +123,20 @@ test('never runs the command twice', () => {
   expect(() => loadStart(world.view, 'r')).toThrow('interrupted');
 });
 
-test.each([
-  'initializing',
-  'loading',
-  'restarting',
-  'resuming',
-] as const)('returns to the previous node and its copy if it is canceled while %s', (phase) => {
-  const { world, home, other, begin, reach, cancel, nodesOf, records } = deploy();
-  const [{ ID, Generation, Claims } = expect.unreachable()] = records();
-  begin(other);
-  reach(phase);
-  expect(volumeCheckJob({ check: noIo, supersede: noIo }).input(world.view, home.ID)).toBeUndefined();
-  cancel();
-  reach('failed');
-  expect(records()).toMatchObject([{ ID, Generation, Claims, NodeID: home.ID, State: 'marked', OldCopies: [] }]);
-  expect([nodesOf('db'), nodesOf('web').length]).toEqual([[home.ID], 1]);
-});
+test.each(['initializing', 'loading', 'restarting', 'resuming'] as const)(
+  'returns to the previous node and its copy if it is canceled while %s',
+  (phase) => {
+    const { world, home, other, begin, reach, cancel, nodesOf, records } = deploy();
+    const [{ ID, Generation, Claims } = expect.unreachable()] = records();
+    begin(other);
+    reach(phase);
+    expect(volumeCheckJob({ check: noIo, supersede: noIo }).input(world.view, home.ID)).toBeUndefined();
+    cancel();
+    reach('failed');
+    expect(records()).toMatchObject([{ ID, Generation, Claims, NodeID: home.ID, State: 'marked', OldCopies: [] }]);
+    expect([nodesOf('db'), nodesOf('web').length]).toEqual([[home.ID], 1]);
+  },
+);
 
 test.each([
   ['had data', [keptVolumeName('shop_data', 'r')], 'unmarked'],

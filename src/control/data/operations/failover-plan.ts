@@ -113,8 +113,7 @@ export function planFailover(view: View, group: FailoverGroup, target: Node, dow
 
 /** What a user has named for a promotion. */
 export type PromotionSubject =
-  | { readonly service: Service; readonly slot: number | undefined }
-  | { readonly record: VolumeRecord };
+  { readonly service: Service; readonly slot: number | undefined } | { readonly record: VolumeRecord };
 
 /**
  * Plans the promotion that a user asks for, who accepts a copy of any age. It does not authorize.

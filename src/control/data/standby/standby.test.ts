@@ -326,33 +326,31 @@ test('fails over when the lease has ended, and the nodes exchange their roles', 
   expect(running).toMatchObject([{ NodeID: standby }]);
 });
 
-test.each([
-  'removed',
-  'deployed again',
-  'deployed again without the label',
-  'stripped of the label',
-])('the copy can be promoted after its service was %s during the outage', (change) => {
-  const { world, primary, standby, db, record, context, work } = startProtected(
-    specOf('db', STANDBY, [volume('data')]),
-  );
-  world.setState(primary, 'down');
-  const withoutLabel = specOf('db', { 'ruche.volume.affinity': 'require' }, [volume('data')]);
-  if (change === 'stripped of the label')
-    world.updateService(db, (spec) => ({ ...spec, Labels: withoutLabel.Labels ?? {} }));
-  else world.removeService(db);
-  work(40);
-  if (change === 'deployed again') world.createService(specOf('db', STANDBY, [volume('data')]));
-  if (change === 'deployed again without the label') world.createService(withoutLabel);
-  work(40);
+test.each(['removed', 'deployed again', 'deployed again without the label', 'stripped of the label'])(
+  'the copy can be promoted after its service was %s during the outage',
+  (change) => {
+    const { world, primary, standby, db, record, context, work } = startProtected(
+      specOf('db', STANDBY, [volume('data')]),
+    );
+    world.setState(primary, 'down');
+    const withoutLabel = specOf('db', { 'ruche.volume.affinity': 'require' }, [volume('data')]);
+    if (change === 'stripped of the label')
+      world.updateService(db, (spec) => ({ ...spec, Labels: withoutLabel.Labels ?? {} }));
+    else world.removeService(db);
+    work(40);
+    if (change === 'deployed again') world.createService(specOf('db', STANDBY, [volume('data')]));
+    if (change === 'deployed again without the label') world.createService(withoutLabel);
+    work(40);
 
-  const [service] = world.view.list('service');
-  const subject = service === undefined ? { record: record() } : { service, slot: undefined };
-  const plan = planManualFailover(world.view, { ...subject, target: world.node(standby) }, context().now);
-  world.apply([operationCreation(world.view, 'promotion', plan, context().now)]);
-  work(30);
-  expect(record()).toMatchObject({ NodeID: standby, Generation: 2 });
-  if (service !== undefined) expect(world.live(service.ID)).toMatchObject([{ NodeID: standby }]);
-});
+    const [service] = world.view.list('service');
+    const subject = service === undefined ? { record: record() } : { service, slot: undefined };
+    const plan = planManualFailover(world.view, { ...subject, target: world.node(standby) }, context().now);
+    world.apply([operationCreation(world.view, 'promotion', plan, context().now)]);
+    work(30);
+    expect(record()).toMatchObject({ NodeID: standby, Generation: 2 });
+    if (service !== undefined) expect(world.live(service.ID)).toMatchObject([{ NodeID: standby }]);
+  },
+);
 
 test('a scheduled job that has yet to create its volume prevents neither a failover nor a backup', () => {
   const { world, primary, operations, work } = startProtected();

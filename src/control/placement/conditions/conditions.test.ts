@@ -277,29 +277,30 @@ describe('reports of unreachable peers', () => {
   });
 });
 
-test.each([
-  'stop-first',
-  'start-first',
-] as const)('a %s update of a global service skips a node until its disk pressure ends', (Order) => {
-  const world = new World();
-  const full = world.addNode().ID;
-  world.addNodes(2);
-  const { ID } = world.createService(globalWeb());
-  world.run(5);
-  const runningOnFull = () => only(world.running(ID).filter(({ NodeID }) => NodeID === full));
-  const old = runningOnFull().ID;
-  const countUpdated = () =>
-    world.running(ID).filter(({ Internal }) => Internal.SpecVersion === world.service(ID).Internal.SpecVersion).length;
-  setPressure(world, full, true);
-  world.updateService(ID, toImageWith('web:2', { Order, Parallelism: 1 }));
-  world.run(60);
-  expect(world.service(ID).UpdateStatus?.State).toBe('completed');
-  expect(countUpdated()).toBe(2);
-  // Any change to the node makes the global loop check it again.
-  world.changeNode(full, (node) => ({ ...node, Spec: { ...node.Spec, Labels: { zone: 'a' } } }));
-  world.run(10);
-  expect(runningOnFull().ID).toBe(old);
-  setPressure(world, full, false);
-  world.run(10);
-  expect(countUpdated()).toBe(3);
-});
+test.each(['stop-first', 'start-first'] as const)(
+  'a %s update of a global service skips a node until its disk pressure ends',
+  (Order) => {
+    const world = new World();
+    const full = world.addNode().ID;
+    world.addNodes(2);
+    const { ID } = world.createService(globalWeb());
+    world.run(5);
+    const runningOnFull = () => only(world.running(ID).filter(({ NodeID }) => NodeID === full));
+    const old = runningOnFull().ID;
+    const countUpdated = () =>
+      world.running(ID).filter(({ Internal }) => Internal.SpecVersion === world.service(ID).Internal.SpecVersion)
+        .length;
+    setPressure(world, full, true);
+    world.updateService(ID, toImageWith('web:2', { Order, Parallelism: 1 }));
+    world.run(60);
+    expect(world.service(ID).UpdateStatus?.State).toBe('completed');
+    expect(countUpdated()).toBe(2);
+    // Any change to the node makes the global loop check it again.
+    world.changeNode(full, (node) => ({ ...node, Spec: { ...node.Spec, Labels: { zone: 'a' } } }));
+    world.run(10);
+    expect(runningOnFull().ID).toBe(old);
+    setPressure(world, full, false);
+    world.run(10);
+    expect(countUpdated()).toBe(3);
+  },
+);

@@ -48,7 +48,7 @@ export function* planMoves(
   const cluster = new TrialCluster(view, options);
   yield* cluster.load();
   // A move can free the capacity that another needs, so repeat until a round changes nothing.
-  for (let movesBefore = -1; movesBefore !== cluster.moveCount; ) {
+  for (let movesBefore = -1; movesBefore !== cluster.moveCount;) {
     movesBefore = cluster.moveCount;
     for (const spread of cluster.spreads.values()) yield* restoreSpread(spread);
     yield* evenOutNodes(cluster);
@@ -59,7 +59,7 @@ export function* planMoves(
 
 /** Moves tasks from the fullest branch to the emptiest, for as long as that improves the spread of the service. */
 function* restoreSpread(spread: Spread): Generator<undefined> {
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     hasMoved = false;
     for (const source of spread.crowdedNodes()) {
       const destination = spread.betterNode(source, spread.eligible, 'spread');

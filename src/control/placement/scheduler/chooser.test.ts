@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { cluster, nodeObject, put, write } from '../../../../test/support/store/fixtures.ts';
 import { assert } from '../../../base/index.ts';
@@ -84,8 +84,8 @@ const step = fc.record({
   value: fc.nat(1_000),
 });
 
-test('chooses the best node of the emptiest branch while tasks and nodes change', () => {
-  fc.assert(
+test('chooses the best node of the emptiest branch while tasks and nodes change', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(1, 5, 70),
       fc.constantFrom([], ['zone'], ['zone', 'rack']),
@@ -122,21 +122,21 @@ function countReads({ service }: Request, work: () => void): number {
   return reads;
 }
 
-test.each([
-  [[]],
-  [['zone', 'rack']],
-])('a rolling update does not rank all nodes for each batch: spread %j', (labels) => {
-  const scheduler = createScheduler(1_000, labels);
-  scheduler.schedule(scheduler.request, 3_000);
-  const reads = countReads(scheduler.request, () => {
-    for (let batch = 0; batch < 500; batch++) {
-      scheduler.remove(0);
-      scheduler.remove(0);
-      scheduler.schedule(scheduler.request, 2);
-    }
-  });
-  expect(reads / 1_000).toBeLessThan(20);
-});
+test.each([[[]], [['zone', 'rack']]])(
+  'a rolling update does not rank all nodes for each batch: spread %j',
+  (labels) => {
+    const scheduler = createScheduler(1_000, labels);
+    scheduler.schedule(scheduler.request, 3_000);
+    const reads = countReads(scheduler.request, () => {
+      for (let batch = 0; batch < 500; batch++) {
+        scheduler.remove(0);
+        scheduler.remove(0);
+        scheduler.schedule(scheduler.request, 2);
+      }
+    });
+    expect(reads / 1_000).toBeLessThan(20);
+  },
+);
 
 test('a small service with spread preferences does not read all nodes', () => {
   const scheduler = createScheduler(2_000, ['zone', 'rack']);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { cluster, nodeObject } from '../../../../test/support/store/fixtures.ts';
 import { assert } from '../../../base/index.ts';
@@ -35,8 +35,8 @@ const step = fc.record({
   at: fc.nat(5),
 });
 
-test('the eligible nodes and their order match a full scan after any sequence of changes', () => {
-  fc.assert(
+test('the eligible nodes and their order match a full scan after any sequence of changes', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
       const { nodeSet, requests, view, write } = emptyNodeSet();
       const placed: TaskId[] = [];

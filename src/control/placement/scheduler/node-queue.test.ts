@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createNodeSet, NOW, rank } from '../../../../test/support/control/scheduler.ts';
 import { NodeQueue } from './node-queue.ts';
@@ -6,8 +6,8 @@ import { requestKey } from './request.ts';
 
 const node = fc.record({ own: fc.nat(3), others: fc.nat(4), failures: fc.constantFrom(0, 1, 5, 6) });
 
-test('always chooses a node that ranks as well as the best in a freshly built queue', () => {
-  fc.assert(
+test('always chooses a node that ranks as well as the best in a freshly built queue', async () => {
+  await fc.assert(
     fc.property(
       fc.array(node, { minLength: 1, maxLength: 12 }),
       fc.integer({ min: 1, max: 60 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ServiceId, TaskSpec, TaskTemplate } from '../../../model/index.ts';
 import { RequirementsInterner } from './requirements.ts';
@@ -35,8 +35,8 @@ const template: fc.Arbitrary<TaskTemplate> = fc.record({
   Internal: fc.constant({ Revision: 1 }),
 });
 
-test('returns the same requirements for a template regardless of what is cached', () => {
-  fc.assert(
+test('returns the same requirements for a template regardless of what is cached', async () => {
+  await fc.assert(
     fc.property(fc.array(template, { minLength: 2, maxLength: 30 }), (templates) => {
       const shared = new RequirementsInterner();
       for (const item of templates) expect(shared.get(item)).toEqual(new RequirementsInterner().get(item));

@@ -364,17 +364,17 @@ test('an update keeps the tasks of balanced services on their nodes, so that no 
 test.each([
   { services: 1, replicas: 6 },
   { services: 6, replicas: 1 },
-])('an update of $services services with $replicas tasks on networks still fills a new node', ({
-  services,
-  replicas,
-}) => {
-  const world = new World();
-  const old = world.addNodes(2).map(({ ID }) => ID);
-  const { running, update } = servicesOnNetworks(world, services, replicas);
-  const added = world.addNode().ID;
-  update();
-  expect(counts(running(), ...old, added)).toEqual([2, 2, 2]);
-});
+])(
+  'an update of $services services with $replicas tasks on networks still fills a new node',
+  ({ services, replicas }) => {
+    const world = new World();
+    const old = world.addNodes(2).map(({ ID }) => ID);
+    const { running, update } = servicesOnNetworks(world, services, replicas);
+    const added = world.addNode().ID;
+    update();
+    expect(counts(running(), ...old, added)).toEqual([2, 2, 2]);
+  },
+);
 
 test('an update moves a task on a network away from a node that is no longer eligible', () => {
   const world = new World();

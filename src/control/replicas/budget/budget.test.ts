@@ -58,27 +58,26 @@ test('an update waits for a member that is down, and then for current reports fr
   expect(world.db.UpdateStatus?.Message).toBe('update completed');
 });
 
-test.each([
-  'none',
-  'blocked',
-  'canceled',
-])('another service is released while a member is down (its update: %s)', (update) => {
-  const world = new MemberWorld(1, [database(1), web(1)]);
-  world.loseNode(world.nodeOf(3));
-  world.run(30);
-  if (update === 'blocked')
-    world.updateService(world.db.ID, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }));
-  if (update === 'canceled') {
-    world.start([database(2), web(1)]);
-    world.run(60);
-    expect(JSON.stringify(world.stack.Deployment)).toContain('the update waits: ruche.max-unavailable is 1');
-    world.cancel();
-    expect(world.finish().State).toBe('rolled-back');
-  }
-  world.run(5);
-  expect(world.deploy([database(1), web(2)]).State).toBe('succeeded');
-  expect([world.images.web, stopsWithin(world, 10)]).toEqual(['web:2', []]);
-});
+test.each(['none', 'blocked', 'canceled'])(
+  'another service is released while a member is down (its update: %s)',
+  (update) => {
+    const world = new MemberWorld(1, [database(1), web(1)]);
+    world.loseNode(world.nodeOf(3));
+    world.run(30);
+    if (update === 'blocked')
+      world.updateService(world.db.ID, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }));
+    if (update === 'canceled') {
+      world.start([database(2), web(1)]);
+      world.run(60);
+      expect(JSON.stringify(world.stack.Deployment)).toContain('the update waits: ruche.max-unavailable is 1');
+      world.cancel();
+      expect(world.finish().State).toBe('rolled-back');
+    }
+    world.run(5);
+    expect(world.deploy([database(1), web(2)]).State).toBe('succeeded');
+    expect([world.images.web, stopsWithin(world, 10)]).toEqual(['web:2', []]);
+  },
+);
 
 test.each([
   [3, [3, 2, 1]],

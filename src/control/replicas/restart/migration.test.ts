@@ -14,13 +14,16 @@ import type { Node, ServiceSpec } from '../../../model/index.ts';
 test.each([
   ['the drain order label', web(1, startFirstDrain())],
   ['the update order', web(1, { UpdateConfig: { Order: 'start-first' } })],
-])('stops a drained task only after its replacement runs when %s is start-first, without an update status', (_name, spec) => {
-  const { world, ID, from } = drainScenario(spec);
-  world.setAvailability(from, 'drain');
-  world.run(10);
-  expect(world.transcript()).toEqual(migrationTranscript);
-  expect(world.service(ID).UpdateStatus).toBeUndefined();
-});
+])(
+  'stops a drained task only after its replacement runs when %s is start-first, without an update status',
+  (_name, spec) => {
+    const { world, ID, from } = drainScenario(spec);
+    world.setAvailability(from, 'drain');
+    world.run(10);
+    expect(world.transcript()).toEqual(migrationTranscript);
+    expect(world.service(ID).UpdateStatus).toBeUndefined();
+  },
+);
 
 test('the drain order label overrides the update order', () => {
   const Labels = { 'ruche.drain.order': 'stop-first' };

@@ -14,8 +14,7 @@ export type SlotKey = string & { readonly brand: 'SlotKey' };
 
 /** A slot within a service: a slot number in replicated modes, or a node in global modes. */
 export type SlotRef =
-  | { readonly kind: 'slot'; readonly slot: number }
-  | { readonly kind: 'node'; readonly nodeId: NodeId };
+  { readonly kind: 'slot'; readonly slot: number } | { readonly kind: 'node'; readonly nodeId: NodeId };
 
 export function slotRefOf(task: Task): SlotRef {
   return task.Slot > 0 || task.NodeID === undefined || task.Internal.HasSlot === true

@@ -180,13 +180,12 @@ describe('ruche.image.watch', () => {
     expect(input()).not.toEqual(before);
   });
 
-  test.each([
-    `app@${pinDigest(MONDAY)}`,
-    `host:5000/app@${pinDigest(MONDAY)}`,
-    pinDigest(MONDAY),
-  ])('is rejected for %s', (image) => {
-    expect(() => watched(image)).toThrow('needs an image with a tag');
-  });
+  test.each([`app@${pinDigest(MONDAY)}`, `host:5000/app@${pinDigest(MONDAY)}`, pinDigest(MONDAY)])(
+    'is rejected for %s',
+    (image) => {
+      expect(() => watched(image)).toThrow('needs an image with a tag');
+    },
+  );
 });
 
 test('schedules an image that was built in the cluster only on nodes of its architecture', () => {

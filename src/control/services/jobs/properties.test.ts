@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { test } from 'vitest';
 import { anyFault, anyPlan, type Fault, injectFault, recover } from '../../../../test/support/control/faults.ts';
 import { globalJob, job, seconds } from '../../../../test/support/control/specs.ts';
@@ -65,8 +65,8 @@ function assertDone(world: World, service: Service, expected: number): void {
   assert(allTerminated, 'all tasks must have terminated', { events: world.events });
 }
 
-test('a replicated job reaches its completions within its concurrency limit after any sequence of actions and faults', () => {
-  fc.assert(
+test('a replicated job reaches its completions within its concurrency limit after any sequence of actions and faults', async () => {
+  await fc.assert(
     fc.property(plan, fc.nat(1000), (steps, seed) => {
       const { world, service } = runScenario(job(5, 2, base), steps, seed);
       assertDone(world, service, Number(service.Spec.Mode?.ReplicatedJob?.TotalCompletions));
@@ -89,8 +89,8 @@ test('a replicated job reaches its completions within its concurrency limit afte
   );
 });
 
-test('a global job completes once on each node after any sequence of actions and faults', () => {
-  fc.assert(
+test('a global job completes once on each node after any sequence of actions and faults', async () => {
+  await fc.assert(
     fc.property(plan, fc.nat(1000), (steps, seed) => {
       const { world, service } = runScenario(globalJob(base), steps, seed);
       assertDone(world, service, NODES);

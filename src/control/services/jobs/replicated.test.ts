@@ -62,23 +62,23 @@ test('creates no tasks if TotalCompletions or MaxConcurrent is zero', () => {
   expect([world.tasks(none.ID), world.tasks(never.ID)]).toEqual([[], []]);
 });
 
-test.each([
-  'any',
-  'on-failure',
-] as const)('retries a failure in its slot but does not repeat a success, with condition %s', (Condition) => {
-  const world = worldWithExitingTasks();
-  const { ID } = world.createService(job(2, 2, policy({ Condition, Delay: seconds(1) })));
-  world.run(1.5);
-  const [first] = world.running(ID);
-  assert(first?.Slot === 0, 'the first slot must be running');
-  world.agents.exit(first, 1);
-  world.run(10);
-  expect(statesOf(world, ID)).toEqual([
-    [0, 'shutdown', 'failed'],
-    [0, 'complete', 'complete'],
-    [1, 'complete', 'complete'],
-  ]);
-});
+test.each(['any', 'on-failure'] as const)(
+  'retries a failure in its slot but does not repeat a success, with condition %s',
+  (Condition) => {
+    const world = worldWithExitingTasks();
+    const { ID } = world.createService(job(2, 2, policy({ Condition, Delay: seconds(1) })));
+    world.run(1.5);
+    const [first] = world.running(ID);
+    assert(first?.Slot === 0, 'the first slot must be running');
+    world.agents.exit(first, 1);
+    world.run(10);
+    expect(statesOf(world, ID)).toEqual([
+      [0, 'shutdown', 'failed'],
+      [0, 'complete', 'complete'],
+      [1, 'complete', 'complete'],
+    ]);
+  },
+);
 
 test('counts a task that waits for its restart delay toward the concurrency limit', () => {
   const world = worldWithExitingTasks(1);

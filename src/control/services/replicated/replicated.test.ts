@@ -122,7 +122,7 @@ test('scales to more than a thousand tasks and back in passes of bounded size', 
   const sizes: number[] = [];
   const scale = (replicas: number) => {
     world.updateService(ID, toReplicas(replicas));
-    for (let idlePasses = 0; idlePasses < 2; ) {
+    for (let idlePasses = 0; idlePasses < 2;) {
       const decided = world.decide();
       sizes.push(decided.reduce((sum, { changes }) => sum + changes.length, 0));
       idlePasses = decided.length === 0 ? idlePasses + 1 : 0;

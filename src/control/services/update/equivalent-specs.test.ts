@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { World } from '../../../../test/support/control/world.ts';
 import {
@@ -89,8 +89,8 @@ function written(style: Style, networks: readonly string[] = []): ServiceSpec {
   return acceptServiceSpec(spec, legacy === undefined ? API_MINOR : 43);
 }
 
-test('a service that is written differently keeps its tasks, addresses, ports and previous spec', () => {
-  fc.assert(
+test('a service that is written differently keeps its tasks, addresses, ports and previous spec', async () => {
+  await fc.assert(
     fc.property(styles, styles, (first, second) => {
       const world = new World();
       world.addNode({ generic: ['gpu', 'ssd'].map((Kind) => ({ DiscreteResourceSpec: { Kind, Value: 2 } })) });
@@ -116,14 +116,14 @@ test('a service that is written differently keeps its tasks, addresses, ports an
 const minimal = (ContainerSpec: ContainerSpec): ServiceSpec =>
   acceptServiceSpec({ Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'web:1', ...ContainerSpec } } }, API_MINOR);
 
-test.each([
-  minimal({}),
-  written(plain),
-])('a spec is equivalent to what `docker service inspect` shows for it', (spec) => {
-  const service = new World().createService(spec);
-  const { Spec } = present('service', { ...service, Spec: withDefaults(spec) }, API_MINOR) as { Spec: ServiceSpec };
-  expect(isEquivalentSpec(spec, acceptServiceSpec(Spec, API_MINOR))).toBe(true);
-});
+test.each([minimal({}), written(plain)])(
+  'a spec is equivalent to what `docker service inspect` shows for it',
+  (spec) => {
+    const service = new World().createService(spec);
+    const { Spec } = present('service', { ...service, Spec: withDefaults(spec) }, API_MINOR) as { Spec: ServiceSpec };
+    expect(isEquivalentSpec(spec, acceptServiceSpec(Spec, API_MINOR))).toBe(true);
+  },
+);
 
 test('an absent endpoint spec is equivalent to the default one', () => {
   expect(isEquivalentSpec(minimal({}), { ...minimal({}), EndpointSpec: { Mode: 'vip' } })).toBe(true);

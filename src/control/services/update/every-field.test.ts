@@ -108,14 +108,15 @@ describe('changing a service field', () => {
     expect(paths).toContain('EndpointSpec.Ports.PublishedPort');
   });
 
-  test.each(
-    allFields.map(([path, fieldSchema]) => [path.join('.'), path, fieldSchema] as const),
-  )('%s', (name, path, fieldSchema) => {
-    // API validation would reject many of the samples, but the control loops treat them the same way.
-    const after = withChangedField(base, schema, path, fieldSchema) as ServiceSpec;
-    expect(after).not.toEqual(base);
-    expect(outcome(base, after)).toEqual(isNonRestarting(name) ? keeps : replaces);
-  });
+  test.each(allFields.map(([path, fieldSchema]) => [path.join('.'), path, fieldSchema] as const))(
+    '%s',
+    (name, path, fieldSchema) => {
+      // API validation would reject many of the samples, but the control loops treat them the same way.
+      const after = withChangedField(base, schema, path, fieldSchema) as ServiceSpec;
+      expect(after).not.toEqual(base);
+      expect(outcome(base, after)).toEqual(isNonRestarting(name) ? keeps : replaces);
+    },
+  );
 });
 
 const withTask = (overrides: object): ServiceSpec => ({

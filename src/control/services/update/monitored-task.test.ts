@@ -41,18 +41,19 @@ const losses: Readonly<Record<string, (world: World, node: NodeId) => void>> = {
   },
 };
 
-test.each(
-  Object.entries(losses).flatMap(([how, lose]) => [5, 1].map((limit) => [how, limit, lose] as const)),
-)('monitors the replacement of a new task whose node is %s before it runs, with a history limit of %i', (_how, limit, lose) => {
-  const { world, ID } = runningService(1);
-  world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: limit } });
-  world.agents.setBehavior('bad', { missing: true, prepareMs: 20_000 });
-  world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
-  world.run(2);
-  lose(world, world.assignedTask(ID).NodeID);
-  world.run(600);
-  expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
-});
+test.each(Object.entries(losses).flatMap(([how, lose]) => [5, 1].map((limit) => [how, limit, lose] as const)))(
+  'monitors the replacement of a new task whose node is %s before it runs, with a history limit of %i',
+  (_how, limit, lose) => {
+    const { world, ID } = runningService(1);
+    world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: limit } });
+    world.agents.setBehavior('bad', { missing: true, prepareMs: 20_000 });
+    world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
+    world.run(2);
+    lose(world, world.assignedTask(ID).NodeID);
+    world.run(600);
+    expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
+  },
+);
 
 test('reaps the task history that an update needed once the update completes', () => {
   const { world, ID } = runningService(1);

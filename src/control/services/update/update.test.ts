@@ -317,31 +317,31 @@ test('nodes that come back as an update starts still respect its parallelism', (
   expect(world.running(ID).filter(({ DesiredState }) => DesiredState === 'running')).toHaveLength(2);
 });
 
-test.each([
-  'the update',
-  'a later label change',
-])('a node that was paused during %s is updated later although no rollout started', (what) => {
-  const world = new World();
-  const { ID: node } = world.addNode();
-  const { ID } = world.createService(globalWeb());
-  world.run(10);
-  world.setAvailability(node, 'pause');
-  world.updateService(ID, toImage('web:2'));
-  world.run(5);
-  if (what !== 'the update') world.updateService(ID, (spec) => ({ ...spec, Labels: { some: 'label' } }));
-  world.changeLeader();
-  world.run(5);
-  world.transcript();
-  world.setAvailability(node, 'active');
-  world.run(5);
-  expect(world.transcript()).toEqual([
-    '20 web.host1.a desired shutdown',
-    '20 web.host1.b created, desired ready',
-    '21 web.host1.a shutdown',
-    '21 web.host1.b desired running',
-    '21.5 web.host1.b running',
-  ]);
-});
+test.each(['the update', 'a later label change'])(
+  'a node that was paused during %s is updated later although no rollout started',
+  (what) => {
+    const world = new World();
+    const { ID: node } = world.addNode();
+    const { ID } = world.createService(globalWeb());
+    world.run(10);
+    world.setAvailability(node, 'pause');
+    world.updateService(ID, toImage('web:2'));
+    world.run(5);
+    if (what !== 'the update') world.updateService(ID, (spec) => ({ ...spec, Labels: { some: 'label' } }));
+    world.changeLeader();
+    world.run(5);
+    world.transcript();
+    world.setAvailability(node, 'active');
+    world.run(5);
+    expect(world.transcript()).toEqual([
+      '20 web.host1.a desired shutdown',
+      '20 web.host1.b created, desired ready',
+      '21 web.host1.a shutdown',
+      '21 web.host1.b desired running',
+      '21.5 web.host1.b running',
+    ]);
+  },
+);
 
 // Found by the simulator, seed 60.
 test('monitors a new task for the full monitor period if it starts while its node is considered down', () => {
@@ -376,13 +376,13 @@ test.each([
   { Parallelism: 6, replaced: 2 },
   { Parallelism: 1, replaced: 1 },
   { Parallelism: 0, replaced: 8 },
-])('replaces $replaced slots with parallelism $Parallelism while the managers are behind', ({
-  Parallelism,
-  replaced,
-}) => {
-  const { world, ID } = settledWorld(8);
-  world.rolloutSlowdown = 4;
-  world.updateService(ID, toImageWith('web:2', { Parallelism }));
-  world.settle();
-  expect(world.live(ID).filter(({ DesiredState }) => DesiredState === 'ready')).toHaveLength(replaced);
-});
+])(
+  'replaces $replaced slots with parallelism $Parallelism while the managers are behind',
+  ({ Parallelism, replaced }) => {
+    const { world, ID } = settledWorld(8);
+    world.rolloutSlowdown = 4;
+    world.updateService(ID, toImageWith('web:2', { Parallelism }));
+    world.settle();
+    expect(world.live(ID).filter(({ DesiredState }) => DesiredState === 'ready')).toHaveLength(replaced);
+  },
+);

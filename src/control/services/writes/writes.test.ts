@@ -170,21 +170,23 @@ test('a host name belongs to one stack and each path to one service, also when w
   expect(apply(update(routed('web', 'shop', '/new')))).toEqual([true]);
 });
 
-test.each([
-  'creation',
-  'update',
-])('the %s of a service cannot publish a port that the ingress takes at the same time', (kind) => {
-  const { store, context, apply, create, update } = setUp();
-  apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction);
-  if (kind === 'update') apply(create(web()));
-  const decide = kind === 'update' ? update : create;
-  const spec = web({}, { EndpointSpec: { Ports: [{ PublishedPort: 80, TargetPort: 80 }] } });
-  const publication = decide(spec);
-  const before = store.cluster() ?? expect.unreachable('no cluster');
-  write(store, [put('cluster', { ...before, Spec: { ...before.Spec, Labels: { 'ruche.ingress.enabled': 'true' } } })]);
-  expect(apply(publication)).toEqual([false]);
-  expect(() => decide(spec)).toThrow('the HTTP ingress uses port 80');
-});
+test.each(['creation', 'update'])(
+  'the %s of a service cannot publish a port that the ingress takes at the same time',
+  (kind) => {
+    const { store, context, apply, create, update } = setUp();
+    apply(networkCreation(store, { Name: 'ingress', Ingress: true }, context).transaction);
+    if (kind === 'update') apply(create(web()));
+    const decide = kind === 'update' ? update : create;
+    const spec = web({}, { EndpointSpec: { Ports: [{ PublishedPort: 80, TargetPort: 80 }] } });
+    const publication = decide(spec);
+    const before = store.cluster() ?? expect.unreachable('no cluster');
+    write(store, [
+      put('cluster', { ...before, Spec: { ...before.Spec, Labels: { 'ruche.ingress.enabled': 'true' } } }),
+    ]);
+    expect(apply(publication)).toEqual([false]);
+    expect(() => decide(spec)).toThrow('the HTTP ingress uses port 80');
+  },
+);
 
 test('a service cannot publish a WireGuard port of an encrypted cluster', () => {
   const { store, context, apply, create } = setUp();

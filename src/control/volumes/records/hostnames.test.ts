@@ -135,10 +135,11 @@ test.each([
     { Mounts: [volume('data'), { Type: 'bind', Source: '/var/run/docker.sock', Target: '/var/run/docker.sock' }] },
     {},
   ],
-] satisfies Array<
-  [string, ContainerSpec, object]
->)('a service that %s is given no hostname', (_what, container, labels) => {
-  const world = new StackWorld();
-  world.deploy([stateful('queue', 'queue:1', container, { labels })]);
-  expect(hostnamesOf(world, 'queue')).toEqual([undefined]);
-});
+] satisfies Array<[string, ContainerSpec, object]>)(
+  'a service that %s is given no hostname',
+  (_what, container, labels) => {
+    const world = new StackWorld();
+    world.deploy([stateful('queue', 'queue:1', container, { labels })]);
+    expect(hostnamesOf(world, 'queue')).toEqual([undefined]);
+  },
+);

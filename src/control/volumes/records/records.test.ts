@@ -261,29 +261,31 @@ describe('replicas', () => {
     expect(world.records.map(({ Name }) => Name)).toEqual(['shop_data']);
   });
 
-  test.each([
-    'data',
-    'data{{.Task.Slot}}',
-  ])('return to the slot that has used %s last, after scaling to zero', (name) => {
-    const world = new DataWorld();
-    world.deploy([stateful('db', { Replicas: 2, Mounts: [volume(name)] })]);
-    const { ID } = world.named('db');
-    // The first slot now has the newer data, so scaling down keeps the second.
-    const first = world.records.find(({ Claims }) => Claims[0]?.Slot === 1) ?? expect.unreachable();
-    world.loseNode(first.NodeID);
-    world.removeNode(first.NodeID);
-    world.apply([volumeReset(world.view, world.view.get('volumeRecord', first.ID) ?? first, undefined, world.context)]);
-    world.run(60);
-    const slotsAt = (replicas: number) => {
-      world.updateService(ID, toReplicas(replicas));
-      world.run(30);
-      return world
-        .running(ID)
-        .map(({ Slot }) => Slot)
-        .sort();
-    };
-    expect([1, 0, 1, 2, 0, 1, 0, 3].map(slotsAt)).toEqual([[2], [], [2], [1, 2], [], [2], [], [1, 2, 3]]);
-  });
+  test.each(['data', 'data{{.Task.Slot}}'])(
+    'return to the slot that has used %s last, after scaling to zero',
+    (name) => {
+      const world = new DataWorld();
+      world.deploy([stateful('db', { Replicas: 2, Mounts: [volume(name)] })]);
+      const { ID } = world.named('db');
+      // The first slot now has the newer data, so scaling down keeps the second.
+      const first = world.records.find(({ Claims }) => Claims[0]?.Slot === 1) ?? expect.unreachable();
+      world.loseNode(first.NodeID);
+      world.removeNode(first.NodeID);
+      world.apply([
+        volumeReset(world.view, world.view.get('volumeRecord', first.ID) ?? first, undefined, world.context),
+      ]);
+      world.run(60);
+      const slotsAt = (replicas: number) => {
+        world.updateService(ID, toReplicas(replicas));
+        world.run(30);
+        return world
+          .running(ID)
+          .map(({ Slot }) => Slot)
+          .sort();
+      };
+      expect([1, 0, 1, 2, 0, 1, 0, 3].map(slotsAt)).toEqual([[2], [], [2], [1, 2], [], [2], [], [1, 2, 3]]);
+    },
+  );
 
   test('share one record on each node, even if more start than fit in a transaction', () => {
     const world = new DataWorld();

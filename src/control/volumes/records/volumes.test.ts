@@ -356,18 +356,18 @@ describe('volume records', () => {
       expectMoved(s, reason);
     });
 
-    test.each([
-      ...causes,
-      ['node is down', (s) => s.world.loseNode(s.home)] satisfies (typeof causes)[number],
-    ])('with require, waits if %s, until the label says prefer', (reason, cause) => {
-      const s = scenario(db(affinity('require')));
-      cause(s);
-      s.world.run(2 * 24 * 3600);
-      expect(errorOf(s.current())).toContain(`waiting for host1, which has the data in volume data (${reason}; `);
-      s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
-      s.world.run(10);
-      expectMoved(s, reason);
-    });
+    test.each([...causes, ['node is down', (s) => s.world.loseNode(s.home)] satisfies (typeof causes)[number]])(
+      'with require, waits if %s, until the label says prefer',
+      (reason, cause) => {
+        const s = scenario(db(affinity('require')));
+        cause(s);
+        s.world.run(2 * 24 * 3600);
+        expect(errorOf(s.current())).toContain(`waiting for host1, which has the data in volume data (${reason}; `);
+        s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
+        s.world.run(10);
+        expectMoved(s, reason);
+      },
+    );
 
     test('counts a task against the replica limit even if the service changed while the task was waiting', () => {
       const s = scenario(db(affinity('require'), { Placement: { MaxReplicas: 1 } }), 2);
@@ -434,21 +434,21 @@ describe('volume records', () => {
       expect(s.current().NodeID).not.toBe(rejoined);
     });
 
-    test.each([
-      'loseNode',
-      'removeNode',
-    ] as const)('with require after %s, explains how to use the new node', (action) => {
-      const s = scenario(db(affinity('require')));
-      s.world[action](s.home);
-      s.world.updateService(s.ID, forceUpdate);
-      const rejoined = rejoin(s);
-      s.world.run(120);
-      expect(s.current().Status.State).toBe('pending');
-      expect(errorOf(s.current())).toContain(`ruche volume reset data --to ${rejoined}`);
-      s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
-      s.world.run(10);
-      expect(s.current()).toMatchObject({ NodeID: rejoined, Status: { State: 'running' } });
-    });
+    test.each(['loseNode', 'removeNode'] as const)(
+      'with require after %s, explains how to use the new node',
+      (action) => {
+        const s = scenario(db(affinity('require')));
+        s.world[action](s.home);
+        s.world.updateService(s.ID, forceUpdate);
+        const rejoined = rejoin(s);
+        s.world.run(120);
+        expect(s.current().Status.State).toBe('pending');
+        expect(errorOf(s.current())).toContain(`ruche volume reset data --to ${rejoined}`);
+        s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
+        s.world.run(10);
+        expect(s.current()).toMatchObject({ NodeID: rejoined, Status: { State: 'running' } });
+      },
+    );
   });
 
   describe('exemptions', () => {

@@ -46,7 +46,7 @@ export class BuildContext {
     for await (const chunk of archive) {
       signal.throwIfAborted();
       hash.update(chunk);
-      for (let offset = 0; offset < chunk.length; ) {
+      for (let offset = 0; offset < chunk.length;) {
         const { bytesWritten } = await persist(() => file.write(chunk, offset));
         offset += bytesWritten;
       }

@@ -21,7 +21,7 @@ export async function receiveSecrets(
   if (sizeBytes === 0) return { secrets: new Map(), archive: body };
   const iterator = body[Symbol.asyncIterator]();
   const chunks: Buffer[] = [];
-  for (let receivedBytes = 0; receivedBytes < sizeBytes; ) {
+  for (let receivedBytes = 0; receivedBytes < sizeBytes;) {
     const next = await iterator.next();
     if (next.done) throw buildError('build-failed', { reason: 'the request ends within its secrets' });
     chunks.push(next.value);

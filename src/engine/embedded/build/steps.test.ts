@@ -77,9 +77,9 @@ test('keeps the modes of the parents, and applies a symbolic mode to each file',
   expect((await copy('--parents --chmod=o+rX web/a.txt')).map(({ mode }) => mode)).toEqual([0o715, 0o604]);
 });
 
-test.each([
-  'app/missing',
-  'outside/./image',
-])('--parents requires the source %s, which has no wildcards', async (source) => {
-  await expect(copy(`--parents ${source}`)).rejects.toThrow('file not found in the context');
-});
+test.each(['app/missing', 'outside/./image'])(
+  '--parents requires the source %s, which has no wildcards',
+  async (source) => {
+    await expect(copy(`--parents ${source}`)).rejects.toThrow('file not found in the context');
+  },
+);

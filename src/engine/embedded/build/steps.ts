@@ -44,9 +44,7 @@ export interface UrlSource {
 }
 
 export type StepSource =
-  | TreeSource
-  | UrlSource
-  | { readonly kind: 'text'; readonly name: string; readonly content: string };
+  TreeSource | UrlSource | { readonly kind: 'text'; readonly name: string; readonly content: string };
 
 /** `COPY`, `ADD`, or `WORKDIR`, which has no sources. */
 export interface CopyStep {

@@ -55,7 +55,7 @@ export class AutoRemover implements AutoRemovals {
 /** Waits until attached clients have read all output or have stalled, because removal deletes the output. */
 async function waitForReaders(context: EngineContext, container: Container, signal: AbortSignal): Promise<void> {
   const { readers } = container;
-  for (let isStalled = false; !readers.isEmpty && !isStalled; ) {
+  for (let isStalled = false; !readers.isEmpty && !isStalled;) {
     const readBefore = readers.chunksRead;
     const timeout = new AbortController();
     const cancel: Cancel = context.clock.after(STALLED_CLIENT_MS, () => timeout.abort());

@@ -36,17 +36,17 @@ test('creates directories, links and files in order', async () => {
   expect(statSync(tempPath('a/b/text')).mode & 0o777).toBe(0o640);
 });
 
-test.each([
-  true,
-  false,
-])('replaces a file atomically with owner-only permissions (directory synced: %s)', async (syncDirectory) => {
-  const path = tempPath('state');
-  for (const text of ['a long first content', 'second'])
-    await worker.perform([{ kind: 'replace', path, text, syncDirectory }]);
-  expect(readFileSync(path, 'utf8')).toBe('second');
-  expect(statSync(path).mode & 0o777).toBe(0o600);
-  expect(readdirSync(directory)).toEqual(['state']);
-});
+test.each([true, false])(
+  'replaces a file atomically with owner-only permissions (directory synced: %s)',
+  async (syncDirectory) => {
+    const path = tempPath('state');
+    for (const text of ['a long first content', 'second'])
+      await worker.perform([{ kind: 'replace', path, text, syncDirectory }]);
+    expect(readFileSync(path, 'utf8')).toBe('second');
+    expect(statSync(path).mode & 0o777).toBe(0o600);
+    expect(readdirSync(directory)).toEqual(['state']);
+  },
+);
 
 test('stops at the first failure, keeps earlier steps, and reports the code and path', async () => {
   const request = worker.perform([

@@ -51,17 +51,20 @@ test('counts an unterminated line toward the tail, separately for each stream', 
 test.each([
   ['the last line', { tail: 1 }, ['two\n']],
   ['the full log', {}, ['one\n', 'two\n']],
-])('reading %s returns only what existed at the start, even if the container keeps writing', async (_what, tailOption, expected) => {
-  const path = join(directory, 'log');
-  const line = (text: string) => `2026-01-02T03:04:05+00:00 stdout F ${text}\n`;
-  writeFileSync(path, line('one') + line('two'));
-  const source = { directory, hasEnded: () => false, onEnd: () => () => undefined };
-  const options = { stdout: true, stderr: true, follow: false, ...tailOption };
-  const output: string[] = [];
-  for await (const { bytes } of eachRecord(readLog(source, options, new AbortController().signal))) {
-    output.push(Buffer.from(bytes).toString());
-    appendFileSync(path, line('three'));
-    if (output.length > 9) break;
-  }
-  expect(output).toEqual(expected);
-});
+])(
+  'reading %s returns only what existed at the start, even if the container keeps writing',
+  async (_what, tailOption, expected) => {
+    const path = join(directory, 'log');
+    const line = (text: string) => `2026-01-02T03:04:05+00:00 stdout F ${text}\n`;
+    writeFileSync(path, line('one') + line('two'));
+    const source = { directory, hasEnded: () => false, onEnd: () => () => undefined };
+    const options = { stdout: true, stderr: true, follow: false, ...tailOption };
+    const output: string[] = [];
+    for await (const { bytes } of eachRecord(readLog(source, options, new AbortController().signal))) {
+      output.push(Buffer.from(bytes).toString());
+      appendFileSync(path, line('three'));
+      if (output.length > 9) break;
+    }
+    expect(output).toEqual(expected);
+  },
+);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LineJoiner, toOutputFrames } from './join.ts';
 import { LineSplitter, parseLogLine } from './line.ts';
@@ -22,16 +22,12 @@ test.each([
   expect(parseLogLine(bytes(`${time} stdout F x`))?.at).toBe(at);
 });
 
-test.each([
-  '',
-  'x',
-  `${AT} stdout F`,
-  `${AT} stdin F x`,
-  `${AT} stdout Q x`,
-  'never stdout F x',
-])('rejects the malformed line %j', (line) => {
-  expect(parseLogLine(bytes(line))).toBeUndefined();
-});
+test.each(['', 'x', `${AT} stdout F`, `${AT} stdin F x`, `${AT} stdout Q x`, 'never stdout F x'])(
+  'rejects the malformed line %j',
+  (line) => {
+    expect(parseLogLine(bytes(line))).toBeUndefined();
+  },
+);
 
 test('joins partial lines per stream into one record with the first timestamp', () => {
   const joiner = new LineJoiner();
@@ -49,9 +45,9 @@ test('joins partial lines per stream into one record with the first timestamp', 
   expect(toOutputFrames(lines).map((frame) => text(frame.bytes))).toEqual(['one ', 'err\n', 'two three\nrest']);
 });
 
-test('yields the same lines regardless of chunk boundaries', () => {
+test('yields the same lines regardless of chunk boundaries', async () => {
   const content = bytes(Array.from({ length: 20 }, (_, i) => `${AT} stdout F line ${i}\n`).join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: content.length }), { maxLength: 10 }), (cuts) => {
       const splitter = new LineSplitter();
       const at = [0, ...cuts.toSorted((a, b) => a - b), content.length];

@@ -41,18 +41,21 @@ test('leaves parent cgroups that are in use, and waits for the last monitors to 
 test.each([
   [1, 'freezer.state', 'FROZEN', 'THAWED', 'freezer.state', ''],
   [2, 'cgroup.freeze', '1', '0', 'cgroup.events', 'populated 1\nfrozen 0\n'],
-] as const)('cgroup v%i freezes through %s and waits until all processes are frozen', async (version, file, frozen, thawed, statusFile, initialStatus) => {
-  const freezerMount = join(mount, 'freezer');
-  const at = (name: string) => join(freezerMount, 'ruche/c1', name);
-  await mkdir(at(''), { recursive: true });
-  await writeFile(at(file), '');
-  await writeFile(at(statusFile), initialStatus);
-  const cgroups = new Cgroups({ version, mounts: [freezerMount], parent: 'ruche' });
-  const freezing = cgroups.freeze('c1');
-  if (version === 2) await writeFile(at(statusFile), 'populated 1\nfrozen 1\n');
-  await freezing;
-  expect(await readFile(at(file), 'utf8')).toContain(frozen);
-  await cgroups.thaw('c1');
-  expect(await readFile(at(file), 'utf8')).toContain(thawed);
-  await cgroups.thaw('gone');
-});
+] as const)(
+  'cgroup v%i freezes through %s and waits until all processes are frozen',
+  async (version, file, frozen, thawed, statusFile, initialStatus) => {
+    const freezerMount = join(mount, 'freezer');
+    const at = (name: string) => join(freezerMount, 'ruche/c1', name);
+    await mkdir(at(''), { recursive: true });
+    await writeFile(at(file), '');
+    await writeFile(at(statusFile), initialStatus);
+    const cgroups = new Cgroups({ version, mounts: [freezerMount], parent: 'ruche' });
+    const freezing = cgroups.freeze('c1');
+    if (version === 2) await writeFile(at(statusFile), 'populated 1\nfrozen 1\n');
+    await freezing;
+    expect(await readFile(at(file), 'utf8')).toContain(frozen);
+    await cgroups.thaw('c1');
+    expect(await readFile(at(file), 'utf8')).toContain(thawed);
+    await cgroups.thaw('gone');
+  },
+);

@@ -113,16 +113,14 @@ describe('seccomp', () => {
     expect([0x40049409, 0x5000940e].map(outcomeOf)).toEqual(['allowed', '25']);
   });
 
-  test.each([
-    '{',
-    '[]',
-    '{"defaultAction":"x","syscalls":5}',
-    '{"defaultAction":"x","syscalls":[{}]}',
-  ])('rejects the profile %s', (text) => {
-    expect(() => parseSeccompProfile(text, 'this container')).toThrow(
-      /decoding seccomp profile of this container failed/,
-    );
-  });
+  test.each(['{', '[]', '{"defaultAction":"x","syscalls":5}', '{"defaultAction":"x","syscalls":[{}]}'])(
+    'rejects the profile %s',
+    (text) => {
+      expect(() => parseSeccompProfile(text, 'this container')).toThrow(
+        /decoding seccomp profile of this container failed/,
+      );
+    },
+  );
 });
 
 test('parses security options with either separator and rejects unsupported ones', () => {

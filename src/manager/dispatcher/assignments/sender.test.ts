@@ -54,45 +54,45 @@ test('combines the endpoint changes that follow a broadcast into one message per
   expect(sent.messages).toBe(2 * 100);
 });
 
-test.each([
-  'broadcasts',
-  'sends urgent updates',
-])('%s to 2,000 nodes within 2 seconds on a busy manager', async (how) => {
-  const { clock, sender, sessions, sent } = setUp(2_000, 200);
-  for (const session of sessions) {
-    if (how === 'broadcasts') sender.markRecord(session, 'demo task a', undefined);
-    else {
-      session.markRecordDirty('demo task a', undefined, 1);
-      sender.expedite(session);
-    }
-  }
-  sender.flushSoon();
-  await settle();
-  expect(sent.messages).toBe(2_000);
-  expect(clock.now()).toBeLessThan(2_000);
-  // Heartbeats must still pass between the messages.
-  expect(clock.now()).toBeGreaterThanOrEqual(3 * 200);
-});
-
-test.each([
-  'broadcasts',
-  'urgent updates',
-])('sends fewer %s per event loop turn when they contain many records', async (how) => {
-  const turnMs = 1;
-  const turnsFor = async (records: number) => {
-    const { clock, sender, sessions, sent } = setUp(64, turnMs);
+test.each(['broadcasts', 'sends urgent updates'])(
+  '%s to 2,000 nodes within 2 seconds on a busy manager',
+  async (how) => {
+    const { clock, sender, sessions, sent } = setUp(2_000, 200);
     for (const session of sessions) {
-      for (let record = 0; record < records; record++) sender.markRecord(session, `demo task ${record}`, undefined);
-      if (how === 'urgent updates') sender.expedite(session);
+      if (how === 'broadcasts') sender.markRecord(session, 'demo task a', undefined);
+      else {
+        session.markRecordDirty('demo task a', undefined, 1);
+        sender.expedite(session);
+      }
     }
     sender.flushSoon();
     await settle();
-    expect(sent.messages).toBe(64);
-    return clock.now() / turnMs;
-  };
-  expect(await turnsFor(1)).toBeLessThanOrEqual(4);
-  expect(await turnsFor(800)).toBeGreaterThanOrEqual(16);
-});
+    expect(sent.messages).toBe(2_000);
+    expect(clock.now()).toBeLessThan(2_000);
+    // Heartbeats must still pass between the messages.
+    expect(clock.now()).toBeGreaterThanOrEqual(3 * 200);
+  },
+);
+
+test.each(['broadcasts', 'urgent updates'])(
+  'sends fewer %s per event loop turn when they contain many records',
+  async (how) => {
+    const turnMs = 1;
+    const turnsFor = async (records: number) => {
+      const { clock, sender, sessions, sent } = setUp(64, turnMs);
+      for (const session of sessions) {
+        for (let record = 0; record < records; record++) sender.markRecord(session, `demo task ${record}`, undefined);
+        if (how === 'urgent updates') sender.expedite(session);
+      }
+      sender.flushSoon();
+      await settle();
+      expect(sent.messages).toBe(64);
+      return clock.now() / turnMs;
+    };
+    expect(await turnsFor(1)).toBeLessThanOrEqual(4);
+    expect(await turnsFor(800)).toBeGreaterThanOrEqual(16);
+  },
+);
 
 test('does not make an expedited session wait for the next broadcast', async () => {
   const { sender, sessions, sent, removeEndpoints } = setUp(100);
@@ -126,16 +126,19 @@ test.each([
   [0, 3_000],
   [3_000, 5_000],
   [30_000, 8_000],
-])('with an extra timeout of %d ms, pauses %d ms between sustained broadcasts to 1,500 nodes', async (extraMs, pauseMs) => {
-  const { clock, load, sessions, sent, removeEndpoints } = setUp(1_500);
-  load.extraTimeoutMs = extraMs;
-  const sentAt: number[] = [];
-  while (sentAt.length < 7) {
-    const { messages } = sent;
-    await removeEndpoints(1);
-    for (; sent.messages === messages; await settle()) clock.advance(1_000);
-    sentAt.push(clock.now());
-  }
-  const [previous = 0, last = 0] = sentAt.slice(-2);
-  expect([last - previous, sessions[0]?.broadcastPauseMs]).toEqual([pauseMs, pauseMs]);
-});
+])(
+  'with an extra timeout of %d ms, pauses %d ms between sustained broadcasts to 1,500 nodes',
+  async (extraMs, pauseMs) => {
+    const { clock, load, sessions, sent, removeEndpoints } = setUp(1_500);
+    load.extraTimeoutMs = extraMs;
+    const sentAt: number[] = [];
+    while (sentAt.length < 7) {
+      const { messages } = sent;
+      await removeEndpoints(1);
+      for (; sent.messages === messages; await settle()) clock.advance(1_000);
+      sentAt.push(clock.now());
+    }
+    const [previous = 0, last = 0] = sentAt.slice(-2);
+    expect([last - previous, sessions[0]?.broadcastPauseMs]).toEqual([pauseMs, pauseMs]);
+  },
+);

@@ -251,26 +251,26 @@ test('waits for a recovered manager again, starting with the next drain', async 
   expect(notified).toEqual(['node1: a', 'node1: b']);
 });
 
-test.each([
-  'before',
-  'after',
-])('waits for the nodes of a manager that is demoted %s a drain starts, but not for the manager', async (when) => {
-  const { change, acknowledge, owners, setManagers, managers, updateNode, notified } = setup();
-  if (when === 'before') setManagers(m1);
-  change('a', { DesiredState: 'shutdown' });
-  await acknowledge('node1', 'node2');
-  if (when === 'after') setManagers(m1);
-  updateNode('node3', { SessionOwner: m2 });
-  await acknowledge();
-  expect(notified).toEqual([]);
-  owners.set('node3', m1);
-  managers.get(m1)?.onSessionOpened('node3' as NodeId);
-  updateNode('node3', { SessionOwner: m1 });
-  await acknowledge();
-  expect(notified).toEqual([]);
-  await acknowledge('node3');
-  expect(notified).toEqual(['node1: a']);
-});
+test.each(['before', 'after'])(
+  'waits for the nodes of a manager that is demoted %s a drain starts, but not for the manager',
+  async (when) => {
+    const { change, acknowledge, owners, setManagers, managers, updateNode, notified } = setup();
+    if (when === 'before') setManagers(m1);
+    change('a', { DesiredState: 'shutdown' });
+    await acknowledge('node1', 'node2');
+    if (when === 'after') setManagers(m1);
+    updateNode('node3', { SessionOwner: m2 });
+    await acknowledge();
+    expect(notified).toEqual([]);
+    owners.set('node3', m1);
+    managers.get(m1)?.onSessionOpened('node3' as NodeId);
+    updateNode('node3', { SessionOwner: m1 });
+    await acknowledge();
+    expect(notified).toEqual([]);
+    await acknowledge('node3');
+    expect(notified).toEqual(['node1: a']);
+  },
+);
 
 test('queries a session owner as soon as it is listed as a manager', async () => {
   const { change, acknowledge, setManagers, notified } = setup();
@@ -293,40 +293,40 @@ test('repeats the drain notification for a new session', async () => {
   expect(notified).toEqual(['node1: a', 'node1: a']);
 });
 
-test.each([
-  'before',
-  'after',
-])('waits for the nodes of a manager that fails %s a drain starts, but not for the manager', async (when) => {
-  const { change, acknowledge, owners, managers, reachable, updateNode, notified } = setup();
-  reachable.delete(m2);
-  if (when === 'before') updateNode('node3', {}, 'unknown');
-  change('a', { DesiredState: 'shutdown' });
-  await acknowledge('node1', 'node2');
-  if (when === 'after') updateNode('node3', {}, 'unknown');
-  await acknowledge();
-  expect(notified).toEqual([]);
-  owners.set('node3', m1);
-  managers.get(m1)?.onSessionOpened('node3' as NodeId);
-  updateNode('node3', { SessionOwner: m1 });
-  await acknowledge('node1', 'node2');
-  expect(notified).toEqual([]);
-  await acknowledge('node3');
-  expect(notified).toEqual(['node1: a']);
-});
+test.each(['before', 'after'])(
+  'waits for the nodes of a manager that fails %s a drain starts, but not for the manager',
+  async (when) => {
+    const { change, acknowledge, owners, managers, reachable, updateNode, notified } = setup();
+    reachable.delete(m2);
+    if (when === 'before') updateNode('node3', {}, 'unknown');
+    change('a', { DesiredState: 'shutdown' });
+    await acknowledge('node1', 'node2');
+    if (when === 'after') updateNode('node3', {}, 'unknown');
+    await acknowledge();
+    expect(notified).toEqual([]);
+    owners.set('node3', m1);
+    managers.get(m1)?.onSessionOpened('node3' as NodeId);
+    updateNode('node3', { SessionOwner: m1 });
+    await acknowledge('node1', 'node2');
+    expect(notified).toEqual([]);
+    await acknowledge('node3');
+    expect(notified).toEqual(['node1: a']);
+  },
+);
 
-test.each([
-  { State: 'down' },
-  { State: 'unknown', Message: HOST_UNREACHABLE },
-] as const)('stops waiting for a node without a manager once its status is %o', async (Status) => {
-  const { store, change, acknowledge, owners, updateNode, notified } = setup();
-  owners.delete('node3');
-  updateNode('node3', {}, 'unknown');
-  change('a', { DesiredState: 'shutdown' });
-  await acknowledge('node1', 'node2');
-  expect(notified).toEqual([]);
-  write(store, [put('node', { ...(store.get('node', 'node3') ?? expect.unreachable()), Status })]);
-  expect(notified).toEqual(['node1: a']);
-});
+test.each([{ State: 'down' }, { State: 'unknown', Message: HOST_UNREACHABLE }] as const)(
+  'stops waiting for a node without a manager once its status is %o',
+  async (Status) => {
+    const { store, change, acknowledge, owners, updateNode, notified } = setup();
+    owners.delete('node3');
+    updateNode('node3', {}, 'unknown');
+    change('a', { DesiredState: 'shutdown' });
+    await acknowledge('node1', 'node2');
+    expect(notified).toEqual([]);
+    write(store, [put('node', { ...(store.get('node', 'node3') ?? expect.unreachable()), Status })]);
+    expect(notified).toEqual(['node1: a']);
+  },
+);
 
 test('waits once for a node without a manager, however long ago it lost its manager', async () => {
   const { change, acknowledge, advance, owners, updateNode, notified } = setup();

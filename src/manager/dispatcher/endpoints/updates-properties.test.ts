@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { description, type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { recordsForNetwork } from '../../../../test/support/manager/expected-records.ts';
@@ -111,7 +111,7 @@ const change = fc.oneof(
 test('sends each node exactly the node records that ingress traffic needs, for any batch of changes', async () => {
   const entries = fc.array(fc.array(change, { minLength: 1, maxLength: 4 }), { maxLength: 6 });
   await fc.assert(
-    fc.asyncProperty(entries, numbers(NODES), async (steps, reconnecting) => {
+    fc.property(entries, numbers(NODES), async (steps, reconnecting) => {
       const { connect, store } = setupIngress(NODES, TASKS);
       const open = (id: string) => {
         const agent = connect();
@@ -152,7 +152,7 @@ test('sends each node exactly the node records that ingress traffic needs, for a
 test('sends all nodes the records of the ingress nodes, however many of those change at once', async () => {
   const selections = fc.array(fc.uniqueArray(numbers(NODES)), { minLength: 1, maxLength: 5 });
   await fc.assert(
-    fc.asyncProperty(selections, async (steps) => {
+    fc.property(selections, async (steps) => {
       const { connect, store } = setupIngress(NODES, TASKS);
       const agents = Array.from(store.list('node'), ({ ID }) => ({ ID, agent: connect() }));
       for (const { ID, agent } of agents) agent.open(ID);
@@ -207,7 +207,7 @@ const resumeStep = fc.oneof(
 test('gives a node that resumes exactly the records of a full set, whatever it has missed', async () => {
   let resumedCount = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(resumeStep, { minLength: 10, maxLength: 30 }), fc.boolean(), async (steps, isInUse) => {
+    fc.property(fc.array(resumeStep, { minLength: 10, maxLength: 30 }), fc.boolean(), async (steps, isInUse) => {
       const { connect, store, dispatcher, clock } = setupIngress(NODES, TASKS);
       const holder = new RecordHolder(() => isInUse);
       const reconnect = async () => {

@@ -230,19 +230,22 @@ test.each([
   ['a deployed task', 'compose', [], true],
   ["a task of Docker's API", 'swarm', [], undefined],
   ['a deployed task with a primary probe', 'compose', ['ruche.probe.primary'], undefined],
-])('tells %s whether it resolves its names to itself, for its whole life', (_what, startup, EnabledLabels, expected) => {
-  const { store } = world({ ContainerSpec: { Image: 'db', EnabledLabels } });
-  const service = store.get('service', 'service1') ?? expect.unreachable();
-  write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels: { 'ruche.startup': startup } } })]);
-  const task = store.get('task', 'task1') ?? expect.unreachable();
-  const stages: Task[] = [
-    { ...task, Status: status('starting') },
-    { ...task, Status: status('running') },
-    { ...task, Status: status('running'), DesiredState: 'shutdown' },
-  ];
-  const records = stages.map((stage) => taskRecords(store, stage)[0] as TaskInNetwork);
-  expect(records.map(({ ResolvesToSelf }) => ResolvesToSelf)).toEqual([expected, expected, expected]);
-});
+])(
+  'tells %s whether it resolves its names to itself, for its whole life',
+  (_what, startup, EnabledLabels, expected) => {
+    const { store } = world({ ContainerSpec: { Image: 'db', EnabledLabels } });
+    const service = store.get('service', 'service1') ?? expect.unreachable();
+    write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels: { 'ruche.startup': startup } } })]);
+    const task = store.get('task', 'task1') ?? expect.unreachable();
+    const stages: Task[] = [
+      { ...task, Status: status('starting') },
+      { ...task, Status: status('running') },
+      { ...task, Status: status('running'), DesiredState: 'shutdown' },
+    ];
+    const records = stages.map((stage) => taskRecords(store, stage)[0] as TaskInNetwork);
+    expect(records.map(({ ResolvesToSelf }) => ResolvesToSelf)).toEqual([expected, expected, expected]);
+  },
+);
 
 test('closes the session of a leaving node only after all nodes have stopped using its tasks', async () => {
   const { attach, join, store } = world();

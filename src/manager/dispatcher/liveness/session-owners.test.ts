@@ -251,55 +251,57 @@ test('keeps a manager that has just returned and registered its own node, althou
   expect(log.events).not.toContain('warn node lost');
 });
 
-test.each([
-  true,
-  false,
-])("reports that a lost manager's host is dead before a long heartbeat period ends (running: %s)", async (isRunning) => {
-  const { store, clock, join, startDispatcher, reachable, runningHosts, silence } = setUp({ nodes: [{ id: 'other' }] });
-  const cluster = store.cluster() ?? expect.unreachable();
-  write(store, [put('cluster', { ...cluster, Spec: { ...cluster.Spec, Dispatcher: { HeartbeatPeriod: 5e9 } } })]);
-  setRole(store, other, 'manager');
-  const ManagerStatus = { Reachability: 'reachable', Addr: '192.0.2.2:2377' } as const;
-  write(store, [put('node', { ...node(store, other), ManagerStatus })]);
-  if (isRunning) runningHosts.add(ManagerStatus.Addr);
-  const second = startDispatcher('other');
-  await join('other', second);
-  reachable.delete(other);
-  second.stop('crashed');
-  const isReportedAfter = async (silentMs: number) => {
-    silence.ms = silentMs;
-    clock.advance(1_000);
-    await settle();
-    expect(node(store, other).Status.State).toBe('unknown');
-    return node(store, other).Status.Message === HOST_UNREACHABLE;
-  };
-  expect([await isReportedAfter(1_500), await isReportedAfter(2_500)]).toEqual([false, false]);
-  expect(await isReportedAfter(3_500)).toBe(!isRunning);
-  // The manager responds to Raft again.
-  expect(await isReportedAfter(0)).toBe(false);
-});
+test.each([true, false])(
+  "reports that a lost manager's host is dead before a long heartbeat period ends (running: %s)",
+  async (isRunning) => {
+    const { store, clock, join, startDispatcher, reachable, runningHosts, silence } = setUp({
+      nodes: [{ id: 'other' }],
+    });
+    const cluster = store.cluster() ?? expect.unreachable();
+    write(store, [put('cluster', { ...cluster, Spec: { ...cluster.Spec, Dispatcher: { HeartbeatPeriod: 5e9 } } })]);
+    setRole(store, other, 'manager');
+    const ManagerStatus = { Reachability: 'reachable', Addr: '192.0.2.2:2377' } as const;
+    write(store, [put('node', { ...node(store, other), ManagerStatus })]);
+    if (isRunning) runningHosts.add(ManagerStatus.Addr);
+    const second = startDispatcher('other');
+    await join('other', second);
+    reachable.delete(other);
+    second.stop('crashed');
+    const isReportedAfter = async (silentMs: number) => {
+      silence.ms = silentMs;
+      clock.advance(1_000);
+      await settle();
+      expect(node(store, other).Status.State).toBe('unknown');
+      return node(store, other).Status.Message === HOST_UNREACHABLE;
+    };
+    expect([await isReportedAfter(1_500), await isReportedAfter(2_500)]).toEqual([false, false]);
+    expect(await isReportedAfter(3_500)).toBe(!isRunning);
+    // The manager responds to Raft again.
+    expect(await isReportedAfter(0)).toBe(false);
+  },
+);
 
-test.each([
-  true,
-  undefined,
-])('probes the host of an exclusive task whose daemon was lost together with its manager (running: %s)', async (isRunning) => {
-  const { store, clock, join, startDispatcher, reachable, runningHosts } = setUp(onNode1);
-  const [service = expect.unreachable()] = store.list('service');
-  const Labels = { 'ruche.unreachable.action': 'stop' };
-  write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels } })]);
-  const second = startDispatcher('other');
-  await join('node1', second);
-  write(store, [put('node', { ...node(store), Status: { ...node(store).Status, Addr: '192.0.2.3' } })]);
-  if (isRunning) runningHosts.add('192.0.2.3:2377');
-  reachable.delete(other);
-  second.stop('crashed');
-  for (const stepMs of [1_000, 15_000, 50]) {
-    clock.advance(stepMs);
-    await settle();
-  }
-  expect(node(store).Status.State).toBe('down');
-  expect(node(store).Internal.MarkedDown?.HasLostDaemon).toBe(isRunning);
-});
+test.each([true, undefined])(
+  'probes the host of an exclusive task whose daemon was lost together with its manager (running: %s)',
+  async (isRunning) => {
+    const { store, clock, join, startDispatcher, reachable, runningHosts } = setUp(onNode1);
+    const [service = expect.unreachable()] = store.list('service');
+    const Labels = { 'ruche.unreachable.action': 'stop' };
+    write(store, [put('service', { ...service, Spec: { ...service.Spec, Labels } })]);
+    const second = startDispatcher('other');
+    await join('node1', second);
+    write(store, [put('node', { ...node(store), Status: { ...node(store).Status, Addr: '192.0.2.3' } })]);
+    if (isRunning) runningHosts.add('192.0.2.3:2377');
+    reachable.delete(other);
+    second.stop('crashed');
+    for (const stepMs of [1_000, 15_000, 50]) {
+      clock.advance(stepMs);
+      await settle();
+    }
+    expect(node(store).Status.State).toBe('down');
+    expect(node(store).Internal.MarkedDown?.HasLostDaemon).toBe(isRunning);
+  },
+);
 
 test('gives a node whose host closed the connection a grace period, but not at its next failure', async () => {
   const { store, clock, join } = setUp();

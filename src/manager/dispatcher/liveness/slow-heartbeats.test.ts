@@ -62,29 +62,30 @@ test.each([
   expect(workerHeartbeatPeriodMs(store)).toBe(input.periodMs);
 });
 
-test.each(
-  WITH_FAILOVER,
-)('detects the failure of a manager or a node with %s in 3 s, and that of a worker in three of its periods', async (_name, spec) => {
-  const { store, clock, join } = setUpLarge();
-  const ids = ['node1', 'node2', 'node3'];
-  const agents = [await join('node1'), await join('node2'), await join('node3')];
-  runOnNode2(store, spec);
-  for (const agent of agents) {
-    const heartbeat = { kind: 'heartbeat', sessionId: agent.joinedSessionId } as const;
-    // The first heartbeat still has the deadline of the period that the session began with.
-    agent.send(heartbeat);
-    agent.send(heartbeat);
-  }
-  const statesAfter = async (delayMs: number) => {
-    await settle();
-    clock.advance(delayMs);
-    await settle();
-    return ids.map((id) => node(store, id).Status.State);
-  };
-  expect(await statesAfter(3_000)).toEqual(['down', 'down', 'ready']);
-  expect(await statesAfter(5_999)).toEqual(['down', 'down', 'ready']);
-  expect(await statesAfter(1)).toEqual(['down', 'down', 'down']);
-});
+test.each(WITH_FAILOVER)(
+  'detects the failure of a manager or a node with %s in 3 s, and that of a worker in three of its periods',
+  async (_name, spec) => {
+    const { store, clock, join } = setUpLarge();
+    const ids = ['node1', 'node2', 'node3'];
+    const agents = [await join('node1'), await join('node2'), await join('node3')];
+    runOnNode2(store, spec);
+    for (const agent of agents) {
+      const heartbeat = { kind: 'heartbeat', sessionId: agent.joinedSessionId } as const;
+      // The first heartbeat still has the deadline of the period that the session began with.
+      agent.send(heartbeat);
+      agent.send(heartbeat);
+    }
+    const statesAfter = async (delayMs: number) => {
+      await settle();
+      clock.advance(delayMs);
+      await settle();
+      return ids.map((id) => node(store, id).Status.State);
+    };
+    expect(await statesAfter(3_000)).toEqual(['down', 'down', 'ready']);
+    expect(await statesAfter(5_999)).toEqual(['down', 'down', 'ready']);
+    expect(await statesAfter(1)).toEqual(['down', 'down', 'down']);
+  },
+);
 
 test("follows a service's label and the end of a task without a new session", async () => {
   const { store, join } = setUpLarge();

@@ -72,8 +72,7 @@ export function memoryTransport(
 }
 
 type Item =
-  | { readonly kind: 'message'; readonly bytes: Uint8Array }
-  | { readonly kind: 'close'; readonly reason: string };
+  { readonly kind: 'message'; readonly bytes: Uint8Array } | { readonly kind: 'close'; readonly reason: string };
 
 class MemoryConnection<Send, Receive> implements Connection<Send, Receive> {
   readonly #encode: (message: Send) => Uint8Array;

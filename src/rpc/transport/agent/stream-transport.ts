@@ -113,7 +113,7 @@ async function connectWithTrust(
   const peers = new Peers({ ...options, network: network(roots), authorize, addressOf: () => undefined });
   try {
     const stream = await peers.open({ address }, agentJoin, undefined, { signal });
-    stream.closed.then(() => peers.close('the join request is finished'));
+    void stream.closed.then(() => peers.close('the join request is finished'));
     return new StreamConnection<AgentMessage, ManagerMessage>({ stream, clock, ...(check && { check }) });
   } catch (error) {
     peers.close('the join request failed');
@@ -140,7 +140,7 @@ export function serveAgentStreams(
     const key = `${from.nodeId} ${link}`;
     const connection = new StreamConnection<ManagerMessage, AgentMessage>({ stream, clock });
     sessions.set(key, connection);
-    stream.closed.then((cause) => {
+    void stream.closed.then((cause) => {
       sessions.delete(key);
       if (cause?.code === 'message-malformed') onMalformed?.(cause, from);
     });

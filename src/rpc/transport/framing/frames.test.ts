@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { agentError } from '../../../agent/index.ts';
 import { isRetryable, RucheError } from '../../../base/index.ts';
@@ -42,9 +42,9 @@ const frame = fc.record({
 });
 
 describe('frames', () => {
-  test('stay intact while the writer enlarges and replaces its slab', () => {
+  test('stay intact while the writer enlarges and replaces its slab', async () => {
     const sizes = fc.array(fc.oneof(fc.nat(300), fc.nat(MAX_BODY_BYTES)), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (bodySizes) => {
         const frames = bodySizes.map((size, at) => ({ kind: 2, flags: 0, stream: at, body: `a${at}`.repeat(size) }));
         expect(read([encode(frames)])).toEqual(frames);
@@ -52,8 +52,8 @@ describe('frames', () => {
     );
   });
 
-  test('are decoded intact and in order, however the bytes are split', () => {
-    fc.assert(
+  test('are decoded intact and in order, however the bytes are split', async () => {
+    await fc.assert(
       fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 40 }), (frames, cuts) => {
         const all = encode(frames);
         const offsets = [...new Set(cuts.map((cut) => cut % (all.length + 1)))].sort((one, other) => one - other);
@@ -75,8 +75,8 @@ describe('frames', () => {
     expect(() => read([header])).toThrow('invalid frame length');
   });
 
-  test('made of random bytes fail only with a protocol violation', () => {
-    fc.assert(
+  test('made of random bytes fail only with a protocol violation', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 80 }), { maxLength: 10 }), (chunks) => {
         try {
           read(chunks.map((chunk) => Buffer.from(chunk)));
@@ -140,9 +140,9 @@ describe('errors', () => {
     expect(decodeError(bytes)).toMatchObject({ code: 'container-unheard', message: 'No such container: web' });
   });
 
-  test('decode to an error for any input', () => {
+  test('decode to an error for any input', async () => {
     const encoded = encodeError(embeddedError('container-ambiguous', { name: 'web' }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(encoded.length - 1), fc.nat(255), fc.uint8Array(), (at, value, random) => {
         const bytes = Uint8Array.from(encoded);
         bytes[at] = value;

@@ -92,7 +92,7 @@ function corrupt(chunks: readonly Buffer[], random: Random): Buffer {
 }
 
 function* splitRandomly(bytes: Buffer, random: Random): Generator<Buffer> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 1 + random.below(20_000);
     yield bytes.subarray(at, end);
     at = end;

@@ -194,7 +194,7 @@ export class HandshakeQueue {
     this.#isScheduled = true;
     setImmediate(() => {
       this.#isScheduled = false;
-      for (let started = 0; started < MAX_HANDSHAKES_PER_TICK && this.#waiting.size > 0; )
+      for (let started = 0; started < MAX_HANDSHAKES_PER_TICK && this.#waiting.size > 0;)
         if (this.#startNext()) started++;
       if (this.#waiting.size > 0) this.#scheduleBatch();
     });

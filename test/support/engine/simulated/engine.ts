@@ -23,15 +23,7 @@ import { simulatedError } from './errors.ts';
 import { EventQueue } from './watch.ts';
 
 export type EngineOperation =
-  | 'describe'
-  | 'find'
-  | 'pull'
-  | 'create'
-  | 'start'
-  | 'stop'
-  | 'remove'
-  | 'inspect'
-  | 'list';
+  'describe' | 'find' | 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'inspect' | 'list';
 
 /** The simulated duration of each operation, in milliseconds. */
 export type OperationDurations = Readonly<Record<EngineOperation, number>>;

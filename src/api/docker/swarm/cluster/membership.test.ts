@@ -67,11 +67,12 @@ describe('acceptInit', () => {
     expect(Availability).toBe('active');
   });
 
-  test.each([
-    [{ DataPathPort: 80 }, 'Datapath port number is not in valid range (1024-49151) : 80'],
-  ])('rejects %j', (request, message) => {
-    expect(() => acceptInit(request, 51)).toThrow(message);
-  });
+  test.each([[{ DataPathPort: 80 }, 'Datapath port number is not in valid range (1024-49151) : 80']])(
+    'rejects %j',
+    (request, message) => {
+      expect(() => acceptInit(request, 51)).toThrow(message);
+    },
+  );
 });
 
 test('parses availability case-insensitively and treats an empty value as active', () => {

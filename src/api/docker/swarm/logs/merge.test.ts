@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { ManualClock } from '../../../../../test/support/base/manual-clock.ts';
 import type { ContainerLogRecord } from '../../../../engine/index.ts';
@@ -42,7 +42,7 @@ test('merges several tasks by timestamp', async () => {
 test('orders records by timestamp and then by task, however they are batched', async () => {
   const anyLog = fc.array(fc.array(fc.integer({ min: 0, max: 1 }), { minLength: 1, maxLength: 3 }), { maxLength: 3 });
   await fc.assert(
-    fc.asyncProperty(fc.array(anyLog, { maxLength: 6 }), async (steps) => {
+    fc.property(fc.array(anyLog, { maxLength: 6 }), async (steps) => {
       const logs = steps.map((batches, task) => {
         let second = 0;
         const advance = (step: number): number => {

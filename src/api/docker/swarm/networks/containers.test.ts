@@ -83,16 +83,16 @@ const nodeEndpoint = (Name: string, Ingress: boolean, thirdOctet: number): NodeN
 });
 const nodeEndpoints = [nodeEndpoint('ingress', true, 0), nodeEndpoint('front', false, 1)];
 
-test.each([
-  'ingress',
-  'ingress-id',
-])('reports the node endpoint on %s when a worker has no containers there', (text) => {
-  expect(networkOnWorker(undefined, text, nodeEndpoints)).toMatchObject({
-    ...{ Name: 'ingress', Id: 'ingress-id', Scope: 'swarm', Ingress: true },
-    IPAM: { Config: [{ Subnet: '10.0.0.0/24' }] },
-    Containers: { 'ingress-sbox': { Name: 'ingress-endpoint', IPv4Address: '10.0.0.3/24' } },
-  });
-});
+test.each(['ingress', 'ingress-id'])(
+  'reports the node endpoint on %s when a worker has no containers there',
+  (text) => {
+    expect(networkOnWorker(undefined, text, nodeEndpoints)).toMatchObject({
+      ...{ Name: 'ingress', Id: 'ingress-id', Scope: 'swarm', Ingress: true },
+      IPAM: { Config: [{ Subnet: '10.0.0.0/24' }] },
+      Containers: { 'ingress-sbox': { Name: 'ingress-endpoint', IPv4Address: '10.0.0.3/24' } },
+    });
+  },
+);
 
 test('reports other swarm networks only if the engine has them, and leaves local networks unchanged', () => {
   expect(networkOnWorker(undefined, 'front', nodeEndpoints)).toBeUndefined();

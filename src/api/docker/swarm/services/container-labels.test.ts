@@ -90,23 +90,26 @@ test.each([
   ['pid', 'host', 'host-namespace:pid'],
   ['ipc', 'host', 'host-namespace:ipc'],
   ['security-opt', 'systempaths=unconfined', 'security-options'],
-])('without its privilege, an operator can neither set %s nor take over a service with it', async (name, value, needed) => {
-  const harmless = stackService(`shop_${name}`);
-  const powerful = withContainer(harmless, { Labels: { [`ruche.container.${name}`]: value } });
-  const denied = { denial: { reason: expect.stringContaining(`(${needed})`) } };
-  expect(await api.send(operator, 'POST', '/services/create', powerful)).toMatchObject(denied);
-  expect(await update(operator, { ...powerful, Name: 'shop_web' })).toMatchObject(denied);
+])(
+  'without its privilege, an operator can neither set %s nor take over a service with it',
+  async (name, value, needed) => {
+    const harmless = stackService(`shop_${name}`);
+    const powerful = withContainer(harmless, { Labels: { [`ruche.container.${name}`]: value } });
+    const denied = { denial: { reason: expect.stringContaining(`(${needed})`) } };
+    expect(await api.send(operator, 'POST', '/services/create', powerful)).toMatchObject(denied);
+    expect(await update(operator, { ...powerful, Name: 'shop_web' })).toMatchObject(denied);
 
-  expect((await api.send(admin, 'POST', '/services/create', powerful)).status).toBe(201);
-  expect(await update(operator, withContainer(powerful, { Image: 'evil' }))).toMatchObject(denied);
-  expect(await update(operator, harmless)).toMatchObject(denied);
+    expect((await api.send(admin, 'POST', '/services/create', powerful)).status).toBe(201);
+    expect(await update(operator, withContainer(powerful, { Image: 'evil' }))).toMatchObject(denied);
+    expect(await update(operator, harmless)).toMatchObject(denied);
 
-  // The administrator removes the option, but it remains in the previous spec.
-  expect((await update(admin, harmless)).status).toBe(200);
-  expect(await update(operator, harmless, '&rollback=previous')).toMatchObject(denied);
-  const failing = { ...withContainer(harmless, { Args: ['false'] }), UpdateConfig: { FailureAction: 'rollback' } };
-  expect(await update(operator, failing)).toMatchObject(denied);
-});
+    // The administrator removes the option, but it remains in the previous spec.
+    expect((await update(admin, harmless)).status).toBe(200);
+    expect(await update(operator, harmless, '&rollback=previous')).toMatchObject(denied);
+    const failing = { ...withContainer(harmless, { Args: ['false'] }), UpdateConfig: { FailureAction: 'rollback' } };
+    expect(await update(operator, failing)).toMatchObject(denied);
+  },
+);
 
 test('an operator can use the device that was granted, and the options that affect only the container', async () => {
   const Labels = { 'ruche.container.devices': '/dev/fuse', 'ruche.container.shm-size': '1g' };

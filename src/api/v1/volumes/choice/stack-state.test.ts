@@ -66,18 +66,18 @@ test('chooses the last complete backup of a group over a newer one that was inte
   expect(state).toEqual({ steps: [complete], warnings: [] });
 });
 
-test.each([
-  { at: time('10:40') },
-  { ids: ['latest'] },
-])('a service is not restored from a volume that it no longer mounts, with %j', async (choice) => {
-  const TaskTemplate = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'rows' }] } };
-  const services = [{ Spec: { Name: 'db', TaskTemplate } }];
-  const catalog = catalogOf([{ ...rows, CreatedAt: time('11:00') }], [backup('former', 'db', '10:00')], services);
-  const choose = (name: string) =>
-    chooseSnapshots(catalog, { stack: name, name, at: undefined, ids: [], use: 'restore', ...choice });
-  await expect(choose('db')).rejects.toThrow(/which db no longer uses.* --as rows$/);
-  expect((await choose('former')).Steps.map(idsOf)).toEqual([['former@10:00']]);
-});
+test.each([{ at: time('10:40') }, { ids: ['latest'] }])(
+  'a service is not restored from a volume that it no longer mounts, with %j',
+  async (choice) => {
+    const TaskTemplate = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'rows' }] } };
+    const services = [{ Spec: { Name: 'db', TaskTemplate } }];
+    const catalog = catalogOf([{ ...rows, CreatedAt: time('11:00') }], [backup('former', 'db', '10:00')], services);
+    const choose = (name: string) =>
+      chooseSnapshots(catalog, { stack: name, name, at: undefined, ids: [], use: 'restore', ...choice });
+    await expect(choose('db')).rejects.toThrow(/which db no longer uses.* --as rows$/);
+    expect((await choose('former')).Steps.map(idsOf)).toEqual([['former@10:00']]);
+  },
+);
 
 test('names the services that are left out', () => {
   const { warnings } = describeState(

@@ -113,12 +113,15 @@ test.each([
   ['crashes before it listens', { ports: [], exitsAfterMs: 20_000, exitCode: 1 }, 'rolled-back', ['[]']],
   ['crashes after it has listened', { exitsAfterMs: 1_000, exitCode: 1 }, 'failed', []],
   ['runs until the deadline without listening', { ports: [] }, 'failed', []],
-])('the data of a database without a health check that %s is restored only if it is unused', (_case, behavior, state, restored) => {
-  const world = new DataWorld([db('server:1')]);
-  world.agents.setBehavior('server:2', { exposes: [3306], ...behavior });
-  expect(world.deploy([db('server:2')], { TimeoutSeconds: 60 }).State).toBe(state);
-  expect(world.restored).toEqual(restored);
-});
+])(
+  'the data of a database without a health check that %s is restored only if it is unused',
+  (_case, behavior, state, restored) => {
+    const world = new DataWorld([db('server:1')]);
+    world.agents.setBehavior('server:2', { exposes: [3306], ...behavior });
+    expect(world.deploy([db('server:2')], { TimeoutSeconds: 60 }).State).toBe(state);
+    expect(world.restored).toEqual(restored);
+  },
+);
 
 test.each([
   ['db:2', 'succeeded', []],

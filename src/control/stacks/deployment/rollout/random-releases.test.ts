@@ -58,39 +58,40 @@ function stateOf(world: ReleaseWorld) {
   return Object.fromEntries(services);
 }
 
-test.each(
-  SEEDS,
-)('random releases fail no request without a warning, and end like a first deployment (seed %i)', (seed) => {
-  const world = new ReleaseWorld(seed);
-  const { random } = world;
-  let current = initialProject();
-  world.release(current);
-  world.finish();
-  for (let version = 1; version <= RELEASES; version++) {
-    const next = editProject(current, version, random);
-    world.agents.setBehavior('job:bad', { exitsAfterMs: 1 + random.below(30_000), exitCode: 1 });
-    if (random.below(10) === 0) world.breakMail();
-    const served = URLS.filter((url) => appAt(current, url) !== undefined);
-    world.watch(...served);
-    const previous = world.record.Number;
-    const plan = world.release(next);
-    const load = random.below(2) * 1e8;
-    const record = world.finish(() => world.autoscale(load));
-    const context = JSON.stringify({ current, next, load, failure: record.Failure, notes: record.Notes });
-    // A release that changes nothing leaves the record of the previous one.
-    if (record.Number !== previous || isBroken(next))
-      expect(record.State, context).toBe(isBroken(next) ? 'rolled-back' : 'succeeded');
-    for (const url of served) {
-      if (needsWarning(world.responses(url), [appAt(current, url), appAt(next, url)]))
-        expect(warnsAbout(plan, url, current, next), `${url} ${world.responses(url)} ${context}`).toBe(true);
+test.each(SEEDS)(
+  'random releases fail no request without a warning, and end like a first deployment (seed %i)',
+  (seed) => {
+    const world = new ReleaseWorld(seed);
+    const { random } = world;
+    let current = initialProject();
+    world.release(current);
+    world.finish();
+    for (let version = 1; version <= RELEASES; version++) {
+      const next = editProject(current, version, random);
+      world.agents.setBehavior('job:bad', { exitsAfterMs: 1 + random.below(30_000), exitCode: 1 });
+      if (random.below(10) === 0) world.breakMail();
+      const served = URLS.filter((url) => appAt(current, url) !== undefined);
+      world.watch(...served);
+      const previous = world.record.Number;
+      const plan = world.release(next);
+      const load = random.below(2) * 1e8;
+      const record = world.finish(() => world.autoscale(load));
+      const context = JSON.stringify({ current, next, load, failure: record.Failure, notes: record.Notes });
+      // A release that changes nothing leaves the record of the previous one.
+      if (record.Number !== previous || isBroken(next))
+        expect(record.State, context).toBe(isBroken(next) ? 'rolled-back' : 'succeeded');
+      for (const url of served) {
+        if (needsWarning(world.responses(url), [appAt(current, url), appAt(next, url)]))
+          expect(warnsAbout(plan, url, current, next), `${url} ${world.responses(url)} ${context}`).toBe(true);
+      }
+      if (!isBroken(next)) current = next;
+      for (const url of URLS) expect(world.get(url), `${url} ${context}`).toBe(expectedResponse(current, url));
     }
-    if (!isBroken(next)) current = next;
-    for (const url of URLS) expect(world.get(url), `${url} ${context}`).toBe(expectedResponse(current, url));
-  }
-  const first = new ReleaseWorld();
-  first.release(current);
-  first.finish();
-  world.run(5);
-  expect(stateOf(world)).toEqual(stateOf(first));
-  expect(world.quarantined).toEqual([]);
-});
+    const first = new ReleaseWorld();
+    first.release(current);
+    first.finish();
+    world.run(5);
+    expect(stateOf(world)).toEqual(stateOf(first));
+    expect(world.quarantined).toEqual([]);
+  },
+);

@@ -109,33 +109,32 @@ describe('a host name or a path', () => {
     expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
   });
 
-  test.each([
-    {},
-    { front: 'healthy' },
-  ] as const)('takes no detour when a service is split, with the dependencies %j', (after) => {
-    const world = running(routed('web', 'app:1', [A]));
-    const parts = [routed('front', 'app:2', [A]), routed('api', 'slow:1', [API], { after })];
-    expect(world.deploy(parts).State).toBe('succeeded');
-    expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
-    expect(world.responses(A)).toEqual(['web app:1', 'front app:2']);
-    expectNoTransfer(world);
-  });
+  test.each([{}, { front: 'healthy' }] as const)(
+    'takes no detour when a service is split, with the dependencies %j',
+    (after) => {
+      const world = running(routed('web', 'app:1', [A]));
+      const parts = [routed('front', 'app:2', [A]), routed('api', 'slow:1', [API], { after })];
+      expect(world.deploy(parts).State).toBe('succeeded');
+      expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
+      expect(world.responses(A)).toEqual(['web app:1', 'front app:2']);
+      expectNoTransfer(world);
+    },
+  );
 
-  test.each([
-    {},
-    { front: 'healthy' },
-    { web: 'healthy' },
-  ] as const)('takes no detour when the split service stays, with the dependencies %j', (after) => {
-    const world = running(routed('web', 'app:1', [A]));
-    const parts = [
-      routed('web', 'app:1', [B]),
-      routed('front', 'app:2', [A]),
-      routed('api', 'slow:1', [API], { after }),
-    ];
-    expect(world.deploy(parts).State).toBe('succeeded');
-    expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
-    expectNoTransfer(world);
-  });
+  test.each([{}, { front: 'healthy' }, { web: 'healthy' }] as const)(
+    'takes no detour when the split service stays, with the dependencies %j',
+    (after) => {
+      const world = running(routed('web', 'app:1', [A]));
+      const parts = [
+        routed('web', 'app:1', [B]),
+        routed('front', 'app:2', [A]),
+        routed('api', 'slow:1', [API], { after }),
+      ];
+      expect(world.deploy(parts).State).toBe('succeeded');
+      expect(world.responses(API)).toEqual(['web app:1', 'api slow:1']);
+      expectNoTransfer(world);
+    },
+  );
 
   test('stays with a service that keeps only this part of its route', () => {
     const world = running(routed('web', 'app:1', [A]));

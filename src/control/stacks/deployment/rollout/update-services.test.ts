@@ -180,23 +180,22 @@ describe('a failure', () => {
     expect(runs(world)).toBe(0);
   });
 
-  test.each([
-    'pause',
-    'continue',
-    'rollback',
-  ] as const)('of one image returns all services, with the failure action %s', (FailureAction) => {
-    const world = new StackWorld();
-    const web = (image: string) =>
-      service('web', image, { after: { api: 'healthy' }, UpdateConfig: { FailureAction } });
-    world.deploy([service('api', 'api:1'), web('web:1'), service('gone', 'web:1')]);
-    const record = world.deploy([service('api', 'api:2'), web('missing:1'), service('new', 'web:1')]);
-    expect(record).toMatchObject({
-      State: 'rolled-back',
-      Failure: { Service: 'shop_web', TaskID: expect.any(String) },
-    });
-    expect(world.images).toEqual({ api: 'api:1', web: 'web:1', gone: 'web:1' });
-    expect(world.running(world.named('web').ID)).toHaveLength(1);
-  });
+  test.each(['pause', 'continue', 'rollback'] as const)(
+    'of one image returns all services, with the failure action %s',
+    (FailureAction) => {
+      const world = new StackWorld();
+      const web = (image: string) =>
+        service('web', image, { after: { api: 'healthy' }, UpdateConfig: { FailureAction } });
+      world.deploy([service('api', 'api:1'), web('web:1'), service('gone', 'web:1')]);
+      const record = world.deploy([service('api', 'api:2'), web('missing:1'), service('new', 'web:1')]);
+      expect(record).toMatchObject({
+        State: 'rolled-back',
+        Failure: { Service: 'shop_web', TaskID: expect.any(String) },
+      });
+      expect(world.images).toEqual({ api: 'api:1', web: 'web:1', gone: 'web:1' });
+      expect(world.running(world.named('web').ID)).toHaveLength(1);
+    },
+  );
 
   test('names the lost node of a job that is not retried', () => {
     const world = deployedShop();

@@ -69,32 +69,32 @@ describe('unpacking', () => {
   const extract = (into: string, members: readonly ArchiveEntry[], noOverwriteDirNonDir = false) =>
     unpack(root, into, inChunks(buildArchive(members)), { noOverwriteDirNonDir, owner });
 
-  test.each([
-    true,
-    false,
-  ])('creates missing paths, replaces files and links, and merges directories (%s)', async (preserveTypes) => {
-    await symlink('file', containerPath('etc/link'));
-    const members = [
-      { ...member('deep/'), mode: 0o700, modifiedAt: '1000' },
-      { ...member('deep/new'), body: 'new', mode: 0o4750, modifiedAt: '2000.5' },
-      { ...member('link'), body: 'own' },
-      member('not/there/yet'),
-      member('second => deep/new'),
-      member('soft -> deep/new'),
-      { ...member('large'), body: 'x'.repeat(300_000) },
-    ];
-    await extract('/etc', members, preserveTypes);
-    expect((await readFile(containerPath('etc/large'), 'utf8')).length).toBe(300_000);
-    expect(await readFile(containerPath('etc/second'), 'utf8')).toBe('new');
-    expect(await readFile(containerPath('etc/soft'), 'utf8')).toBe('new');
-    expect(await readFile(containerPath('etc/file'), 'utf8')).toBe('old');
-    expect(await readFile(containerPath('etc/link'), 'utf8')).toBe('own');
-    expect(await readdir(containerPath('etc/not/there'))).toEqual(['yet']);
-    const created = await lstat(containerPath('etc/deep/new'));
-    expect([created.mode & 0o7777, created.mtimeMs]).toEqual([0o4750, 2_000_500]);
-    const merged = await lstat(containerPath('etc/deep'));
-    expect([merged.mode & 0o7777, merged.mtimeMs]).toEqual([0o700, 1_000_000]);
-  });
+  test.each([true, false])(
+    'creates missing paths, replaces files and links, and merges directories (%s)',
+    async (preserveTypes) => {
+      await symlink('file', containerPath('etc/link'));
+      const members = [
+        { ...member('deep/'), mode: 0o700, modifiedAt: '1000' },
+        { ...member('deep/new'), body: 'new', mode: 0o4750, modifiedAt: '2000.5' },
+        { ...member('link'), body: 'own' },
+        member('not/there/yet'),
+        member('second => deep/new'),
+        member('soft -> deep/new'),
+        { ...member('large'), body: 'x'.repeat(300_000) },
+      ];
+      await extract('/etc', members, preserveTypes);
+      expect((await readFile(containerPath('etc/large'), 'utf8')).length).toBe(300_000);
+      expect(await readFile(containerPath('etc/second'), 'utf8')).toBe('new');
+      expect(await readFile(containerPath('etc/soft'), 'utf8')).toBe('new');
+      expect(await readFile(containerPath('etc/file'), 'utf8')).toBe('old');
+      expect(await readFile(containerPath('etc/link'), 'utf8')).toBe('own');
+      expect(await readdir(containerPath('etc/not/there'))).toEqual(['yet']);
+      const created = await lstat(containerPath('etc/deep/new'));
+      expect([created.mode & 0o7777, created.mtimeMs]).toEqual([0o4750, 2_000_500]);
+      const merged = await lstat(containerPath('etc/deep'));
+      expect([merged.mode & 0o7777, merged.mtimeMs]).toEqual([0o700, 1_000_000]);
+    },
+  );
 
   test("follows the container's symlinks within its root and never writes to the host", async () => {
     const hostDirectory = join(directory, 'machine');
@@ -158,25 +158,19 @@ async function run(
 const read = (path: string): Operation => ({ kind: 'read', requested: parsePath(path) });
 
 describe('packing', () => {
-  test.each([
-    'a\\b',
-    '\\057etc\\057passwd',
-    '--version',
-    '-C',
-    'a\nb',
-    'a,b&c',
-    '*',
-    'é',
-  ])('treats the name %j literally', async (name) => {
-    await mkdir(containerPath(name));
-    await writeFile(containerPath(`${name}/${name}`), 'own', { mode: 0o755 });
-    const rawName = Buffer.from(name).toString('latin1');
-    expect(await run(read(`/${name}/${name}`))).toMatchObject([{ header: { name: rawName }, body: 'own' }]);
-    expect((await run(read(`/${name}`))).map(({ header }) => header.name)).toEqual([
-      `${rawName}/`,
-      `${rawName}/${rawName}`,
-    ]);
-  });
+  test.each(['a\\b', '\\057etc\\057passwd', '--version', '-C', 'a\nb', 'a,b&c', '*', 'é'])(
+    'treats the name %j literally',
+    async (name) => {
+      await mkdir(containerPath(name));
+      await writeFile(containerPath(`${name}/${name}`), 'own', { mode: 0o755 });
+      const rawName = Buffer.from(name).toString('latin1');
+      expect(await run(read(`/${name}/${name}`))).toMatchObject([{ header: { name: rawName }, body: 'own' }]);
+      expect((await run(read(`/${name}`))).map(({ header }) => header.name)).toEqual([
+        `${rawName}/`,
+        `${rawName}/${rawName}`,
+      ]);
+    },
+  );
 
   test('keeps symlinks and hard links as links', async () => {
     await link(containerPath('etc/file'), containerPath('etc/hard'));

@@ -113,7 +113,7 @@ export class ArchiveWriter {
     try {
       // The descriptor is known to be a regular file, so this cannot open a device that has taken over the name.
       fd = openSync(descriptorPath(file.fd), 'r');
-      for (let remainingBytes = sizeBytes; remainingBytes > 0; ) {
+      for (let remainingBytes = sizeBytes; remainingBytes > 0;) {
         const chunk = Buffer.allocUnsafe(Math.min(remainingBytes, CHUNK_BYTES));
         const bytesRead = readSync(fd, chunk);
         if (bytesRead === 0) throw changedError(file);

@@ -92,38 +92,38 @@ test('saves an unfinished line with the position', async () => {
   expect(received()).toEqual(['a', 'héllo']);
 });
 
-test.for([
-  {},
-  { compress: true as const },
-])('counts exactly the unshipped bytes of expired files with %j', async (retention) => {
-  const { directory, write, open, listen, received, counters } = setUp();
-  await listen();
-  const shipper = await open();
-  write(line('shipped'));
-  const rotator = new LogRotator(
-    directory,
-    { ...retention, maxFiles: 2, onExpire: (file) => shipper.expire(file) },
-    (cause) => expect.fail(String(cause)),
-  );
-  await rotator.start();
-  onTestFinished(() => rotator.stop());
-  await shipper.ship();
-  write(line('lost'));
-  for (const text of ['lost too', 'older', 'newer']) {
-    writeFileSync(`${directory}/next`, line(text));
-    renameSync(`${directory}/next`, `${directory}/log`);
-    await rotator.retainCurrent();
-    await expect.poll(async () => (await listLogFiles(directory))[0]?.isCompressed, POLL).toBe(retention.compress);
-  }
-  await shipper.ship();
-  expect(received()).toEqual(['shipped', 'older', 'newer']);
-  expect(counters).toEqual({
-    shippedLines: 3,
-    droppedBytes: (line('lost') + line('lost too')).length,
-    unconfirmedBytes: 0,
-    failures: 0,
-  });
-});
+test.for([{}, { compress: true as const }])(
+  'counts exactly the unshipped bytes of expired files with %j',
+  async (retention) => {
+    const { directory, write, open, listen, received, counters } = setUp();
+    await listen();
+    const shipper = await open();
+    write(line('shipped'));
+    const rotator = new LogRotator(
+      directory,
+      { ...retention, maxFiles: 2, onExpire: (file) => shipper.expire(file) },
+      (cause) => expect.fail(String(cause)),
+    );
+    await rotator.start();
+    onTestFinished(() => rotator.stop());
+    await shipper.ship();
+    write(line('lost'));
+    for (const text of ['lost too', 'older', 'newer']) {
+      writeFileSync(`${directory}/next`, line(text));
+      renameSync(`${directory}/next`, `${directory}/log`);
+      await rotator.retainCurrent();
+      await expect.poll(async () => (await listLogFiles(directory))[0]?.isCompressed, POLL).toBe(retention.compress);
+    }
+    await shipper.ship();
+    expect(received()).toEqual(['shipped', 'older', 'newer']);
+    expect(counters).toEqual({
+      shippedLines: 3,
+      droppedBytes: (line('lost') + line('lost too')).length,
+      unconfirmedBytes: 0,
+      failures: 0,
+    });
+  },
+);
 
 test('repeats a batch until Fluentd acknowledges it', async () => {
   const { write, open, listen, clock, counters } = setUp({
@@ -175,25 +175,22 @@ test.for(['gelf', 'fluentd', 'journald'] as const)('a label cannot forge the ori
   expect(text).not.toContain('forged');
 });
 
-test.for([
-  'host',
-  '_host',
-  '[host]',
-  'message',
-  '__container_id',
-])('the label %s replaces no field in Logstash', (name) => {
-  const encode = createEncoder({
-    ...base,
-    driver: 'gelf',
-    attributes: { [name]: 'forged' },
-    options: { 'gelf-compression-type': 'none' },
-  });
-  const event = JSON.parse(encode([{ stream: 'stdout', at, bytes: Buffer.from('hello') }]).frames.join(''));
-  event.message = event.short_message;
-  for (const key of Object.keys(event).filter((key) => key.startsWith('_')))
-    event[key.slice(1).replace(/^\[(.*)\]$/, '$1')] = event[key];
-  expect(event).toMatchObject({ host: 'host', message: 'hello', container_id: 'id' });
-});
+test.for(['host', '_host', '[host]', 'message', '__container_id'])(
+  'the label %s replaces no field in Logstash',
+  (name) => {
+    const encode = createEncoder({
+      ...base,
+      driver: 'gelf',
+      attributes: { [name]: 'forged' },
+      options: { 'gelf-compression-type': 'none' },
+    });
+    const event = JSON.parse(encode([{ stream: 'stdout', at, bytes: Buffer.from('hello') }]).frames.join(''));
+    event.message = event.short_message;
+    for (const key of Object.keys(event).filter((key) => key.startsWith('_')))
+      event[key.slice(1).replace(/^\[(.*)\]$/, '$1')] = event[key];
+    expect(event).toMatchObject({ host: 'host', message: 'hello', container_id: 'id' });
+  },
+);
 
 describe.for(['syslog', 'gelf', 'fluentd'] as const)('the %s driver', (driver) => {
   /** Ships one line over TCP. `serve` gets each connection and its number, which starts at 1. */

@@ -9,13 +9,13 @@ import { withLiveDerivedLabels } from './derived-labels.ts';
 
 const specWith = (Labels: Record<string, string>): ServiceSpec => ({ TaskTemplate: { ContainerSpec: { Labels } } });
 
-test.each([
-  {},
-  { [COMPOSE_SERVICE_LABEL]: 'db' },
-])('writable files alone restart no older service with %j', (others) => {
-  const live = specWith(others);
-  expect(withLiveDerivedLabels(specWith({ ...others, [WRITABLE_FILES_LABEL]: '/a' }), live, false)).toEqual(live);
-});
+test.each([{}, { [COMPOSE_SERVICE_LABEL]: 'db' }])(
+  'writable files alone restart no older service with %j',
+  (others) => {
+    const live = specWith(others);
+    expect(withLiveDerivedLabels(specWith({ ...others, [WRITABLE_FILES_LABEL]: '/a' }), live, false)).toEqual(live);
+  },
+);
 
 test.each([
   ['/a', ''],

@@ -10,6 +10,9 @@ test.each([
   ['a service that gets snapshots', plain, pooled, 1],
   ['a service that has had them', pooled, pooled, 0],
   ['a service without them', undefined, plain, 0],
-])('explains the free space of a volume only to a stack with its first snapshots: %s', (_case, live, desired, count) => {
-  expect(freeSpaceNotes([{ live, desired } as ServiceChange])).toHaveLength(count);
-});
+])(
+  'explains the free space of a volume only to a stack with its first snapshots: %s',
+  (_case, live, desired, count) => {
+    expect(freeSpaceNotes([{ live, desired } as ServiceChange])).toHaveLength(count);
+  },
+);

@@ -12,15 +12,14 @@ test('a database keeps its recorded directory while its image cannot be read', (
   expect(world.named('db').Spec.Labels?.['ruche.database.directory']).toBe(dataDirectory);
 });
 
-test.each([
-  { mode: 'global' },
-  { replicas: 2 },
-  { labels: { 'ruche.volume.affinity': 'none' } },
-])('a database with %j is refused an anonymous volume, unless a label accepts that', (deploy) => {
-  const world = new ComposeWorld({ db: POSTGRES });
-  expect(() => world.up({ db: { deploy } })).toThrow(`ruche.volume.ignore: ${dataDirectory}`);
-  world.up({ db: { deploy: { ...deploy, labels: { ...deploy.labels, 'ruche.volume.ignore': dataDirectory } } } });
-});
+test.each([{ mode: 'global' }, { replicas: 2 }, { labels: { 'ruche.volume.affinity': 'none' } }])(
+  'a database with %j is refused an anonymous volume, unless a label accepts that',
+  (deploy) => {
+    const world = new ComposeWorld({ db: POSTGRES });
+    expect(() => world.up({ db: { deploy } })).toThrow(`ruche.volume.ignore: ${dataDirectory}`);
+    world.up({ db: { deploy: { ...deploy, labels: { ...deploy.labels, 'ruche.volume.ignore': dataDirectory } } } });
+  },
+);
 
 test.each([
   [undefined, 1],

@@ -47,23 +47,26 @@ test.each([
   ['of Compose', {}, undefined, true],
   ['of Compose for a service with a hostname', { Hostname: 'queue' }, undefined, false],
   ['of the stack itself', {}, 'shop', false],
-])('warns about the hostname and the owner only if needed when it adopts a volume %s', (_title, keys, Stack, advises) => {
-  const world = new StackWorld();
-  const VolumeOptions = { Labels: { 'com.docker.stack.namespace': 'shop' } };
-  const container = {
-    ...keys,
-    Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions }],
-  } as const;
-  const Services = [service('queue', 'queue:1', { container, Labels: { 'ruche.volume.affinity': 'require' } })];
-  const volumes = [{ NodeID: world.addNode().ID, Name: 'shop_data', ...(Stack && { Stack }) }];
-  world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
-  const { warnings } = world.start(Services);
-  expect(warnings.some(({ message }) => message.includes('set the service\'s "hostname"'))).toBe(advises);
-  const isAboutOwner = ({ message }: { readonly message: string }) => message.includes('belongs to no stack');
-  expect(warnings.some(isAboutOwner)).toBe(Stack === undefined);
-  world.finish();
-  expect(world.start(Services).warnings.some(isAboutOwner)).toBe(false);
-});
+])(
+  'warns about the hostname and the owner only if needed when it adopts a volume %s',
+  (_title, keys, Stack, advises) => {
+    const world = new StackWorld();
+    const VolumeOptions = { Labels: { 'com.docker.stack.namespace': 'shop' } };
+    const container = {
+      ...keys,
+      Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions }],
+    } as const;
+    const Services = [service('queue', 'queue:1', { container, Labels: { 'ruche.volume.affinity': 'require' } })];
+    const volumes = [{ NodeID: world.addNode().ID, Name: 'shop_data', ...(Stack && { Stack }) }];
+    world.volumeInputs = { images: new Map(), anonymous: [], inventory: { volumes, unreachable: [] } };
+    const { warnings } = world.start(Services);
+    expect(warnings.some(({ message }) => message.includes('set the service\'s "hostname"'))).toBe(advises);
+    const isAboutOwner = ({ message }: { readonly message: string }) => message.includes('belongs to no stack');
+    expect(warnings.some(isAboutOwner)).toBe(Stack === undefined);
+    world.finish();
+    expect(world.start(Services).warnings.some(isAboutOwner)).toBe(false);
+  },
+);
 
 const mountOf = (Source: string, Labels: Record<string, string> = { 'com.docker.stack.namespace': 'shop' }) =>
   ({ Type: 'volume', Source, Target: `/${Source}`, VolumeOptions: { Labels } }) as const;
@@ -82,12 +85,15 @@ test.each([
   ['a manager', 'manager', writer([mountOf('shop_data')]), false],
   ['a named worker', 'worker', writer([mountOf('shop_data')], { Labels: { 'ruche.volume.nodes': 'host4' } }), false],
   ['the only node with an external volume', 'worker', writer([mountOf('shop_data', {})]), false],
-] as const)('asks before a service starts on an unrecorded volume only if needed: %s', (_case, role, services, asks) => {
-  const world = new StackWorld();
-  report(world, { NodeID: world.addNode({ role }).ID, Name: 'shop_data', Stack: 'shop' });
-  const expected = { message: expect.stringContaining('exists already on host4, but the cluster has no record') };
-  expect(world.start(services).questions).toMatchObject(asks ? [expected] : []);
-});
+] as const)(
+  'asks before a service starts on an unrecorded volume only if needed: %s',
+  (_case, role, services, asks) => {
+    const world = new StackWorld();
+    report(world, { NodeID: world.addNode({ role }).ID, Name: 'shop_data', Stack: 'shop' });
+    const expected = { message: expect.stringContaining('exists already on host4, but the cluster has no record') };
+    expect(world.start(services).questions).toMatchObject(asks ? [expected] : []);
+  },
+);
 
 test("a worker's report of a shared volume does not hide the data on another node", () => {
   const world = new StackWorld();
@@ -106,22 +112,21 @@ test('does not advise moving recorded data to a volume that a worker has reporte
   expect(deploy).toThrow(new RegExp(`ruche volume move SERVICE ${Hostname}; .*ruche volume rm shop_files`));
 });
 
-test.each([
-  'exists',
-  'was removed',
-  'is forgotten',
-])('never adopts the volume of a former primary silently if its record %s', (state) => {
-  const world = new StackWorld();
-  const former = world.addNode({ role: 'manager' });
-  const writes = new RecordWrites(world.view, { now: world.clock.now(), random: world.random });
-  const place = { NodeID: world.addNode().ID, Hostname: 'host5' };
-  const record = writes.create({ Name: 'shop_data', ...place, State: 'marked', IsRequired: true, Generation: 2 });
-  if (state === 'was removed') writes.remove(record);
-  if (state !== 'is forgotten') world.apply(writes.transactions());
-  report(world, { NodeID: former.ID, Name: 'shop_data', Stack: 'shop', Mark: { ID: record.ID, Generation: 1 } });
-  const deploy = () => world.start(writer([mountOf('shop_data')]));
-  if (state === 'was removed') expect(deploy).toThrow(/on host4 is an outdated copy.*--from-trash/);
-  else expect(deploy().questions).toHaveLength(state === 'is forgotten' ? 1 : 0);
-  const isAdopted = [...world.view.find('volumeRecord', 'node', former.ID)].length > 0;
-  expect(isAdopted).toBe(state === 'is forgotten');
-});
+test.each(['exists', 'was removed', 'is forgotten'])(
+  'never adopts the volume of a former primary silently if its record %s',
+  (state) => {
+    const world = new StackWorld();
+    const former = world.addNode({ role: 'manager' });
+    const writes = new RecordWrites(world.view, { now: world.clock.now(), random: world.random });
+    const place = { NodeID: world.addNode().ID, Hostname: 'host5' };
+    const record = writes.create({ Name: 'shop_data', ...place, State: 'marked', IsRequired: true, Generation: 2 });
+    if (state === 'was removed') writes.remove(record);
+    if (state !== 'is forgotten') world.apply(writes.transactions());
+    report(world, { NodeID: former.ID, Name: 'shop_data', Stack: 'shop', Mark: { ID: record.ID, Generation: 1 } });
+    const deploy = () => world.start(writer([mountOf('shop_data')]));
+    if (state === 'was removed') expect(deploy).toThrow(/on host4 is an outdated copy.*--from-trash/);
+    else expect(deploy().questions).toHaveLength(state === 'is forgotten' ? 1 : 0);
+    const isAdopted = [...world.view.find('volumeRecord', 'node', former.ID)].length > 0;
+    expect(isAdopted).toBe(state === 'is forgotten');
+  },
+);

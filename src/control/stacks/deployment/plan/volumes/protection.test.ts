@@ -238,16 +238,17 @@ test('services with the same constraints form a group', () => {
   expect(plan(services, ALL)).toMatchObject({ groups: { app: 'app,db', db: 'app,db' }, warnings: [] });
 });
 
-test.each(
-  Object.entries(protectionLabels),
-)('without x-ruche, the plan names a service that lacks the %s of another', (key, label) => {
-  const protectedApp = labeled(['files:/files'], { [label]: ALL[key as keyof typeof ALL] });
-  const { warnings } = plan({ app: protectedApp, db, worker: app });
-  expect(warnings).toEqual([
-    expect.stringMatching(`^shop_db has no .*nothing protects its data; .* "${key}" under x-ruche; .*${label}=off$`),
-  ]);
-  expect(plan({ app: protectedApp, db: labeled(['data:/data'], { [label]: 'off' }) }).warnings).toEqual([]);
-});
+test.each(Object.entries(protectionLabels))(
+  'without x-ruche, the plan names a service that lacks the %s of another',
+  (key, label) => {
+    const protectedApp = labeled(['files:/files'], { [label]: ALL[key as keyof typeof ALL] });
+    const { warnings } = plan({ app: protectedApp, db, worker: app });
+    expect(warnings).toEqual([
+      expect.stringMatching(`^shop_db has no .*nothing protects its data; .* "${key}" under x-ruche; .*${label}=off$`),
+    ]);
+    expect(plan({ app: protectedApp, db: labeled(['data:/data'], { [label]: 'off' }) }).warnings).toEqual([]);
+  },
+);
 
 test('data on two nodes moves first, and the plan protects it as one group', () => {
   const on = (spec: object, host: string) => ({
