@@ -84,3 +84,27 @@ test('names the services that will wait for their node, or will be fenced', () =
     '  remote',
   ]);
 });
+
+test('lists the anonymous volumes that replicas lose, including those of the image', () => {
+  const replicas = (Name: string, mount: Mount) => ({
+    ...mounting(Name, mount),
+    Mode: { Replicated: { Replicas: 2 } },
+  });
+  const specs = [
+    { ...mounting('shop_agent', { Type: 'volume', Target: '/state' }), Mode: { Global: {} } },
+    mounting('shop_single', { Type: 'volume', Target: '/state' }),
+    ...['shop_web', 'shop_plain', 'shop_stopped'].map((name) => replicas(name, data)),
+  ];
+  const volumes = new Map([
+    ['shop_web', ['/data', '/uploads', '/var/cache/web']],
+    ['shop_plain', ['/data']],
+  ]);
+  expect(describeRefusedStacks(['shop'], specs, volumes).slice(2)).toEqual([
+    expect.stringMatching(/shop_agent: .* is global/),
+    expect.stringContaining('ruche.volume.ignore: "/state"'),
+    expect.stringMatching(/shop_web: .* several replicas/),
+    expect.stringContaining('ruche.volume.ignore: "/uploads"'),
+    expect.stringContaining('shop_stopped: if its image has a line "VOLUME /PATH"'),
+    expect.stringContaining('ruche.volume.ignore: "/PATH"'),
+  ]);
+});

@@ -1,12 +1,14 @@
 /** Lists, before an upgrade, the stacks that the new version no longer deploys by default, and the services that it treats differently. */
-import { type DaemonAddress, fetchApi } from '../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import {
+  anonymousPaths,
   declaredAffinityOf,
   declaresSoleWriter,
   describeDumpChoice,
   describeExposure,
   describeIpv6Choice,
+  describeLostPaths,
   explicitPortLine,
   exposedPorts,
   findUnprotectedData,
@@ -16,7 +18,9 @@ import {
   hasStandby,
   hasUnconfirmedDump,
   LEVEL_0_7,
+  losesAnonymousData,
   mayHaveOverriddenOrder,
+  normalPath,
   portsOnAllAddresses,
   ROLLOUT_BLOCKS,
   type Service,
@@ -27,6 +31,7 @@ import {
   writableFilePaths,
 } from '../model/index.ts';
 import { printable, writeOutput } from './output.ts';
+import { runningContainers } from './tasks.ts';
 
 interface Refusal {
   readonly reason: string;
@@ -34,10 +39,42 @@ interface Refusal {
   readonly line: string;
 }
 
+/** The paths of the volumes in a container of each service, by the service's name. They include those of its image. */
+type VolumePaths = ReadonlyMap<string | undefined, readonly string[]>;
+
+/** Stands for a path that an unknown image may declare as a volume. */
+const ANY_PATH = '/PATH';
+
 /** Returns the refusals that the file of a running service will get. */
-function refusalsOf(spec: ServiceSpec, stack: readonly ServiceSpec[]): Refusal[] {
+function refusalsOf(spec: ServiceSpec, stack: readonly ServiceSpec[], volumes: VolumePaths): Refusal[] {
   const timeZone = unclearTimeZone(spec) ?? [];
-  return [portRefusals(spec), orderRefusals(spec), dataRefusals(spec, stack), timeZone].flat();
+  const anonymous = anonymousVolumeRefusals(spec, volumes.get(spec.Name));
+  return [portRefusals(spec), orderRefusals(spec), dataRefusals(spec, stack), anonymous, timeZone].flat();
+}
+
+/** @param paths Undefined if no container of the service could be inspected. */
+function anonymousVolumeRefusals(spec: ServiceSpec, paths: readonly string[] | undefined): Refusal[] {
+  const known = describeLostPaths(spec, anonymousPaths(spec, paths ?? []));
+  if (known !== undefined) return [known];
+  const possible = paths === undefined ? describeLostPaths(spec, [ANY_PATH]) : undefined;
+  if (possible === undefined) return [];
+  return [{ ...possible, reason: `if its image has a line "VOLUME ${ANY_PATH}", ${possible.reason}` }];
+}
+
+/** A spec does not show the volumes of its image, so this inspects a container of each service that would lose them. */
+async function readVolumePaths(daemon: DaemonAddress, services: readonly Service[]): Promise<VolumePaths> {
+  const paths = new Map<string | undefined, string[]>();
+  for (const service of services.filter(({ Spec }) => losesAnonymousData(Spec, ANY_PATH))) {
+    const [container] = await runningContainers(daemon, service);
+    if (container === undefined) continue;
+    const response = await callApi(daemon, `/containers/${container.name}/json`);
+    if (!response.ok) continue;
+    // The cast follows the Engine API format.
+    const { Mounts } = response.body as { Mounts: ReadonlyArray<{ Type: string; Destination: string }> };
+    const volumes = Mounts.filter(({ Type }) => Type === 'volume').map(({ Destination }) => normalPath(Destination));
+    paths.set(service.Spec.Name, volumes);
+  }
+  return paths;
 }
 
 /** A spec shows neither whether its protection comes from `x-ruche`, nor whether its image is that of a database. */
@@ -115,16 +152,22 @@ export async function printRefusedStacks(daemon: DaemonAddress): Promise<void> {
   // A stack without a revision comes from `docker stack deploy`, which refuses nothing that a service already has.
   const deployed = stacks.filter(({ Latest }) => Latest !== undefined).map(({ Name }) => Name);
   const specs = services.map(({ Spec }) => Spec);
-  const lines = [...describeRefusedStacks(deployed, specs), ...describeChangedServices(specs)];
+  const members = services.filter(({ Spec }) => deployed.some((stack) => stack === Spec.Labels?.[STACK_LABEL]));
+  const volumes = await readVolumePaths(daemon, members);
+  const lines = [...describeRefusedStacks(deployed, specs, volumes), ...describeChangedServices(specs)];
   if (lines.length > 0) writeOutput(`${lines.map(printable).join('\n')}\n\n`);
 }
 
-export function describeRefusedStacks(stacks: readonly string[], specs: readonly ServiceSpec[]): string[] {
+export function describeRefusedStacks(
+  stacks: readonly string[],
+  specs: readonly ServiceSpec[],
+  volumes: VolumePaths = new Map(),
+): string[] {
   const specsByStack = Map.groupBy(specs, ({ Labels }) => Labels?.[STACK_LABEL]);
   const sections = stacks.flatMap((stack) => {
     const members = specsByStack.get(stack) ?? [];
     const lines = members.flatMap((spec) =>
-      refusalsOf(spec, members).flatMap(({ reason, line }) => [
+      refusalsOf(spec, members, volumes).flatMap(({ reason, line }) => [
         `  ${spec.Name}: ${reason}.`,
         `    To keep that, write: ${line}`,
       ]),

@@ -416,7 +416,6 @@ export { findHold } from './volumes/holds/index.ts';
 export {
   activeOperations,
   allTrashedStacks,
-  anonymousPaths,
   canRebuild,
   canSnapshot,
   changedOperation,

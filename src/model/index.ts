@@ -712,6 +712,7 @@ export {
   type ServiceImage,
   tagOfReference,
 } from './service/image.ts';
+export { anonymousPaths, describeLostPaths, hasSeveralReplicas, isAnonymous, losesAnonymousData, scratchReason } from './service/anonymous-volumes.ts';
 export { presentServiceSpec } from './service/kind.ts';
 export {
   COPIED_VOLUME_LABEL,

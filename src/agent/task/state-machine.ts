@@ -44,7 +44,7 @@ export const DRAIN_TIMEOUT_MS = 32_000;
 export const OFFLINE_RESTART_DELAY_MS = 15_000;
 
 const LEASE_EXPIRED =
-  'the node lost contact with the managers, and the service has a standby or the label ruche.unreachable.action=stop';
+  'the node lost contact with the managers, and the task must not run twice, because of a standby, a network volume or the label ruche.unreachable.action=stop';
 
 /** Creates the state machine for a newly assigned or restored task. */
 export function newTask(start: {

@@ -17,6 +17,8 @@ const directorySchema = Type.Object(
     Volume: Type.String({ pattern: VOLUME_NAME.source }),
     /** `data` is a volume that receives the project's files. `content` has only those files, and never changes. */
     Kind: Type.Union([Type.Literal('data'), Type.Literal('content')]),
+    /** `Path` is a single file, which is all that the volume has. */
+    IsFile: Type.Optional(Type.Literal(true)),
     /** The ID of the uploaded image with the files. It is absent if there are none. */
     Image: Type.Optional(Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })),
   },

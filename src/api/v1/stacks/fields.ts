@@ -15,12 +15,16 @@ import {
   type PortConfig,
   PROJECT_DIRECTORIES_LABEL,
   pinDigest,
+  privateFilePrefix,
   projectDirectories,
+  READ_ONLY_FILES_LABEL,
   type RevisionService,
   type ServiceSpec,
   STACK_LABEL,
   serviceModeKind,
   type TaskSpec,
+  WRITABLE_FILES_LABEL,
+  writableFilePaths,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { redact } from '../../access/filters.ts';
@@ -149,6 +153,7 @@ function fieldsOf(view: View, { Spec, Pin }: RevisionService): { plain: Fields; 
     ]);
     writeStruct(fields, view, normal as Struct, '', ''); // The normal form of a spec is an object.
     rewriteProjectMounts(fields, Spec.TaskTemplate);
+    rewriteFileLabels(fields, Spec);
     fields.set('userns_mode', describeUserMode(Spec));
     // The cluster chooses this count, and a deployment keeps it.
     if (isAutoscaled(Spec)) fields.delete('deploy.replicas');
@@ -207,18 +212,37 @@ function writeMounts(fields: Fields, mounts: readonly Mount[], view: View): void
 
 /** Shows the directories of a project as its file names them, instead of the volumes and the label that stand for them. */
 function rewriteProjectMounts(fields: Fields, task: TaskSpec | undefined): void {
-  for (const { Path, Volume, Kind, Image } of projectDirectories(task)) {
+  for (const { Path, Volume, Kind, IsFile, Image } of projectDirectories(task)) {
     fields.delete(`labels.${PROJECT_DIRECTORIES_LABEL}`);
     for (const { Source, Target, ReadOnly, VolumeOptions } of task?.ContainerSpec?.Mounts ?? []) {
       if (Source !== Volume) continue;
       const name = `volumes.${Target}`;
-      const path = Kind === 'data' && VolumeOptions?.Subpath ? `${Path}/${VolumeOptions.Subpath}` : Path;
+      const path = Kind === 'data' && !IsFile && VolumeOptions?.Subpath ? `${Path}/${VolumeOptions.Subpath}` : Path;
       const details = [Kind === 'data' && 'volume', ReadOnly && 'read-only', Image && `files ${shortenDigests(Image)}`];
       fields.set(name, `${path} (${details.filter(Boolean).join(', ')})`);
       fields.delete(`${name}.no_copy`);
       fields.delete(`${name}.subpath`);
+      if (IsFile) renameFile(fields, privateFilePrefix(Volume) + VolumeOptions?.Subpath, Target);
     }
   }
+}
+
+function renameFile(fields: Fields, from: string, to: string | undefined): void {
+  for (const kind of ['configs', 'secrets']) {
+    const version = fields.get(`${kind}.${from}`);
+    fields.delete(`${kind}.${from}`);
+    if (version !== undefined) fields.set(`${kind}.${to}`, version);
+  }
+}
+
+/** Shows what happens to the writes to single files, instead of the labels that store it. */
+function rewriteFileLabels(fields: Fields, { Labels, TaskTemplate }: ServiceSpec): void {
+  fields.delete(`labels.${WRITABLE_FILES_LABEL}`);
+  fields.delete(`deploy.labels.${READ_ONLY_FILES_LABEL}`);
+  for (const path of writableFilePaths(TaskTemplate?.ContainerSpec?.Labels))
+    fields.set(`volumes.${path}.writes`, 'are lost with the task');
+  for (const path of Labels?.[READ_ONLY_FILES_LABEL]?.split('\n') ?? [])
+    fields.set(`volumes.${path}.writes`, 'fail without ":rw"');
 }
 
 function writeFile(

@@ -2,7 +2,6 @@ import { posix } from 'node:path';
 import { messageOf, Semaphore, withTimeout } from '../../../base/index.ts';
 import {
   type AcceptedRequest,
-  anonymousPaths,
   clusterCredentials,
   describeResolutionFailure,
   type ImagePaths,
@@ -12,6 +11,7 @@ import {
   targetOf,
 } from '../../../control/index.ts';
 import {
+  anonymousPaths,
   filesDataByHostname,
   findDataDirectory,
   imageReferenceOf,

@@ -3,8 +3,8 @@
  * image, so that the data outlives the container. This file adds such mounts to specs.
  */
 import {
+  anonymousPaths,
   dataMounts,
-  isIgnoredMount,
   isWithinPath,
   type Mount,
   normalPath,
@@ -15,17 +15,6 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { implicitMounts } from './mounts.ts';
-
-/**
- * Returns the paths at which a service gets an anonymous volume. A mount of a parent directory does not replace the
- * `VOLUME` of an image.
- */
-export function anonymousPaths(spec: ServiceSpec, imageVolumes: readonly string[]): string[] {
-  const mounts = mountsOf(spec);
-  const declared = mounts.filter(isAnonymous).map(targetOf);
-  const inherited = imageVolumes.filter((path) => !mounts.some((mount) => targetOf(mount) === path));
-  return [...new Set([...declared, ...inherited])].filter((Target) => !isIgnoredMount(spec, { Target })).sort();
-}
 
 /**
  * Gives the next spec of a service the implicit volumes of its current one, if their data exists. A spec from before
@@ -74,8 +63,4 @@ export function mountsOf(spec: ServiceSpec): readonly Mount[] {
 
 export function targetOf({ Target = '' }: Mount): string {
   return normalPath(Target);
-}
-
-export function isAnonymous({ Type, Source, ReadOnly, VolumeOptions }: Mount): boolean {
-  return Type === 'volume' && !Source && !ReadOnly && VolumeOptions?.DriverConfig === undefined;
 }

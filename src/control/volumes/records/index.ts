@@ -13,14 +13,7 @@ export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
 export { recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export { highestGeneration, isOutdatedMark, isVolumeVerified, verifyCopy } from './holders.ts';
-export {
-  anonymousPaths,
-  isAnonymous,
-  keepImplicitVolumes,
-  mountsOf,
-  targetOf,
-  withImplicitMounts,
-} from './implicit-mounts.ts';
+export { keepImplicitVolumes, mountsOf, targetOf, withImplicitMounts } from './implicit-mounts.ts';
 export {
   findDeclaredLocation,
   findStartingLocation,

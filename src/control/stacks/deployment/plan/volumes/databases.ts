@@ -1,5 +1,6 @@
 /** Applies what the images say about the servers that keep data. */
 import {
+  anonymousPaths,
   COMPOSE_HOSTNAME_ADVICE,
   DATABASE_DIRECTORY_LABEL,
   describeVolumes,
@@ -9,7 +10,7 @@ import {
   type ServiceSpec,
 } from '../../../../../model/index.ts';
 import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
-import { anonymousPaths, locateReplica, mountsOf } from '../../../../volumes/records/index.ts';
+import { locateReplica, mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
 import type { ImagePaths } from './implicit-volumes.ts';

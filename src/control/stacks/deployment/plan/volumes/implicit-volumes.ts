@@ -3,38 +3,35 @@
  * effect by giving them names, after which they are volumes like any other.
  */
 
-import { formatList } from '../../../../../base/index.ts';
 import {
+  anonymousPaths,
   checkDataLabels,
   type DatabaseName,
+  describeLostPaths,
   describeVolumes,
-  desiredReplicas,
+  hasSeveralReplicas,
   IMPLICIT_VOLUME_LABEL,
-  isAutoscaled,
+  isAnonymous,
   isJob,
-  isScratchPath,
   isWithinPath,
-  labelValue,
+  losesAnonymousData,
   type Mount,
   type NodeId,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
-  serviceModeKind,
+  scratchReason,
   type VolumeOrigin,
   type VolumeReference,
-  volumeAffinityOf,
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { newestOf } from '../../../../replicas/tasks/index.ts';
 import { type Finding, finding, refusal, warning } from '../../../../runtime/write-context.ts';
 import {
-  anonymousPaths,
   effectiveSpec,
   hasRun,
   implicitMounts,
-  isAnonymous,
   mountsOf,
   targetOf,
   volumeOriginOf,
@@ -149,12 +146,11 @@ class Namer {
     const name = nameOfSpec(spec);
     // The data directory of a database has a refusal of its own.
     const { dataDirectory = '' } = this.#images.get(name) ?? {};
-    const lost = unnamed.filter((path) => mayBeData(spec, path) && !isWithinPath(dataDirectory, path));
-    const [first] = lost;
-    if (first === undefined) return;
-    const reason = `what is written to ${formatList(lost)} would be lost with each task, because ${scratchReason(spec, first)}; to keep it, mount a named volume, as in "data:${first}"`;
-    const ignored = [...(labelValue(spec, 'ruche.volume.ignore') ?? []), ...lost].join(',');
-    this.findings.push(refusal('data-at-risk', name, reason, `deploy: {labels: {ruche.volume.ignore: "${ignored}"}}`));
+    const lost = describeLostPaths(
+      spec,
+      unnamed.filter((path) => !isWithinPath(dataDirectory, path)),
+    );
+    if (lost !== undefined) this.findings.push(refusal('data-at-risk', name, lost.reason, lost.line));
   }
 
   /**
@@ -221,7 +217,7 @@ class Namer {
     const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
     const reason = scratchReason(spec, path);
     if (reason !== undefined) {
-      if (mayBeData(spec, path)) return undefined;
+      if (losesAnonymousData(spec, path)) return undefined;
       // Check whether the running service has data in an anonymous volume here. Without a name, that data would be
       // deleted with its container.
       const hasData = live !== undefined && this.#hasAnonymousData(live.Spec, path);
@@ -282,21 +278,4 @@ class Namer {
   #labels(): Record<string, string> {
     return { [STACK_LABEL]: this.#stack, [IMPLICIT_VOLUME_LABEL]: 'true' };
   }
-}
-
-/** Reports whether nothing but the number of its service's tasks suggests that an anonymous volume is scratch space. */
-function mayBeData(spec: ServiceSpec, path: string): boolean {
-  return !isScratchPath(path) && !isJob(spec) && volumeAffinityOf(spec) !== 'none';
-}
-
-function scratchReason(spec: ServiceSpec, path: string): string | undefined {
-  if (isScratchPath(path)) return 'that path is for temporary files';
-  if (serviceModeKind(spec) !== 'replicated') return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
-  if (hasSeveralReplicas(spec)) return 'the service can have several replicas';
-  if (volumeAffinityOf(spec) === 'none') return 'the service has ruche.volume.affinity=none';
-  return undefined;
-}
-
-function hasSeveralReplicas(spec: ServiceSpec): boolean {
-  return desiredReplicas(spec) > 1 || isAutoscaled(spec);
 }

@@ -138,7 +138,13 @@ function withFileVolume(spec: ServiceSpec, file: DecidedFile): ServiceSpec {
   const directories = parseLabel(Labels, PROJECT_DIRECTORIES_LABEL, undefined) ?? [];
   const uploaded = mountsOf(spec).find((mount) => targetOf(mount) === Target);
   const { Image } = directories.find((each) => each.Volume === uploaded?.Source) ?? {};
-  const directory: ProjectDirectory = { Path, Volume, Kind: 'data', ...(Image !== undefined && { Image }) };
+  const directory: ProjectDirectory = {
+    Path,
+    Volume,
+    Kind: 'data',
+    IsFile: true,
+    ...(Image !== undefined && { Image }),
+  };
   const remaining = directories.filter((each) => each.Volume !== uploaded?.Source && each.Volume !== Volume);
 
   const Subpath = Path.slice(Path.lastIndexOf('/') + 1);
