@@ -179,6 +179,7 @@ for (const [engine, node, options] of [
       await ruche(`restore ${service}.anonymous.data --from-trash --yes`);
       const mount = `-v ${service}.anonymous.data:/data`;
       expect(await dockerOn(node)(`run --rm --network none ${mount} busybox cat /data/orders`)).toContain('order');
+      await ruche(`volume rm ${service}.anonymous.data --yes`);
     });
 
     test('a host path is created, and is found again on its node', async () => {

@@ -185,7 +185,8 @@ describe('a group', () => {
     const { world, create, hosts } = cluster(['', '', '']);
     const rule = together('a,b,c');
     const stateless = create('a', 1, rule);
-    const services = [stateless, create('b', 1, rule, withVolume), create('c', 1, rule, withVolume)];
+    const prefers = { ...rule, 'ruche.volume.affinity': 'prefer' };
+    const services = [stateless, create('b', 1, prefers, withVolume), create('c', 1, prefers, withVolume)];
     world.run(10);
     world.loseNode(world.assignedTask(stateless.ID).NodeID);
     world.run(30);
