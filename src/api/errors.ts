@@ -205,6 +205,11 @@ export const apiError = defineErrors({
     message: ({ key, limit }: { key: string; limit: number }) =>
       `the filter ${key} has more than ${limit} values; send several requests`,
   },
+  'volume-writes-stranded': {
+    kind: 'conflict',
+    message: ({ reason }: { reason: string }) =>
+      `the writes of this container could be lost, because ${reason}; mount it with ":ro", or use "ruche run", whose task follows the data`,
+  },
   'volume-required': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>

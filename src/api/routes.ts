@@ -1,7 +1,7 @@
 import type { EndpointListener } from './access/endpoint-listener.ts';
 import { dashboardRoutes } from './dashboard/files.ts';
 import { terminalRoute } from './dashboard/terminal.ts';
-import { withDataProtection } from './docker/engine/volumes.ts';
+import { withDataProtection, withWriterCheck } from './docker/engine/volumes.ts';
 import { portForwardRoute } from './docker/remote/routes.ts';
 import { encryptionRoutes } from './docker/swarm/cluster/encryption.ts';
 import { swarmRoutes } from './docker/swarm/cluster/routes.ts';
@@ -29,7 +29,7 @@ import { volumeTransferRoute } from './v1/volumes/routes.ts';
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal, endpoint: EndpointListener): readonly Route[] {
   const engine = engineRoutes(ports.engine).map((route) =>
-    withDataProtection(ports, withClusterImageCheck(ports, route)),
+    withDataProtection(ports, withWriterCheck(ports, withClusterImageCheck(ports, route))),
   );
   return [
     ...systemRoutes(ports),

@@ -102,6 +102,8 @@ export interface VolumesPort {
   prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
   /** Reports whether this node is in a cluster that requires the data in one of its volumes. */
   isRequired(name: string, signal: AbortSignal): Promise<boolean>;
+  /** Says why the writes of a standalone container on this node could be left behind in an old copy of a volume. */
+  findStrandedWrites(containerId: string, signal: AbortSignal): Promise<string | undefined>;
   /** Checks the password of a repository, or creates one if the location has none. Returns whether it was created. */
   openRepository(access: RepositoryAccess, signal: AbortSignal): Promise<boolean>;
   /** Returns the snapshots of all clusters that use the repository, oldest first. */

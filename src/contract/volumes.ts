@@ -1,6 +1,6 @@
 /** The requests and responses for volumes, their backups, restores and moves. */
 import * as Type from 'typebox';
-import { MAX_OPERATION_VOLUMES, OPERATION_PHASES, SNAPSHOT_REASONS } from '../model/index.ts';
+import { copyStates, MAX_OPERATION_VOLUMES, OPERATION_PHASES, SNAPSHOT_REASONS } from '../model/index.ts';
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { standbyStatusSchema } from './protection.ts';
@@ -370,6 +370,16 @@ const branchSchema = Type.Object({
   ),
 });
 
+const volumeCopySchema = Type.Object(
+  {
+    NodeID: Type.String(),
+    State: Type.Enum(copyStates),
+    Generation: Type.Integer({ description: 'The highest generation that the copy can have.' }),
+    Until: Type.Optional(time('When the node stopped being the primary or the standby.')),
+  },
+  { title: 'VolumeCopy' },
+);
+
 const volumeRecordsSchema = Type.Array(
   Type.Object(
     {
@@ -382,10 +392,14 @@ const volumeRecordsSchema = Type.Array(
       Generation: Type.Integer({ description: 'Each move or restore raises it.' }),
       Branches: Type.Optional(list(branchSchema, 'The last restores, imports and failovers, oldest first.')),
       Replaces: Type.Optional(text('The ID of the record whose data a reset has given up for this one.')),
+      ReplacedBranches: Type.Optional(
+        list(branchSchema, 'The branches of that record, for as long as they are known.'),
+      ),
       IsRequired: Type.Boolean({ description: 'Whether tasks wait for this data, and a prune spares it.' }),
       Replicas: Type.Array(text('A replica that writes to it, such as db.1.')),
       IsReplicated: Type.Optional(flag('Whether its service keeps the same data in each replica.')),
       StandbyID: Type.Optional(text('The ID of the node that is its standby.')),
+      Copies: Type.Optional(list(volumeCopySchema, 'What other nodes have of the data.')),
       CanRebuild: Type.Optional(
         Type.Boolean({ description: 'Whether a ready replica on another node has the same data.' }),
       ),

@@ -17,6 +17,7 @@ import {
   type StandbyIo,
   standbyComparisonJob,
   standbyImageJob,
+  standbyReleaseJob,
   standbySyncJob,
 } from './data/standby/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
@@ -129,6 +130,7 @@ function volumeJobs({
     standbySyncJob(standby),
     standbyImageJob(standby),
     standbyComparisonJob(standby),
+    standbyReleaseJob(standby, checks),
     imagePrefetchJob((...request) => standby.prepare(...request)),
     retirementJob(retire),
     previewRemovalJob(stackVolumes),

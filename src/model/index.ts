@@ -623,6 +623,14 @@ export {
 } from './service/affinity.ts';
 export { MAX_AFFINITY_TARGETS } from './service/affinity-label.ts';
 export {
+  anonymousPaths,
+  describeLostPaths,
+  hasSeveralReplicas,
+  isAnonymous,
+  losesAnonymousData,
+  scratchReason,
+} from './service/anonymous-volumes.ts';
+export {
   DOCKER_SOCKETS,
   hasViewerSocket,
   isApiSocket,
@@ -712,7 +720,6 @@ export {
   type ServiceImage,
   tagOfReference,
 } from './service/image.ts';
-export { anonymousPaths, describeLostPaths, hasSeveralReplicas, isAnonymous, losesAnonymousData, scratchReason } from './service/anonymous-volumes.ts';
 export { presentServiceSpec } from './service/kind.ts';
 export {
   COPIED_VOLUME_LABEL,
@@ -1102,7 +1109,24 @@ export {
   usageSteps,
 } from './usage.ts';
 export { type Branch, isAncestorAt, type SavedState, withBranch } from './volume/branches.ts';
-export { type CopyReview, MIN_TRASH_MS, TRASH_MS, TRASH_VOLUME_PREFIX } from './volume/copy.ts';
+export {
+  type CopyEvent,
+  type CopyState,
+  copiesAfter,
+  copyHolderOf,
+  copyStates,
+  findCopyViolation,
+  formerPrimariesOf,
+  holdersOf,
+  isSameCopy,
+  nodesWithCopy,
+  roleOfCopy,
+  sortCopies,
+  standbysOf,
+  syncedStandbyOf,
+  unmarkedNodesOf,
+  type VolumeCopy,
+} from './volume/copies.ts';
 export {
   chooseFromTrash,
   compareCopies,
@@ -1114,7 +1138,6 @@ export {
   restoreCommand,
   writtenBefore,
 } from './volume/copy-choice.ts';
-export { asRemovedRecord, formerHoldersAfter, holdersOf, type RemovedRecord } from './volume/holders.ts';
 export {
   isLocalSnapshotId,
   LOCAL_SNAPSHOT_PREFIX,
@@ -1124,6 +1147,7 @@ export {
   type SnapshotHolder,
   type SnapshotReason,
 } from './volume/local-snapshot.ts';
+export { asRemovedRecord, type RemovedRecord } from './volume/removed-record.ts';
 export {
   COMPOSE_HOSTNAME_ADVICE,
   formatReplicaHostnames,
@@ -1135,7 +1159,6 @@ export {
 } from './volume/replica-hostname.ts';
 export {
   type AncestryPosition,
-  copyHolderOf,
   type FailoverDecision,
   findCompleteCopy,
   findCopy,
@@ -1151,6 +1174,7 @@ export {
   type StandbyVolume,
   standbyHolder,
 } from './volume/standby.ts';
+export { type CopyReview, MIN_TRASH_MS, TRASH_MS, TRASH_VOLUME_PREFIX } from './volume/trash.ts';
 export { type Volume, volumeCreateSchema } from './volume/volume.ts';
 export type { VolumeHold } from './volume/volume-hold.ts';
 export type { VolumeLocation } from './volume/volume-location.ts';
@@ -1188,7 +1212,6 @@ export {
   describeVolumeProblem,
   type ExpectedVolume,
   expectedVolumeOf,
-  type Holder,
   IMPLICIT_VOLUME_LABEL,
   MAX_ADOPTED_GENERATION,
   nextGenerationOf,

@@ -14,6 +14,7 @@ import {
   exportVolume,
   FetchedLayers,
   fetchForTask,
+  findStrandedWrites,
   hasArchivedState,
   isSnapshotRequest,
   isStandbyRequest,
@@ -216,6 +217,17 @@ export async function openNodeVolumes(
       prune: (filters, signal) => host.prune(filters, signal),
       isRequired: async (name, signal) =>
         Boolean(selfId()) && VOLUME_NAME.test(name) && (await host.marks.isRequired(name, signal)),
+      async findStrandedWrites(containerId, signal) {
+        // A client can also use the name of a container, which only an inspection resolves.
+        const inspected = selfId() ? await engines.engine.inspectContainer(containerId, signal) : undefined;
+        const container = inspected && (await engines.volumes.findContainer(inspected.Id));
+        if (container === undefined) return undefined;
+        return await findStrandedWrites(container, {
+          markOf: (name) => host.marks.markOf(name, signal),
+          hasHold: (holder) => pool.snapshots.list().some(({ holds }) => holds.includes(holder)),
+          isBeingHandedOver: (name) => host.isBeingHandedOver(name),
+        });
+      },
       serveTransfer: (connection) => serveOperation(connection, runLocally),
       listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),
       openRepository: (access, signal) => restic.openOrCreate(access, signal),

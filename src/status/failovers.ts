@@ -222,8 +222,9 @@ function lastMoveError(view: View, { Name, NodeID }: VolumeRecord): string | und
 }
 
 /** Lists the ways to continue after a refused failover, beginning with the one that loses the least. */
-function adviseOnRefusal(view: View, group: StandbyGroup, { Standby }: VolumeRecord): Advice {
-  const holder = view.get('node', Standby?.FormerNodeID ?? Standby?.NodeID ?? '');
+function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord): Advice {
+  const holderId = copyHolderOf(record) ?? record.Standby?.NodeID;
+  const holder = holderId && view.get('node', holderId);
   const toFormerPrimary = describeReturn(view, group);
   let fallback: Advice = { advice: 'restore a backup', Remedies: [] };
   if (toFormerPrimary !== undefined)

@@ -8,7 +8,14 @@ import {
   type MissingVolume,
   missingVolumes,
 } from '../control/index.ts';
-import { CLUSTER_RESTORE_ID, type ClusterProblem, describeVolumes, nameOf, type Permissions } from '../model/index.ts';
+import {
+  CLUSTER_RESTORE_ID,
+  type ClusterProblem,
+  describeVolumes,
+  nameOf,
+  type Permissions,
+  syncedStandbyOf,
+} from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 /** Describes the volumes that recoveries have yet to bring back. */
@@ -77,7 +84,7 @@ export function recoveryNotes(
     if (node.Status.State !== 'down' || failingOver.has(node.ID)) continue;
     const records = [...view.find('volumeRecord', 'node', node.ID)];
     // A standby has newer data than a backup, and `failoverFindings` has the advice for it.
-    const withoutCopy = records.filter(({ Standby }) => !Standby?.HasCopy);
+    const withoutCopy = records.filter((record) => syncedStandbyOf(record) === undefined);
     const rejoined = describeRejoinedData(view, withoutCopy);
     if (rejoined !== undefined) {
       notes.push({ Message: `${rejoined.advice}; otherwise, run: ruche node replace ${node.ID}` });

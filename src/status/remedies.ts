@@ -17,6 +17,7 @@ import {
   type Node,
   nameOf,
   type ServiceId,
+  syncedStandbyOf,
   type VolumeRecord,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -176,7 +177,7 @@ export function remediesOfService(view: View, id: ServiceId): Remedy[] {
   for (const record of records) {
     const node = view.get('node', record.NodeID);
     // A standby loses less than a backup, and the warning about its failover has that remedy.
-    if (node?.Status.State !== 'down' || record.Standby?.HasCopy) continue;
+    if (node?.Status.State !== 'down' || syncedStandbyOf(record) !== undefined) continue;
     const rejoined = describeRejoinedData(
       view,
       records.filter(({ NodeID }) => NodeID === node.ID),

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { SYNCED } from '../../test/support/control/copies.ts';
 import { StandbyWorld } from '../../test/support/control/standby-world.ts';
 import type { ProtectionSource } from './protection-source.ts';
 import { comparisonWarnings } from './standby-comparisons.ts';
@@ -33,7 +34,7 @@ test('a difference is a problem for three days, and then a note', () => {
 
 test('comparisons that keep failing are a note', () => {
   const world = new StandbyWorld();
-  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true, ComparisonError: 'the pool is full' } });
+  world.changeRecord({ Standby: { NodeID: world.standby, ComparisonError: 'the pool is full' } }, SYNCED);
   expect(warningsOf(world.withCopy(1_000))).toEqual([
     { Message: expect.stringContaining('cannot be compared with the original: the pool is full'), Stack: 'shop' },
   ]);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { SYNCED } from '../../test/support/control/copies.ts';
 import { FailoverWorld, requestOf } from '../../test/support/control/failover-world.ts';
 import { OperationWorld } from '../../test/support/control/operation-world.ts';
 import { job, toImage, web } from '../../test/support/control/specs.ts';
@@ -138,7 +139,7 @@ test('the status does not suggest the backups of a lost node whose standby has a
   world.setState(world.primary, 'down');
   expect(recoveryNotes(world.view, undefined, new Set())).toHaveLength(1);
   expect(recoveryNotes(world.view, undefined, new Set([world.primary]))).toEqual([]);
-  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
+  world.changeRecord({ Standby: { NodeID: world.standby } }, SYNCED);
   expect(recoveryNotes(world.view, undefined, new Set())).toEqual([]);
 });
 
@@ -156,12 +157,12 @@ test.each([
 test('after a second failure without a copy, the status names the volume of the previous primary', () => {
   const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
   world.setState(world.primary, 'down');
-  world.changeRecord({ FormerPrimaries: [world.standby], Standby: { NodeID: world.standby } });
+  world.changeRecord({ Standby: { NodeID: world.standby } }, { kind: 'moved-away', nodeId: world.standby });
   expect(outageOf(world)).toContain('ruche volume reset shop_db --to ');
   expect(failoverFindings(world.withCopy(1_000))[0]?.Remedies).toEqual([
     { Kind: 'command', Command: expect.stringMatching(/^ruche volume reset shop_db --to \S+$/) },
   ]);
-  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
+  world.changeRecord({ Standby: { NodeID: world.standby } }, SYNCED);
   expect(outageOf(world)).toContain('--accept-data-loss');
 });
 
@@ -268,7 +269,7 @@ describe('a restore to before a migration', () => {
 
 test('names the copy of a lost volume whose service was removed, and the command that promotes it', () => {
   const world = new StandbyWorld();
-  world.changeRecord({ Standby: { NodeID: world.standby, HasCopy: true } });
+  world.changeRecord({ Standby: { NodeID: world.standby } }, SYNCED);
   for (const { ID } of [...world.view.list('service')]) world.removeService(ID);
   world.run(30);
   const findings = () => failoverFindings(world.withCopy(1_000));

@@ -17,6 +17,7 @@ export { volumeDataError } from './errors.ts';
 export { exportVolume } from './export.ts';
 export { anonymousVolumeKeeper } from './host/anonymous-volumes.ts';
 export { dataGenerationOf, isTrashed, type VolumeMark, VolumeMarks } from './host/marks.ts';
+export { findStrandedWrites } from './host/standalone-writers.ts';
 export { dockerVolumeEngine, embeddedVolumeEngine, type VolumeEngine } from './host/volume-engine.ts';
 export { VolumeHost } from './host/volume-host.ts';
 export { operationRunner } from './operation-runner.ts';

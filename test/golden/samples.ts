@@ -549,7 +549,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     IsExternal: true,
     Origin: { Service: 'shop_db', Repository: 'postgres', Path: '/data' },
     Replaces: 'volume-record0',
-    OldCopies: ['node2' as NodeId],
+    Copies: [{ NodeID: 'node2' as NodeId, State: 'outdated', Generation: 1, Until: meta.CreatedAt }],
     Problem: 'missing',
     Internal: { Revision: 1 },
   },

@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query';
-import { TRASH_VOLUME_PREFIX } from '../../src/model/volume/copy.ts';
+import { TRASH_VOLUME_PREFIX } from '../../src/model/volume/trash.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';
 import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, useParam } from '../components/basics.tsx';

@@ -2,7 +2,7 @@
  * The rules for snapshots, restores and moves. What a request acts on is known only once it has been planned, so the handlers call
  * these functions. `permissions` is undefined for a caller with full access.
  */
-import { admitPreview, type OperationPlan, stackOf, visibleView } from '../../control/index.ts';
+import { admitPreview, findRemovalTime, type OperationPlan, stackOf, visibleView } from '../../control/index.ts';
 import {
   type BackupSnapshot,
   isHostPath,
@@ -38,8 +38,21 @@ export function isSnapshotVisible(view: View, permissions: Permissions | undefin
   return (
     ['files', 'dump'].includes(snapshot.Kind) &&
     snapshot.ClusterID === view.cluster()?.ID &&
-    permissions.operates(snapshot.Stack)
+    permissions.operates(snapshot.Stack) &&
+    !isOfEarlierOwner(view, permissions, snapshot)
   );
+}
+
+/** Reports whether a snapshot has data that the cluster had given up before the caller got the name of its stack. */
+export function isOfEarlierOwner(
+  view: View,
+  permissions: Permissions,
+  { Stack, Time, ServiceID, VolumeIDs = [] }: Pick<BackupSnapshot, 'Stack' | 'Time' | 'ServiceID' | 'VolumeIDs'>,
+): boolean {
+  const hasService = ServiceID !== undefined && view.get('service', ServiceID) !== undefined;
+  if (hasService || VolumeIDs.some((id) => view.get('volumeRecord', id) !== undefined)) return false;
+  const [removedAt = Time] = VolumeIDs.flatMap((id) => findRemovalTime(view, id) ?? []);
+  return !permissions.hasOperatedSince(Stack, removedAt);
 }
 
 /** Reading a snapshot requires what reading the same data from a task would. */

@@ -66,7 +66,11 @@ export function findIdentity(view: View, { type, digest }: Presented, now: Insta
 export function identityOf(view: View, user: User, credential: Credential): Identity {
   const grants = grantsOf(view, user);
   const { Scope } = credential.Spec;
-  return { user, credential, permissions: new Permissions(Scope === undefined ? grants : narrowGrants(grants, Scope)) };
+  // The grants of a single sign-on user come from the settings of the endpoint.
+  const sources = user.Internal.Sso === undefined ? [user] : [user, endpointOf(view) ?? user];
+  const grantedAt = Math.max(...sources.map(({ UpdatedAt }) => Date.parse(UpdatedAt)));
+  const permissions = new Permissions(Scope === undefined ? grants : narrowGrants(grants, Scope), grantedAt);
+  return { user, credential, permissions };
 }
 
 /**

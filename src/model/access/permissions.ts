@@ -6,9 +6,20 @@ import type { Grant, Privilege } from './grant.ts';
 /** What a list of grants permits. The stack `undefined` stands for the objects outside stacks. */
 export class Permissions {
   readonly grants: readonly Grant[];
+  readonly #grantedAt: number;
 
-  constructor(grants: readonly Grant[]) {
+  /** @param grantedAt The wall time in milliseconds since which the grants have been as they are. */
+  constructor(grants: readonly Grant[], grantedAt = Number.NEGATIVE_INFINITY) {
     this.grants = grants;
+    this.#grantedAt = grantedAt;
+  }
+
+  /**
+   * Reports whether the grants are known to have covered a stack's name at a time. A name can be given to another team
+   * after its stack was removed, and that team must not get the data of the first one.
+   */
+  hasOperatedSince(stack: string | undefined, time: string): boolean {
+    return this.operates(undefined) || (this.operates(stack) && this.#grantedAt <= Date.parse(time));
   }
 
   get isAdmin(): boolean {

@@ -6,7 +6,7 @@ import type { NodeId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import type { Secret } from '../secret/secret.ts';
-import type { RemovedRecord } from '../volume/holders.ts';
+import type { RemovedRecord } from '../volume/removed-record.ts';
 import type { VolumeRecord } from '../volume/volume-record.ts';
 import type { JobResult } from './job-result.ts';
 import type { RevisionContent } from './revision.ts';

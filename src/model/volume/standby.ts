@@ -10,10 +10,6 @@ export interface StandbyAssignment {
   readonly Obstacle?: string;
   /** The store time since which the group could not have run on that node. */
   readonly UnfitSince?: Instant;
-  /** A sync of the current generation has reached that node. Only the node knows how old its copy is. */
-  readonly HasCopy?: true;
-  /** The previous standby, which keeps its copy until the new one has one. */
-  readonly FormerNodeID?: NodeId;
   /** Why several syncs in a row have failed. */
   readonly PassError?: string;
   /** The standby is the node that fails those syncs, so another node may succeed. */
@@ -29,11 +25,6 @@ export interface StandbyAssignment {
   /** Why several comparisons in a row could not finish. */
   readonly ComparisonError?: string;
   readonly Failover?: FailoverDecision;
-}
-
-/** Returns the node with the last complete copy of a volume. A former standby has it until its successor does. */
-export function copyHolderOf({ Standby }: { readonly Standby?: StandbyAssignment | undefined }): NodeId | undefined {
-  return Standby?.FormerNodeID ?? (Standby?.HasCopy ? Standby.NodeID : undefined);
 }
 
 /** What the leader has decided about one outage of the primary, which is identified by the node's `DownSince` or `PoolDeadSince`. */

@@ -7,10 +7,10 @@ import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../wording/index.ts';
 import type { SavedState } from './branches.ts';
-import { TRASH_VOLUME_PREFIX } from './copy.ts';
 import { restoreCommand } from './copy-choice.ts';
 import { LOCAL_SNAPSHOT_PREFIX } from './local-snapshot.ts';
 import type { ReplicaHostname } from './replica-hostname.ts';
+import { TRASH_VOLUME_PREFIX } from './trash.ts';
 import type { VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
 

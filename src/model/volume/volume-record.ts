@@ -4,11 +4,11 @@ import * as Type from 'typebox';
 import { formatShellArgument, type Instant, unreachable } from '../../base/index.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
 import { describeVolumes } from '../wording/index.ts';
 import type { Branch } from './branches.ts';
+import { formerPrimariesOf, holdersOf, type RecordPlaces, standbysOf, unmarkedNodesOf } from './copies.ts';
 import { formatReplicaHostnames, type ReplicaHostname } from './replica-hostname.ts';
-import type { StandbyAssignment } from './standby.ts';
 
 /**
  * What a node must have before a task may use the volume.
@@ -62,34 +62,14 @@ export interface VolumeOrigin {
   readonly Path: string;
 }
 
-/** A node to which the cluster has given the data of a record. See `holders.ts`. */
-export interface Holder {
-  readonly NodeID: NodeId;
-  readonly Role: 'primary' | 'standby';
-  /** The last generation that the node had in this role. */
-  readonly Generation: number;
-  /** When the node lost this role. It is absent while the node has it. */
-  readonly Until?: Timestamp;
-}
-
 /** One volume or host path with its own data. It outlives services and stacks. A node has at most one record for each name. */
-export interface VolumeRecord extends Meta {
+export interface VolumeRecord extends Meta, RecordPlaces {
   readonly ID: string;
   /** The engine's name for the volume, with its templates expanded, or the absolute path of a host path. */
   readonly Name: string;
-  readonly NodeID: NodeId;
   /** Messages use it after the node has been removed. */
   readonly Hostname: string;
   readonly Stack?: string;
-  /** It starts at 1, and each move or restore raises it. */
-  readonly Generation: number;
-  /**
-   * The nodes with a volume of a generation that the store has never assigned to them. The cluster has then been
-   * restored to a state from before a failover or a move, and two histories continue from the same data.
-   */
-  readonly NewerOn?: readonly NodeId[] | undefined;
-  /** The highest generation that those nodes have reported. The record skips it, because it stands for other data. */
-  readonly SkippedGeneration?: number;
   /** The restores, imports and failovers that have discarded writes, oldest first. */
   readonly Branches?: readonly Branch[] | undefined;
   readonly State: VolumeState;
@@ -106,21 +86,12 @@ export interface VolumeRecord extends Meta {
   readonly Replaces?: string;
   /** While the record is `new`, the node sets aside any other data that it has under this name. */
   readonly StartsEmpty?: true;
-  /** The nodes with an earlier generation that they have not marked as superseded yet. */
-  readonly OldCopies?: readonly NodeId[];
-  /** The nodes that still have the volume from before a failover, a move or a restore took it away. It is to go to their trash. */
-  readonly FormerPrimaries?: readonly NodeId[];
-  /** The nodes that were its primary or its standby, and may still have its snapshots. `RecordWrites` maintains this list. */
-  readonly FormerHolders?: readonly Holder[];
-  /** A deployment has adopted the volume because this worker has reported it. The cluster did not create it there. */
-  readonly ClaimedBy?: NodeId;
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   /** The data is in the node's pool, according to the last operation or check. */
   readonly IsPooled?: true | undefined;
   /** Its node has reported that the volume is network storage, although the services only name it. */
   readonly IsShared?: true | undefined;
-  readonly Standby?: StandbyAssignment | undefined;
   /** What the node has reported at its last check. */
   readonly Problem?: VolumeProblem | undefined;
   readonly Internal: InternalMeta;
@@ -206,17 +177,16 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
 
 export const volumeRecordKind: Kind<
   VolumeRecord,
-  'volume' | 'node' | 'oldCopy' | 'formerPrimary' | 'standby' | 'holder' | 'stack' | 'service' | 'slot' | 'hostname'
+  'volume' | 'node' | 'unmarked' | 'formerPrimary' | 'standby' | 'holder' | 'stack' | 'service' | 'slot' | 'hostname'
 > = {
   nameOf: ({ NodeID, Name }) => volumeRecordName(NodeID, Name),
   indexes: {
     volume: ({ Name }) => Name,
     node: ({ NodeID }) => NodeID,
-    oldCopy: ({ OldCopies }) => distinctKeys(OldCopies),
-    formerPrimary: ({ FormerPrimaries }) => distinctKeys(FormerPrimaries),
-    standby: ({ Standby }) => Standby && distinctKeys([Standby.NodeID, Standby.FormerNodeID]),
-    holder: ({ NodeID, Standby, FormerHolders = [] }) =>
-      distinctKeys([NodeID, Standby?.NodeID, Standby?.FormerNodeID, ...FormerHolders.map((holder) => holder.NodeID)]),
+    unmarked: (record) => distinctKeys(unmarkedNodesOf(record)),
+    formerPrimary: (record) => distinctKeys(formerPrimariesOf(record)),
+    standby: (record) => distinctKeys(standbysOf(record)),
+    holder: (record) => distinctKeys(holdersOf(record)),
     stack: ({ Stack }) => Stack,
     service: ({ Claims }) => distinctKeys(Claims.map(({ ServiceID }) => ServiceID)),
     slot: (record) => distinctKeys(record.Claims.map((claim) => claimKey(record, claim))),

@@ -2,6 +2,7 @@
 import { type Service, withSkippedRun } from '../../model/index.ts';
 import type { TableName, Tables } from '../tables.ts';
 import { packPorts, unpackPorts } from './port-ranges.ts';
+import { packCopies, unpackCopies } from './stored-copies.ts';
 
 /** Format 5 has three flags in place of `SkippedRun`. They are written too, because a manager of 0.6 may share the log. */
 type StoredService = Service & {
@@ -12,12 +13,12 @@ type StoredService = Service & {
 /** The result is only for the encoder. */
 export function toStoredForm(table: TableName, object: Tables[TableName]): unknown {
   // The table determines the type of the object.
-  return packPorts(table, table === 'service' ? withFlags(object as Service) : object);
+  return packPorts(table, table === 'service' ? withFlags(object as Service) : packCopies(table, object));
 }
 
 /** @throws {RangeError} If a port range is malformed. */
 export function fromStoredForm<T>(table: TableName, stored: T): T {
-  const object = unpackPorts(table, stored);
+  const object = unpackCopies(table, unpackPorts(table, stored));
   // The table determines the type of the object. It has not been validated yet, so it may lack any field.
   const service = table === 'service' ? (object as StoredService | undefined) : undefined;
   return service?.Internal ? (withoutFlags(service) as T) : object;

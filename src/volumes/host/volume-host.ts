@@ -73,6 +73,8 @@ import {
 
 /** How long the sizes of volumes are cached. Any viewer can ask for them, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
+/** After the last copy of a move, the managers need at most this long to have the source marked as superseded. */
+const HANDOVER_MS = 60_000;
 const SIZE_TIMEOUT_MS = 10 * 60_000;
 
 type Input = AsyncIterable<Uint8Array>;
@@ -89,6 +91,8 @@ export class VolumeHost {
   readonly #log: Log;
   /** The running step of each staging operation. */
   readonly #steps = new Map<string, { readonly superseded: AbortController; readonly ended: Promise<unknown> }>();
+  /** When a move has last read each volume while its writers were stopped. */
+  readonly #handovers = new Map<string, number>();
   #sizes: { readonly result: Promise<ReadonlyMap<string, number>>; expiresAt: number } | undefined;
 
   private constructor(
@@ -266,6 +270,11 @@ export class VolumeHost {
     const writers = await inspectUsers(this.#engines, name, 'writers', signal);
     const running = writers.find(({ State }) => State.Running);
     if (running !== undefined) throw refused(`${describeContainer(running)} still uses volume ${name}`);
+  }
+
+  /** Reports whether a move has made its last copy of a volume so recently that it may still be handing the data over. */
+  isBeingHandedOver(name: string): boolean {
+    return this.#clock.now() - (this.#handovers.get(name) ?? Number.NEGATIVE_INFINITY) < HANDOVER_MS;
   }
 
   /**
@@ -462,7 +471,13 @@ export class VolumeHost {
    */
   async *#readStopped<T>(volume: VolumeReference, signal: AbortSignal, read: Reader<T>): AsyncGenerator<Uint8Array, T> {
     await this.requireStopped(volume.Name, signal);
-    return yield* this.#readUnused(volume, signal, read);
+    try {
+      return yield* this.#readUnused(volume, signal, read);
+    } finally {
+      const now = this.#clock.now();
+      for (const [name, at] of this.#handovers) if (now - at >= HANDOVER_MS) this.#handovers.delete(name);
+      this.#handovers.set(volume.Name, now);
+    }
   }
 }
 

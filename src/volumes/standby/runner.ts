@@ -16,6 +16,7 @@ import {
   type StandbyInventory,
   type StandbyVolume,
   type TaskTemplate,
+  type VolumeRecord,
 } from '../../model/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
@@ -116,19 +117,27 @@ export class StandbyRunner implements StandbyIo {
    * @returns Whether all standbys have responded in time. The next sync makes up for a proof that is missing.
    */
   async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<boolean> {
-    const { manager, transport } = this.#options;
-    const view = manager().view();
+    const view = this.#options.manager().view();
     const byHolder = Map.groupBy(view.find('volumeRecord', 'node', nodeId), copyHolderOf);
     const proofs = Array.from(byHolder, async ([holder, records]) => {
       if (holder === undefined) return;
-      const volumes = records.map(({ ID, Name }) => ({ recordId: ID, name: Name }));
-      const recordIds = records.map(({ ID }) => ID);
-      await this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, async (inner) => {
-        const { entries } = await transport.describeStandby(holder, recordIds, inner);
-        await transport.proveAncestry(nodeId, { volumes, copies: entries }, inner);
-      });
+      const prove = (inner: AbortSignal) => this.prove(nodeId, holder, records, inner);
+      await this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, prove);
     });
     return (await Promise.allSettled(proofs)).every(({ status }) => status === 'fulfilled');
+  }
+
+  async prove(
+    primary: NodeId,
+    standby: NodeId,
+    records: ReadonlyArray<Pick<VolumeRecord, 'ID' | 'Name'>>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { transport } = this.#options;
+    const volumes = records.map(({ ID, Name }) => ({ recordId: ID, name: Name }));
+    const recordIds = records.map(({ ID }) => ID);
+    const { entries } = await transport.describeStandby(standby, recordIds, signal);
+    await transport.proveAncestry(primary, { volumes, copies: entries }, signal);
   }
 
   /**

@@ -84,16 +84,17 @@ function ledgerUsers({ engine }: Host) {
 function appendAndCheckLedgers(world: World, view: View | undefined, host: Host): void {
   const { acknowledged, lastEntries } = world.data;
   for (const { volume, taskId, isDatabase } of ledgerUsers(host)) {
-    if (host.data.isPooled(volume) && !host.data.pool.isWritable) continue;
+    // A database on a failed pool writes nothing, but it must still have what was acknowledged.
+    const writes = isDatabase && (host.data.pool.isWritable || !host.data.isPooled(volume));
     const { entries } = host.data.open(volume);
-    if (isDatabase) entries.push(world.timeline.now);
+    if (writes) entries.push(world.timeline.now);
     const task = view?.get('task', taskId);
     if (task?.DesiredState !== 'running' || task.Status.State !== 'running') continue;
     if (view !== undefined && isLoadingDump(view, task)) continue;
     const expected = acknowledged.get(volume) ?? [];
     const lost = new Set(expected).difference(new Set(entries));
     if (lost.size > 0) world.fail(name, `task ${taskId} on ${host.name} lacks ${lost.size} entries of ${volume}`);
-    if (!isDatabase) continue;
+    if (!writes) continue;
     acknowledged.set(volume, [...expected, world.timeline.now]);
     world.data.everAcknowledged.add(world.timeline.now);
     for (const expectedVolume of task.Internal.Volumes ?? [])

@@ -1,4 +1,10 @@
-import { isShuttingDown, isTerminal, type Task, type VolumeOperation } from '../../../src/model/index.ts';
+import {
+  formerPrimariesOf,
+  isShuttingDown,
+  isTerminal,
+  type Task,
+  type VolumeOperation,
+} from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import { isInUse } from '../world/cluster-data.ts';
@@ -53,7 +59,7 @@ function checkCompletion(world: World, view: View, before: Task, { ID, NodeID, S
   if (isTerminal(before.Status.State) || Status.State !== 'complete') return;
   for (const volume of Internal.Volumes ?? []) {
     const record = view.get('volumeRecord', volume.ID);
-    if (record?.FormerPrimaries?.some((id) => id === NodeID))
+    if (record !== undefined && formerPrimariesOf(record).some((id) => id === NodeID))
       world.fail(name, `task ${ID} has completed on an old copy of ${record.Name}`);
   }
 }

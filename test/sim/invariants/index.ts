@@ -6,6 +6,7 @@ import { budgetsHold } from './budgets-hold.ts';
 import { canariesStaySmall } from './canaries-stay-small.ts';
 import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
+import { copiesAreConsistent } from './copies-are-consistent.ts';
 import { dataSurvives } from './data-survives.ts';
 import { deadNodesGoDown } from './dead-nodes-go-down.ts';
 import { dnsResolvesToRunningTasks } from './dns-resolves-to-running-tasks.ts';
@@ -73,6 +74,7 @@ export const invariants: readonly Invariant[] = [
   dataSurvives,
   holdsMatchNeeds,
   standbysAreSound,
+  copiesAreConsistent,
   promisedFailoversHappen,
   uniqueAllocations,
   vxlanIdCooldown,

@@ -1,5 +1,12 @@
 import { satisfiesConstraints } from '../../../src/control/volumes/records/index.ts';
-import { isStandbyHolder, type StandbyEntry, standbyHolder, type VolumeRecord } from '../../../src/model/index.ts';
+import {
+  isStandbyHolder,
+  type StandbyEntry,
+  standbyHolder,
+  standbysOf,
+  syncedStandbyOf,
+  type VolumeRecord,
+} from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import { generationKey } from '../world/cluster-data.ts';
@@ -65,13 +72,12 @@ export const standbysAreSound: Invariant = {
 
     function checkRecord(view: View, record: VolumeRecord): void {
       const { ID, Name, NodeID, Standby } = record;
-      for (const id of [NodeID, Standby?.NodeID, Standby?.FormerNodeID])
-        neededAt.set(`${id} ${standbyHolder(ID)}`, world.timeline.now);
+      for (const id of [NodeID, ...standbysOf(record)]) neededAt.set(`${id} ${standbyHolder(ID)}`, world.timeline.now);
       const host = hostOf(world, Standby?.NodeID);
       if (host === undefined) return;
       if (host.nodeId === NodeID) world.fail(name, `${Name} has its standby on its own node`);
       const entry = host.data.ledger?.entries.find(({ recordId }) => recordId === ID);
-      if (Standby?.HasCopy && !host.data.pool.snapshots.has(entry?.snapshotId ?? ''))
+      if (syncedStandbyOf(record) !== undefined && !host.data.pool.snapshots.has(entry?.snapshotId ?? ''))
         world.fail(name, `${host.name} has deleted its copy of ${Name}`);
       const key = `${host.name} ${ID}`;
       if (!confirmedAt.has(key) || !isSyncExpected(view, record)) confirmedAt.set(key, world.timeline.now);

@@ -1,7 +1,7 @@
 import { describeLocalSnapshot } from '../../../src/api/index.ts';
 import { messageOf } from '../../../src/base/index.ts';
 import { isDataUnreachable, isLeftBehind, planManualFailover, planRestore } from '../../../src/control/index.ts';
-import type { NodeId, VolumeRecord } from '../../../src/model/index.ts';
+import { type NodeId, syncedStandbyOf, type VolumeRecord } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import { SIMULATED_TRASH_MS } from '../world/cluster-data.ts';
@@ -83,8 +83,8 @@ export const writesStayReachable: Invariant = {
       const { ID, Generation: generation } = record;
       if (!isDataUnreachable(view, record)) {
         unreachableSince.delete(ID);
-        const { NodeID, HasCopy } = record.Standby ?? {};
-        if (NodeID !== undefined && HasCopy && !isLeftBehind(record)) standbys.set(ID, { nodeId: NodeID, generation });
+        const nodeId = syncedStandbyOf(record);
+        if (nodeId !== undefined && !isLeftBehind(record)) standbys.set(ID, { nodeId, generation });
         else standbys.delete(ID);
         return;
       }

@@ -22,6 +22,7 @@ import {
   DEFAULT_RETENTION,
   expectedVolumeOf,
   newId,
+  unmarkedNodesOf,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
@@ -178,7 +179,7 @@ async function checkOutdatedCopies(world: World): Promise<void> {
     for (const { name, nodeId, data } of world.hosts.values()) {
       // Nobody tells a removed node that its copy is outdated, and an image of a disk can be from before that.
       if (world.view()?.get('node', nodeId) === undefined || data.imageRestores > 0) continue;
-      if (nodeId === record.NodeID || record.OldCopies?.includes(nodeId)) continue;
+      if (nodeId === record.NodeID || unmarkedNodesOf(record).includes(nodeId)) continue;
       const { generation } = await data.marks.check(
         { ...expectedVolumeOf(record), Generation: 1, State: 'marked' },
         never,

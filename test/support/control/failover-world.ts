@@ -3,6 +3,7 @@ import { stackRequestOf } from '../../../src/compose/index.ts';
 import { findFailoverObstacle, findStandbyGroup, listOperations, putIfUnchanged } from '../../../src/control/index.ts';
 import type { NodeDescription, NodeId, StandbyAssignment, StandbyInventory } from '../../../src/model/index.ts';
 import { stackOf } from '../compose-model.ts';
+import { changedRecord, SYNCED } from './copies.ts';
 import { OperationWorld } from './operation-world.ts';
 
 export const STANDBY = { 'ruche.volume.standby': '10s' };
@@ -28,7 +29,7 @@ export class FailoverWorld extends OperationWorld {
     expect(this.deploy(...requestOf(labels, others)).State).toBe('succeeded');
     this.apply([putIfUnchanged('volumeRecord', { ...this.volume, State: 'marked', IsPooled: true })]);
     this.run(20);
-    this.changeAssignment({ HasCopy: true });
+    this.apply([putIfUnchanged('volumeRecord', changedRecord(this.volume, {}, SYNCED))]);
     this.primary = this.volume.NodeID;
     this.standby = this.volume.Standby?.NodeID ?? expect.unreachable('no standby');
   }

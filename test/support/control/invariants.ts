@@ -12,6 +12,7 @@ import {
 import { rolloutPolicy } from '../../../src/control/services/update/replace-slot.ts';
 import {
   effectiveTaskSpec,
+  findCopyViolation,
   isJob,
   isTerminal,
   maxConcurrent,
@@ -36,6 +37,10 @@ export function assertInvariants(view: View, commit: Commit, startFirstServices:
   for (const changed of commit.changes) {
     if (changed.table === 'service' && changed.after !== undefined && mayStartFirst(changed.after))
       startFirstServices.add(changed.after.ID);
+    if (changed.table === 'volumeRecord' && changed.after !== undefined) {
+      const violation = findCopyViolation(changed.after);
+      assert(violation === undefined, `volume ${changed.after.Name}: ${violation}`);
+    }
     if (changed.table !== 'task' || changed.after === undefined) continue;
     const task = changed.after;
     assert(task.Status.Message !== '', 'every task status must have a message', {

@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
 import { repositoryUpdate } from '../../../src/control/index.ts';
 import {
+  type CopyEvent,
   DEFAULT_RETENTION,
   type NodeId,
   STACK_LABEL,
@@ -8,6 +9,7 @@ import {
   type VolumeRecord,
 } from '../../../src/model/index.ts';
 import type { ProtectionSource } from '../../../src/status/index.ts';
+import { changedRecord } from './copies.ts';
 import { web } from './specs.ts';
 import { World } from './world.ts';
 
@@ -36,11 +38,10 @@ export class StandbyWorld extends World {
     this.run(20);
   }
 
-  changeRecord(change: Partial<VolumeRecord>): void {
+  changeRecord(change: Partial<VolumeRecord>, ...events: CopyEvent[]): void {
     const [record = expect.unreachable()] = this.view.find('volumeRecord', 'volume', 'shop_db');
-    this.apply([
-      { preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object: { ...record, ...change } }] },
-    ]);
+    const object = changedRecord(changedRecord(record, change), {}, ...events);
+    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'volumeRecord', object }] }]);
   }
 
   addBackup(ageMs: number): void {

@@ -14,6 +14,8 @@ import type { ApiPorts } from '../../ports.ts';
 /** Since API 1.42, `POST /volumes/prune` skips named volumes unless the `all` filter is set. */
 const PRUNE_ANONYMOUS_API_MINOR = 42;
 
+const STARTING_PATHS = ['/containers/{id}/start', '/containers/{id}/restart'];
+
 export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
   return {
     'GET /volumes': ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),
@@ -44,6 +46,17 @@ export function withDataProtection({ volumes }: ApiPorts, route: Route): Route {
   };
   if (route.path === '/volumes/prune') return { ...route, handle: prune };
   return route.method === 'DELETE' ? { ...route, handle: remove } : route;
+}
+
+/** Keeps a standalone container from writing to a volume whose data can continue on another node, on either engine. */
+export function withWriterCheck({ volumes }: ApiPorts, route: Route): Route {
+  if (volumes === undefined || !STARTING_PATHS.includes(route.path)) return route;
+  const handle = async (exchange: Exchange) => {
+    const reason = await volumes.findStrandedWrites(exchange.param('id'), exchange.signal);
+    if (reason !== undefined) throw apiError('volume-writes-stranded', { reason });
+    return await route.handle(exchange);
+  };
+  return { ...route, handle };
 }
 
 async function create(volumes: LocalVolumes, exchange: Exchange): Promise<ApiResponse> {

@@ -44,6 +44,7 @@ import {
   type VolumeStep,
 } from '../../../model/index.ts';
 import { requireFeature, type View } from '../../../store/index.ts';
+import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -83,6 +84,8 @@ export async function restoreStack(
   const view = await consistentView(swarm, exchange.signal);
   const removal = trashedStacks(view, name).find(({ removedAt }) => removedAt === RemovedAt);
   if (removal === undefined) throw controlError('object-not-found', { object: 'removed stack', id: name });
+  if (exchange.identity?.permissions.hasOperatedSince(name, removal.removedAt) === false)
+    throw denied(`your account has changed since ${name} was removed, so restoring it requires the admin role`);
 
   // An earlier attempt may have restored some of the volumes.
   const isDataMissing = ({ ID }: VolumeRecord) => {

@@ -31,7 +31,7 @@ import {
   type VolumeReference,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
+import { authorizeVolumeAccess, isOfEarlierOwner } from '../../access/backup-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { consistentView } from '../../manager/manager-access.ts';
@@ -139,7 +139,7 @@ export function describeLocalSnapshot(
   // A standby's copy and a snapshot of version 0.5 have recorded no hostnames.
   const Hostnames =
     snapshot.hostnames === undefined ? [...(record?.Hostnames ?? [])] : parseReplicaHostnames(snapshot.hostnames);
-  return {
+  const described: BackupSnapshot = {
     ID: snapshot.id,
     Time: timeOf(snapshot.takenAt),
     Kind: 'files',
@@ -164,6 +164,7 @@ export function describeLocalSnapshot(
       ...(trashedAt !== undefined && { TrashedAt: timeOf(trashedAt) }),
     },
   };
+  return permissions !== undefined && isOfEarlierOwner(view, permissions, described) ? undefined : described;
 }
 
 /** Returns what a node says about the volume of a copy that has no record, if those names are valid. */

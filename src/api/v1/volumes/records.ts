@@ -5,6 +5,7 @@ import {
   canRebuild,
   describeRecordProblem,
   describeVolumeRecord,
+  findBranches,
   findVolumeRecord,
   hostnameOfData,
   isDataUnreachable,
@@ -28,6 +29,7 @@ import {
   type Node,
   nameOf,
   type Permissions,
+  unmarkedNodesOf,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import { lastBackupOf } from '../../../status/index.ts';
@@ -71,6 +73,7 @@ export function listRecords(view: View, permissions: Permissions | undefined): V
     });
     const [Hostname, Problem] = [hostnameOfData(view, record), describeRecordProblem(view, record)];
     const LastBackup = lastBackupOf(view, NodeID, Name);
+    const replacedBranches = record.Replaces === undefined ? undefined : findBranches(view, record.Replaces);
     return {
       ID,
       Name,
@@ -81,10 +84,12 @@ export function listRecords(view: View, permissions: Permissions | undefined): V
       Generation,
       ...(record.Branches && { Branches: [...record.Branches] }),
       ...(record.Replaces !== undefined && { Replaces: record.Replaces }),
+      ...(replacedBranches && { ReplacedBranches: [...replacedBranches] }),
       IsRequired,
       Replicas,
       ...(replicatingService(view, record) && { IsReplicated: true }),
       ...(record.Standby?.NodeID && { StandbyID: record.Standby.NodeID }),
+      ...(record.Copies && { Copies: [...record.Copies] }),
       ...(canRebuild(view, record) && { CanRebuild: true }),
       ...(Problem && { Problem }),
       ...(LastBackup && { LastBackup }),
@@ -139,7 +144,7 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
 
 /** A node that is down keeps its outdated volume, because only the record makes it set that aside. */
 function describeOldCopies(view: View, record: VolumeRecord | undefined): string[] {
-  const nodes = (record?.OldCopies ?? []).flatMap((id) => view.get('node', id) ?? []);
+  const nodes = unmarkedNodesOf(record ?? {}).flatMap((id) => view.get('node', id) ?? []);
   return nodes.map((node) => {
     const hostname = nameOf('node', node);
     return `Warning: ${hostname} keeps an outdated copy. When it is back, run: ruche volume rm ${formatShellArgument(record?.Name ?? '')} --node ${hostname}`;

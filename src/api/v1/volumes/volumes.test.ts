@@ -2,6 +2,7 @@ import type { RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
+import { withSyncedStandby } from '../../../../test/support/control/copies.ts';
 import { activeOperations, findOperation, listOperations } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
@@ -55,6 +56,7 @@ const volumes: VolumesPort = {
   purgeCopies: async () => [],
   removeRecorded: async (name, isKnown) => isKnown || name === 'blog_data',
   prune: async () => undefined,
+  findStrandedWrites: async (id) => (id === 'writer' ? 'volume shop_data can fail over to its standby' : undefined),
   isRequired: async (name) => name === 'shop_data',
   listVolumes: async (nodeId) => [
     ...(nodeId === 'damaged-host' ? [{ Name: 'ruche-trash-s7', Driver: 'local' }] : []),
@@ -102,7 +104,13 @@ beforeAll(async () => {
   await api.root('POST', REPOSITORY, { Location: 's3:example.com/bucket', Password: 'confidential-password', S3 });
   const [node] = view().list('node');
   const own = {
-    ...({ ID: 'own', Time: '', Kind: 'files', Path: '/shop_data.tar', SizeBytes: 1 } as const),
+    ...({
+      ID: 'own',
+      Time: view().cluster()?.UpdatedAt ?? '',
+      Kind: 'files',
+      Path: '/shop_data.tar',
+      SizeBytes: 1,
+    } as const),
     ...{ ClusterID: view().cluster()?.ID ?? '', NodeID: node?.ID ?? '', Hostname: 'vm' },
     ...{ Stack: 'shop', Service: 'shop_db', Slot: 1, Volume: 'shop_data' },
   };
@@ -158,6 +166,38 @@ test('refuses to delete required data through the Engine API, even by force', as
   });
   expect((await remove('loose')).status).not.toBe(409);
   for (const path of ['blog_data', 'shop_data?discard=true']) expect((await remove(path)).status).toBe(204);
+});
+
+test('refuses to start a standalone container whose writes could be left behind', async () => {
+  const admin = await api.user('carol', { Role: 'admin' });
+  for (const action of ['start', 'restart'])
+    expect(await api.send(admin, 'POST', `/containers/writer/${action}`)).toMatchObject({
+      status: 409,
+      raw: expect.stringMatching(/standby.*ruche run/),
+    });
+});
+
+test("hides the backups of a removed stack from whoever gets the stack's name later", async () => {
+  const now = new Date(api.clock.now()).toISOString();
+  const all = snapshots;
+  const [own = expect.unreachable()] = all;
+  const ServiceID = view().byName('service', 'shop_db')[0]?.ID ?? expect.unreachable();
+  snapshots = [
+    { ...own, ID: 'of-removed', Time: now, VolumeIDs: ['removed-record'] },
+    { ...own, ID: 'of-live', Time: now, ServiceID },
+  ];
+  onTestFinished(() => {
+    snapshots = all;
+  });
+  api.clock.advance(1_000);
+  const successor = await api.user('dave', { Role: 'operator', Stack: 'shop' });
+  const exported = (user: RequestOptions) =>
+    Array.fromAsync(
+      snapshots,
+      async ({ ID }) => (await api.send(user, 'POST', `/ruche/v1/snapshots/${ID}/export`)).status,
+    );
+  expect(await exported(operator)).toEqual([200, 200]);
+  expect(await exported(successor)).toEqual([404, 200]);
 });
 
 test('exports a snapshot only to a user who could read the data from its task', async () => {
@@ -437,7 +477,7 @@ test('says that the standby has a newer copy before a restore, an import or a re
   await addWorker('former-host');
   const record = view().get('volumeRecord', 'shop-record') ?? expect.unreachable();
   const NodeID = view().get('node', 'former-host')?.ID ?? expect.unreachable();
-  const object = { ...record, Problem: 'missing', Standby: { NodeID, HasCopy: true } } as const;
+  const object = withSyncedStandby({ ...record, Problem: 'missing' }, NodeID);
   const changes = [{ kind: 'put', table: 'volumeRecord', object }] as const;
   await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
   const [older = expect.unreachable()] = localSnapshots;
@@ -522,7 +562,7 @@ describe('a volume whose former primary is its standby', () => {
       {
         kind: 'put',
         table: 'volumeRecord',
-        object: { ...record, Problem: 'missing', Standby: { NodeID: node.ID, HasCopy: true } },
+        object: withSyncedStandby({ ...record, Problem: 'missing' }, node.ID),
       },
     ];
     await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);

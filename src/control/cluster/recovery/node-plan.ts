@@ -3,6 +3,7 @@ import type { Instant } from '../../../base/index.ts';
 import {
   copyHolderOf,
   describeVolumes,
+  formerPrimariesOf,
   type Node,
   nameOf,
   type Service,
@@ -70,7 +71,7 @@ function newerCopyWarnings(view: View, node: Node): Warning[] {
   const mayBeNewer = (record: VolumeRecord) => {
     if (copyHolderOf(record) === node.ID && view.get('node', record.NodeID)?.Status.State !== 'ready') return true;
     // The status reports the writes that a failover has left on a former primary.
-    if (record.Standby?.NodeID !== node.ID || record.FormerPrimaries?.includes(node.ID)) return false;
+    if (record.Standby?.NodeID !== node.ID || formerPrimariesOf(record).includes(node.ID)) return false;
     return record.Branches?.some(({ At }) => Date.parse(At) >= lostAt) === true;
   };
   const names = [...view.list('volumeRecord')].filter(mayBeNewer).map(({ Name }) => Name);

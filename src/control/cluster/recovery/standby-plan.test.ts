@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { withSyncedStandby } from '../../../../test/support/control/copies.ts';
 import { FailoverWorld } from '../../../../test/support/control/failover-world.ts';
 import { web } from '../../../../test/support/control/specs.ts';
 import { AUTOMATIC_FAILOVER, StandbyWorld } from '../../../../test/support/control/standby-world.ts';
@@ -47,10 +48,9 @@ test('promotes the volumes of a removed stack together, although they were synce
   world.setAvailability(world.standby, 'pause');
   world.addWriter('shop', 'files', AUTOMATIC_FAILOVER);
   const records = [...world.view.list('volumeRecord')];
-  const Standby = { NodeID: world.standby, HasCopy: true } as const;
   world.setAvailability(world.standby, 'active');
   world.loseNode(world.primary);
-  world.apply(records.map((record) => putIfUnchanged('volumeRecord', { ...record, Standby })));
+  world.apply(records.map((record) => putIfUnchanged('volumeRecord', withSyncedStandby(record, world.standby))));
   for (const { ID } of [...world.view.list('service')]) world.removeService(ID);
   world.run(60);
 

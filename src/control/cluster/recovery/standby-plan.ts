@@ -2,6 +2,7 @@
 import { formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  copyHolderOf,
   describeVolumes,
   type Node,
   type NodeId,
@@ -47,8 +48,9 @@ export interface Promotion extends GroupCopy {
 /** Returns the groups of a node, each with the node that should have its copy. A former standby has it until the next one does. */
 export function copiesOfNode(view: View, nodeId: NodeId): GroupCopy[] {
   return failoverGroupsOn(view, nodeId).flatMap((group) => {
-    const { NodeID, FormerNodeID } = group.records[0]?.Standby ?? {};
-    const holder = view.get('node', FormerNodeID ?? NodeID ?? '');
+    const [record] = group.records;
+    const holderId = record && (copyHolderOf(record) ?? record.Standby?.NodeID);
+    const holder = holderId && view.get('node', holderId);
     return holder === undefined ? [] : { group, holder };
   });
 }

@@ -11,6 +11,7 @@ import {
   keptCopyId,
   keptVolumeName,
   type Node,
+  unmarkedNodesOf,
   type VolumeOperation,
 } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
@@ -133,7 +134,8 @@ test.each(['initializing', 'loading', 'restarting', 'resuming'] as const)(
     expect(volumeCheckJob({ check: noIo, supersede: noIo }).input(world.view, home.ID)).toBeUndefined();
     cancel();
     reach('failed');
-    expect(records()).toMatchObject([{ ID, Generation, Claims, NodeID: home.ID, State: 'marked', OldCopies: [] }]);
+    expect(records()).toMatchObject([{ ID, Generation, Claims, NodeID: home.ID, State: 'marked' }]);
+    expect(records().flatMap(unmarkedNodesOf)).toEqual([]);
     expect([nodesOf('db'), nodesOf('web').length]).toEqual([[home.ID], 1]);
   },
 );

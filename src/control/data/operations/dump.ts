@@ -14,10 +14,14 @@
 
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
+  formerPrimariesOf,
+  isSameCopy,
   keptVolumeName,
   rebuildsVolumes,
+  roleOfCopy,
   sourceAs,
   type Task,
+  type VolumeCopy,
   type VolumeOperation,
   type VolumeRecord,
   volumesOfOperation,
@@ -159,17 +163,32 @@ export function recordReversal(
   // removed.
   const isDisplaced = ({ ID }: VolumeRecord) => view.get('volumeRecord', ID) === undefined;
   for (const former of FormerRecords.toSorted((a, b) => Number(isDisplaced(a)) - Number(isDisplaced(b)))) {
-    const { Internal: _internal, Version: _version, OldCopies = [], FormerPrimaries = [], ...fields } = former;
+    const { Internal: _internal, Version: _version, ...fields } = former;
     const wasSwapped = former.NodeID === NodeID && names.includes(former.Name);
     const restored = {
       ...fields,
-      OldCopies,
-      FormerPrimaries,
       ...(wasSwapped && { Generation, State: stateOf(former) }),
       ...(wasSwapped && !isReverted && { Branches: branchesOf(former) }),
     } as const;
-    if (isDisplaced(former)) writes.create(restored);
-    else writes.update(former, { Released: undefined, Branches: undefined, ...restored });
+    const current = view.get('volumeRecord', former.ID);
+    if (current === undefined) writes.create(restored);
+    else revertRecord(writes, current, restored);
   }
   return writes.transactions();
+}
+
+/** Gives a record its former fields and copies back. It still lists the nodes that have got its data since. */
+function revertRecord(
+  writes: RecordWrites,
+  current: VolumeRecord,
+  former: Omit<VolumeRecord, 'Internal' | 'Version'>,
+): void {
+  const { NodeID: target, Copies: later = [] } = current;
+  const isMoved = former.NodeID !== target;
+  // The target has had a higher generation since, so it gets a new entry.
+  const isOnTarget = (copy: VolumeCopy) => isMoved && copy.NodeID === target && roleOfCopy(copy) === 'primary';
+  const earlier = former.Copies?.filter((copy) => !isOnTarget(copy)) ?? [];
+  const Copies = [...earlier, ...later.filter((copy) => !earlier.some((other) => isSameCopy(copy, other)))];
+  writes.update(current, { Released: undefined, Branches: undefined, Standby: undefined, ...former, Copies });
+  if (formerPrimariesOf(former).includes(target)) writes.update(current, {}, { kind: 'put-back', nodeId: target });
 }

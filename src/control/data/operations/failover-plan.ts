@@ -11,12 +11,14 @@
 import { assert, formatShellArgument, type Instant } from '../../../base/index.ts';
 import {
   copyHolderOf,
+  formerPrimariesOf,
   isExclusive,
   isJob,
   type Node,
   nameOf,
   type Service,
   STACK_LABEL,
+  standbysOf,
   type VolumeOperation,
   type VolumeRecord,
 } from '../../../model/index.ts';
@@ -46,7 +48,7 @@ export function describeReturn(
   { records }: FailoverGroup,
 ): { readonly advice: string; readonly command: string } | undefined {
   const hasCopy = records.some((record) => copyHolderOf(record) !== undefined);
-  const [nodeId = '', ...others] = new Set(records.map(({ FormerPrimaries }) => FormerPrimaries?.at(-1)));
+  const [nodeId = '', ...others] = new Set(records.map((record) => formerPrimariesOf(record).at(-1)));
   const former = view.get('node', nodeId);
   if (hasCopy || former === undefined || others.length > 0) return undefined;
   const host = nameOf('node', former);
@@ -129,7 +131,7 @@ export function planManualFailover(
   const name = 'record' in request ? request.record.Name : nameOf('service', request.service);
   const record = 'record' in request ? request.record : findRecordOfReplica(view, request.service, request.slot);
   const group = record && findFailoverGroup(view, record);
-  const holders = group?.records.flatMap(({ Standby }) => [Standby?.NodeID, Standby?.FormerNodeID]) ?? [];
+  const holders = group?.records.flatMap(standbysOf) ?? [];
   if (group === undefined || !holders.includes(target.ID))
     throw impossible(`${nameOf('node', target)} is not the standby of ${name}; see: ruche status`);
   const plan = planFailover(view, group, target);

@@ -2,7 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { FailoverWorld, requestOf, STANDBY } from '../../../../test/support/control/failover-world.ts';
 import { noOperationIo } from '../../../../test/support/control/operation-job.ts';
 import { OperationWorld } from '../../../../test/support/control/operation-world.ts';
-import { COMMIT_ALLOWANCE_MS, FENCING_DELAY_MS, isExclusive, TASK_LEASE_MS } from '../../../model/index.ts';
+import {
+  COMMIT_ALLOWANCE_MS,
+  FENCING_DELAY_MS,
+  isExclusive,
+  nodesWithCopy,
+  TASK_LEASE_MS,
+} from '../../../model/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { runCreation, runStart } from '../../stacks/run/index.ts';
 import { dataRelocation, listOperations } from '../../volumes/records/index.ts';
@@ -165,7 +171,7 @@ describe('a broken standby', () => {
     world.report(world.standby, { PoolHealth: 'dead' });
     expect([planSync(world.view, world.group), world.obstacle()?.kind]).toEqual([undefined, 'blocked']);
     world.run(60);
-    expect(world.volume.Standby).toMatchObject({ FormerNodeID: world.standby });
+    expect(nodesWithCopy(world.volume, 'replaced')).toEqual([world.standby]);
   });
 
   test('is replaced for failing syncs only if it is the node that fails them, and is not tried twice', () => {
@@ -179,7 +185,8 @@ describe('a broken standby', () => {
     expect(successor).not.toBe(world.standby);
     world.changeAssignment({ PassError: 'the pool is full', IsAtFault: true });
     world.run(400);
-    expect(world.volume.Standby).toMatchObject({ NodeID: successor, FormerNodeID: world.standby });
+    expect(world.volume.Standby).toMatchObject({ NodeID: successor });
+    expect(nodesWithCopy(world.volume, 'replaced')).toEqual([world.standby]);
   });
 });
 

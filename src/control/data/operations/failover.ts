@@ -130,7 +130,7 @@ export function handOver(view: View, operation: VolumeOperation, context: WriteC
   const guard = { preconditions: nodes.map((node) => unchanged('node', node)), changes: [] };
   const branch = { From: { Time: timeOfDay(view, operation.Status.CopiedAt ?? 0) } };
   const relocated = Spec.Volumes.map(({ Volume: volume }, at) => ({ volume, record: group.records[at], branch }));
-  const arrival = { nodeId: target.ID, relocated, slots: Spec.MovedSlots, isPromotion: true };
+  const arrival = { nodeId: target.ID, relocated, slots: Spec.MovedSlots };
   const relocation = dataRelocation(view, arrival, context);
   const kept = primary === undefined ? [] : group.records.filter(({ Problem }) => Problem !== 'missing');
   const OldCopies = kept.map(({ Name }) => ({ Name, Hostname: source.Hostname }));

@@ -14,6 +14,7 @@ import {
   type SnapshotHolder,
   type StoredStack,
   standbyHolder,
+  standbysOf,
   type VolumeOperation,
   type VolumeRecord,
 } from '../../../model/index.ts';
@@ -64,10 +65,9 @@ function needsOfSnapshots(name: string, snapshots: readonly ReleaseSnapshot[]): 
  * Returns the nodes on which a volume record needs snapshots for its syncs. It names no snapshots: only the nodes know
  * which ones their next sync is based on.
  */
-function needsOfRecord({ ID, NodeID, Standby }: VolumeRecord): Need[] {
-  if (Standby === undefined) return [];
-  const nodeIds = [NodeID, Standby.NodeID, Standby.FormerNodeID].filter((id) => id !== undefined);
-  return nodeIds.map((nodeId) => ({ name: standbyHolder(ID), nodeId, ids: [] }));
+function needsOfRecord(record: VolumeRecord): Need[] {
+  if (record.Standby === undefined) return [];
+  return [record.NodeID, ...standbysOf(record)].map((nodeId) => ({ name: standbyHolder(record.ID), nodeId, ids: [] }));
 }
 
 /** Returns everything in the stored state that needs snapshots on a node, sorted by name. */

@@ -11,6 +11,7 @@ import {
   changesNode,
   isJob,
   nameOf,
+  nodesWithCopy,
   readySince,
   type ServiceId,
   type Task,
@@ -87,14 +88,13 @@ function startOf(view: View, operation: VolumeOperation, now: Instant): Resumpti
 function findAwaitedStandby(view: View, operation: VolumeOperation): string | undefined {
   const { Source, Target } = operation.Spec;
   if (changesNode(Source) || Source.Kind === 'conversion') return undefined;
-  const isReady = (id: string) => view.get('node', id)?.Status.State === 'ready';
   for (const name of volumesOfOperation(operation)) {
     const record = findVolumeRecord(view, Target.NodeID, name);
-    const { NodeID = '', HasCopy, Obstacle, PassError } = record?.Standby ?? {};
-    const standby = view.get('node', NodeID);
-    if (record === undefined || standby === undefined || HasCopy || (Obstacle ?? PassError) !== undefined) continue;
+    if (record === undefined || (record.Standby?.Obstacle ?? record.Standby?.PassError) !== undefined) continue;
+    const [standby] = nodesWithCopy(record, 'receiving').map((id) => view.get('node', id));
+    if (standby?.Status.State !== 'ready') continue;
     const group = findStandbyGroup(view, record);
-    if (group !== undefined && !isPrimaryLost(view, group) && isReady(NodeID)) return nameOf('node', standby);
+    if (group !== undefined && !isPrimaryLost(view, group)) return nameOf('node', standby);
   }
   return undefined;
 }

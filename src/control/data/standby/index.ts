@@ -20,5 +20,6 @@ export { type ComparisonPlan, type StandbyIo, standbyComparisonJob, standbyImage
 export { declinesFailover, hasManagersForLeases, leaseLoop } from './lease-loop.ts';
 export { currentStandbyObstacle, describeMisfit, standbyLoop } from './loop.ts';
 export { type Outage, outageOf, poolHealthOf } from './outage.ts';
+export { standbyReleaseJob } from './release-job.ts';
 export { type StandbyReport, standbyReport } from './report.ts';
 export { planRetirement, type Retirement, retirementJob } from './retirement.ts';

@@ -8,7 +8,14 @@
  * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
-import type { NodeId, StandbyAssignment, TaskTemplate, VolumeRecord } from '../../../model/index.ts';
+import {
+  type CopyEvent,
+  type NodeId,
+  type StandbyAssignment,
+  syncedStandbyOf,
+  type TaskTemplate,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import { nodesAffectedBy } from '../../placement/groups/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
@@ -68,6 +75,13 @@ export interface StandbyIo {
   sync(plan: SyncPlan, signal: AbortSignal): Promise<unknown>;
   /** Compares the standby's copy with the original. The standby itself keeps and reports a difference. */
   compare(plan: ComparisonPlan, signal: AbortSignal): Promise<void>;
+  /** Has a primary prove that its volumes descend from a standby's copies. It notes a failed proof in their marks. */
+  prove(
+    primary: NodeId,
+    standby: NodeId,
+    records: ReadonlyArray<Pick<VolumeRecord, 'ID' | 'Name'>>,
+    signal: AbortSignal,
+  ): Promise<void>;
   /** Pulls the images of future tasks on a node. It rejects if the node could not start one of these tasks. */
   prepare(nodeId: NodeId, templates: readonly TaskTemplate[], signal: AbortSignal): Promise<void>;
 }
@@ -83,8 +97,8 @@ export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan>
     // Back off, because each attempt can pause the tasks.
     backoff: { initialMs: 500, maxMs: 30_000 },
     concurrency: MAX_CONCURRENT_SYNCS,
-    keys,
-    changedKeys,
+    keys: recordsWithStandby,
+    changedKeys: recordsAffectedBy,
     input(view, id) {
       const group = groupOfKey(view, id);
       if (group === undefined || group.records.some((record) => isBeingReplaced(view, record))) return undefined;
@@ -96,7 +110,7 @@ export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan>
     },
     perform: (plan, signal) => io.sync(plan, signal),
     record(view, id, outcome, context) {
-      if (outcome.kind === 'succeeded') return changeAssignment(view, id, context, afterSync);
+      if (outcome.kind === 'succeeded') return changeAssignment(view, id, context, afterSync, { kind: 'synced' });
       // Store the error only once. Its message can differ in each attempt, which would cause a write to the store every
       // time.
       if (outcome.failures !== REPORTED_FAILURES) return undefined;
@@ -111,10 +125,10 @@ export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan>
   };
 }
 
-/** Returns an assignment whose standby has a complete copy, so that neither failures nor the former standby matter. */
+/** Returns an assignment without the failures of earlier syncs. */
 function afterSync(stored: StandbyAssignment): StandbyAssignment {
-  const { PassError: _error, IsAtFault: _fault, FailedNodeIDs: _failed, FormerNodeID: _former, ...rest } = stored;
-  return { ...rest, HasCopy: true };
+  const { PassError: _error, IsAtFault: _fault, FailedNodeIDs: _failed, ...rest } = stored;
+  return rest;
 }
 
 /**
@@ -139,8 +153,8 @@ export function standbyImageJob(
     timeoutMs: PULL_TIMEOUT_MS,
     backoff: { initialMs: 2_000, maxMs: 5 * 60_000 },
     concurrency: 16,
-    keys,
-    changedKeys,
+    keys: recordsWithStandby,
+    changedKeys: recordsAffectedBy,
     input(view, id) {
       const group = groupOfKey(view, id);
       const nodeId = group && standbyNodeOf(group);
@@ -169,8 +183,8 @@ export function standbyComparisonJob(io: Pick<StandbyIo, 'compare'>): LeaderJob<
     timeoutMs: COMPARISON_TIMEOUT_MS,
     backoff: { initialMs: 60_000, maxMs: 3_600_000 },
     concurrency: 16,
-    keys,
-    changedKeys,
+    keys: recordsWithStandby,
+    changedKeys: recordsAffectedBy,
     input(view, id) {
       const group = groupOfKey(view, id);
       const plan = group?.records.every((record) => hasWorkingCopy(view, record)) && planSync(view, group);
@@ -199,8 +213,8 @@ export function standbyComparisonJob(io: Pick<StandbyIo, 'compare'>): LeaderJob<
 }
 
 function hasWorkingCopy(view: View, record: VolumeRecord): boolean {
-  const { HasCopy = false, PassError } = record.Standby ?? {};
-  return HasCopy && PassError === undefined && !isBeingReplaced(view, record);
+  const isWorking = syncedStandbyOf(record) !== undefined && record.Standby?.PassError === undefined;
+  return isWorking && !isBeingReplaced(view, record);
 }
 
 function groupOfKey(view: View, id: string): StandbyGroup | undefined {
@@ -214,10 +228,11 @@ function changeAssignment(
   id: string,
   context: WriteContext,
   change: (stored: StandbyAssignment) => StandbyAssignment,
+  ...events: CopyEvent[]
 ): Transaction | undefined {
   const writes = new RecordWrites(view, context);
   for (const record of groupOfKey(view, id)?.records ?? [])
-    writes.update(record, { Standby: record.Standby && change(record.Standby) });
+    writes.update(record, { Standby: record.Standby && change(record.Standby) }, ...events);
   return writes.transactions()[0];
 }
 
@@ -225,11 +240,11 @@ function idsWithStandby(records: Iterable<VolumeRecord>): string[] {
   return [...records].filter(({ Standby }) => Standby !== undefined).map(({ ID }) => ID);
 }
 
-function keys(view: View): string[] {
+export function recordsWithStandby(view: View): string[] {
   return idsWithStandby(view.list('volumeRecord'));
 }
 
-function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
+export function* recordsAffectedBy({ changes }: Commit, view: View): Iterable<string> {
   for (const { table, id, before } of changes) if (table === 'volumeRecord' && before?.Standby !== undefined) yield id;
   if (view.count('volumeRecord') === 0) return;
   const nodeIds = new Set(changes.flatMap((changed) => nodesAffectedBy(view, changed)));

@@ -14,6 +14,7 @@ import {
   type Service,
   type StandbyAssignment,
   standbyObstacle,
+  syncedStandbyOf,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -30,7 +31,14 @@ import {
   nodesWithNewerData,
   RecordWrites,
 } from '../../volumes/records/index.ts';
-import { admitsNode, type FailoverGroup, findStandbyGroup, isUnused, type StandbyGroup } from './group.ts';
+import {
+  admitsNode,
+  type FailoverGroup,
+  findStandbyGroup,
+  isUnused,
+  type StandbyGroup,
+  standbyNodeOf,
+} from './group.ts';
 import { outageOf, poolHealthOf } from './outage.ts';
 
 /**
@@ -104,19 +112,26 @@ function decide(view: View, id: string, context: LoopContext): Decision {
 
   const Standby = group === undefined ? keptAssignment(view, record) : assign(view, group, context);
   const writes = new RecordWrites(view, context);
-  for (const member of records) writes.update(member, { Standby });
+  const isIncomplete = group !== undefined && !hasCompleteCopy(view, group);
+  for (const member of records) {
+    if (isIncomplete && syncedStandbyOf(member) !== undefined)
+      writes.update(member, { Standby }, { kind: 'invalidated' });
+    else writes.update(member, { Standby });
+  }
   return { transactions: writes.transactions(), recheckAt };
 }
 
 /**
  * Returns the standby assignment that a volume outside any standby group keeps. A volume keeps its copy when its
- * service is removed, because the next deployment uses that data again. Without an assignment, as after the label was
- * removed, the standby moves its copy to the trash.
+ * service is removed, because the next deployment uses that data again. After the label was removed, it keeps the copy
+ * until `standbyReleaseJob` has compared the two. Without an assignment, the standby moves its copy to the trash.
  */
 function keptAssignment(view: View, record: VolumeRecord): StandbyAssignment | undefined {
   const holder = view.get('node', copyHolderOf(record) ?? '');
-  if (holder === undefined || !isUnused(view, record) || isLeftBehind(record)) return undefined;
-  return { NodeID: holder.ID, HasCopy: true };
+  if (holder === undefined || isLeftBehind(record)) return undefined;
+  const canBeCompared = poolHealthOf(holder) === undefined && holder.Internal.HasLeft !== true;
+  if (!canBeCompared && !isUnused(view, record)) return undefined;
+  return { NodeID: holder.ID };
 }
 
 function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyAssignment {
@@ -148,26 +163,25 @@ function assign(view: View, group: StandbyGroup, context: LoopContext): StandbyA
   const successor = mayReplace ? rankNodes(view, context).find(isSuitable)?.ID : undefined;
   if (successor === undefined) return node === undefined ? { Obstacle: NO_NODE } : { ...current, UnfitSince };
 
-  const FormerNodeID = current.HasCopy ? current.NodeID : current.FormerNodeID;
   return {
     NodeID: successor,
-    ...(FormerNodeID !== undefined && FormerNodeID !== successor && { FormerNodeID }),
     ...(RejectedNodeIDs.length > 0 && { RejectedNodeIDs }),
     ...(FailedNodeIDs.length > 0 && { FailedNodeIDs }),
   };
 }
 
-/**
- * Returns the group's assignment from those of its records. When groups merge or a volume joins one, the node with a
- * copy stays the standby, but that copy no longer counts as complete.
- */
+/** Returns the group's assignment from those of its records. When groups merge, the node with a copy stays the standby. */
 function currentAssignment(view: View, { nodeId, records }: StandbyGroup): StandbyAssignment {
-  const isUsable = ({ NodeID = nodeId }: StandbyAssignment) =>
-    NodeID !== nodeId && view.get('node', NodeID) !== undefined;
-  const stored = records.flatMap(({ Standby }) => Standby ?? []).filter(isUsable);
-  const { HasCopy: _hasCopy, ...chosen } = stored.find(({ HasCopy }) => HasCopy) ?? stored[0] ?? {};
-  const isComplete = records.every(({ Standby }) => Standby?.HasCopy && Standby.NodeID === chosen.NodeID);
-  return isComplete ? { ...chosen, HasCopy: true } : chosen;
+  const usable = records.filter(
+    ({ Standby: { NodeID = nodeId } = {} }) => NodeID !== nodeId && view.get('node', NodeID),
+  );
+  return (usable.find(syncedStandbyOf) ?? usable[0])?.Standby ?? {};
+}
+
+/** Reports whether one node has a copy of all volumes of a group. That ends when groups merge, or a volume joins one. */
+function hasCompleteCopy(view: View, group: StandbyGroup): boolean {
+  const nodeId = standbyNodeOf(group);
+  return nodeId !== undefined && view.get('node', nodeId) !== undefined && group.records.every(syncedStandbyOf);
 }
 
 /**

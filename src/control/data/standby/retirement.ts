@@ -10,9 +10,12 @@
 import {
   type ExpectedVolume,
   expectedVolumeOf,
+  formerPrimariesOf,
   hasOperationEnded,
   type NodeId,
+  nodesWithCopy,
   type SnapshotGroup,
+  syncedStandbyOf,
   TRASH_MS,
   type VolumeRecord,
   volumesOfOperation,
@@ -21,8 +24,7 @@ import type { View } from '../../../store/index.ts';
 import { describeSnapshots } from '../../placement/groups/index.ts';
 import { slotRefOf } from '../../replicas/tasks/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
-import { putIfUnchanged } from '../../runtime/writes.ts';
-import { listOperations, mountsOfTask } from '../../volumes/records/index.ts';
+import { listOperations, mountsOfTask, RecordWrites } from '../../volumes/records/index.ts';
 
 /** Asks a node to move its superseded volume to the trash. One in the pool becomes a snapshot there. */
 export interface Retirement {
@@ -38,7 +40,7 @@ export interface Retirement {
  * still has the volume.
  */
 export function planRetirement(view: View, record: VolumeRecord, nodeId: NodeId): Retirement | undefined {
-  if (nodeId === record.NodeID || !record.FormerPrimaries?.includes(nodeId)) return undefined;
+  if (nodeId === record.NodeID || !formerPrimariesOf(record).includes(nodeId)) return undefined;
   const { volumes } = describeSnapshots(view, [record]);
   return { nodeId, current: expectedVolumeOf(record), snapshots: { volumes, retentionMs: TRASH_MS } };
 }
@@ -51,7 +53,7 @@ export function retirementJob(
   retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>,
 ): LeaderJob<Retirement> {
   const pending = (records: Iterable<VolumeRecord>) =>
-    [...records].filter(({ FormerPrimaries = [] }) => FormerPrimaries.length > 0).map(({ ID }) => ID);
+    [...records].filter((record) => formerPrimariesOf(record).length > 0).map(({ ID }) => ID);
   return {
     name: 'standby-retirements',
     timeoutMs: 10 * 60_000,
@@ -60,7 +62,7 @@ export function retirementJob(
     keys: (view) => pending(view.list('volumeRecord')),
     *changedKeys({ changes }, view) {
       for (const { table, id, before, after } of changes) {
-        if (table === 'volumeRecord' && (after ?? before)?.FormerPrimaries !== undefined) yield id;
+        if (table === 'volumeRecord' && (before?.Copies ?? after?.Copies)) yield id;
         if (table === 'node')
           yield* pending([...view.find('volumeRecord', 'node', id), ...view.find('volumeRecord', 'formerPrimary', id)]);
         if (table === 'volumeOperation' && after !== undefined)
@@ -70,12 +72,13 @@ export function retirementJob(
     input: nextRetirement,
     dueAt: () => 0,
     perform: retire,
-    record(view, id, outcome) {
+    record(view, id, outcome, context) {
       const record = view.get('volumeRecord', id);
       const retired = nextRetirement(view, id);
       if (outcome.kind === 'failed' || record === undefined || retired === undefined) return undefined;
-      const FormerPrimaries = (record.FormerPrimaries ?? []).filter((nodeId) => nodeId !== retired.nodeId);
-      return putIfUnchanged('volumeRecord', { ...record, FormerPrimaries });
+      const writes = new RecordWrites(view, context);
+      writes.update(record, {}, { kind: 'trashed', nodeId: retired.nodeId });
+      return writes.transactions()[0];
     },
   };
 }
@@ -87,7 +90,9 @@ function nextRetirement(view: View, id: string): Retirement | undefined {
   // operation that brings the data back to that node replaces it.
   const operations = listOperations(view).filter((operation) => !hasOperationEnded(operation));
   if (operations.some((operation) => volumesOfOperation(operation).includes(record.Name))) return undefined;
-  const nodeId = record.FormerPrimaries?.find((each) => isReady(view, each) && !hasGlobalReader(view, record, each));
+  const nodeId = nodesWithCopy(record, 'superseded').find(
+    (each) => isReady(view, each) && !hasGlobalReader(view, record, each),
+  );
   return nodeId && planRetirement(view, record, nodeId);
 }
 
@@ -106,9 +111,9 @@ function hasGlobalReader(view: View, { Name }: VolumeRecord, nodeId: NodeId): bo
  * Reports whether the superseded volumes of a record may go to the trash. Until the new generation is on two nodes, a
  * second failure could make an old volume the best data left.
  */
-function isSafeWithoutOldVolumes(view: View, { NodeID, Problem, Standby }: VolumeRecord): boolean {
-  const awaitsCopy = Standby !== undefined && Standby.HasCopy !== true;
-  return isReady(view, NodeID) && Problem === undefined && !awaitsCopy;
+function isSafeWithoutOldVolumes(view: View, record: VolumeRecord): boolean {
+  const awaitsCopy = record.Standby !== undefined && syncedStandbyOf(record) === undefined;
+  return isReady(view, record.NodeID) && record.Problem === undefined && !awaitsCopy;
 }
 
 const isReady = (view: View, nodeId: NodeId) => view.get('node', nodeId)?.Status.State === 'ready';

@@ -2,8 +2,16 @@ import { describe, expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { globalWeb, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import type { VolumeCheck } from '../../../model/index.ts';
-import { acceptServiceSpec, type Mount, type NodeId, type ServiceSpec } from '../../../model/index.ts';
+import {
+  acceptServiceSpec,
+  type Mount,
+  type NodeId,
+  nodesWithCopy,
+  type ServiceSpec,
+  syncedStandbyOf,
+  type VolumeCheck,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
 import {
   dataRelocation,
@@ -28,10 +36,17 @@ import {
   retirementJob,
   standbyComparisonJob,
   standbyImageJob,
+  standbyReleaseJob,
   standbyReport,
   standbySyncJob,
   templatesOfStandby,
 } from './index.ts';
+
+/** Returns the assignment of a record, with the states of the standbys' copies. */
+function standbyOf(record: VolumeRecord) {
+  const [replaced] = nodesWithCopy(record, 'replaced');
+  return { ...record.Standby, replaced, synced: syncedStandbyOf(record) && true };
+}
 
 const STANDBY = { 'ruche.volume.standby': '10s' };
 const volume = (Source: string): Mount => ({ Type: 'volume', Source, Target: `/${Source}` });
@@ -130,11 +145,22 @@ describe('a node with a generation that the store has forgotten', () => {
     const successor = addNode();
     world.run(320);
     finishSync();
-    expect(record().Standby).toEqual({ NodeID: successor, HasCopy: true });
+    expect(standbyOf(record())).toEqual({ NodeID: successor, synced: true });
     report({ generation: 2 });
     expect(problems()).toEqual([expect.stringMatching(/has newer data of volume data.*volume reset data --to/)]);
     const move = planMove(world.view, { service: world.service(db), slot: undefined, target });
     expect(() => operationCreation(world.view, 'op', move, context().now)).toThrow('has newer data');
+  });
+
+  test('keeps the next task from starting on the older data, until a user has chosen', () => {
+    const { world, db, report } = fork();
+    report({ generation: 2 });
+    world.updateService(db, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }));
+    world.run(60);
+    expect(world.running(db)).toEqual([]);
+    report({ problem: 'missing' });
+    world.run(30);
+    expect(world.running(db)).toHaveLength(1);
   });
 
   test('keeps that generation to itself, also after its volume has been removed', () => {
@@ -151,7 +177,7 @@ describe('a node with a generation that the store has forgotten', () => {
     relocate(standby);
     relocate(primary);
     const writes = new RecordWrites(world.view, context());
-    writes.update(record(), { OldCopies: [] });
+    writes.update(record(), {}, { kind: 'marked' });
     world.apply(writes.transactions());
     report({ generation: 2 });
     expect(problems()).toEqual([]);
@@ -196,10 +222,10 @@ test('writes to the store only after the first copy, and when syncs begin or cea
   const before = plan();
   const fail = (failures: number) => finishSync({ kind: 'failed', error: new Error(`full ${failures}`), failures });
   expect([finishSync(), finishSync(), ...[1, 2, 3, 4].map(fail)]).toEqual([true, false, false, false, true, false]);
-  expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true, PassError: 'full 3' });
+  expect(standbyOf(record())).toEqual({ NodeID: standby, synced: true, PassError: 'full 3' });
   expect(plan()).toEqual(before);
   finishSync();
-  expect(record().Standby).toEqual({ NodeID: standby, HasCopy: true });
+  expect(standbyOf(record())).toEqual({ NodeID: standby, synced: true });
 });
 
 test('starts a sync at every interval, and rests after a long one', () => {
@@ -218,10 +244,10 @@ test('replaces a standby five minutes after it fails, and keeps its copy until t
   world.run(200);
   world.setAvailability(first, 'active');
   world.run(200);
-  expect(record().Standby).toEqual({ NodeID: first, HasCopy: true });
+  expect(standbyOf(record())).toEqual({ NodeID: first, synced: true });
   world.setAvailability(first, 'drain');
   world.run(340);
-  expect(record().Standby).toEqual({ NodeID: second, FormerNodeID: first });
+  expect(standbyOf(record())).toEqual({ NodeID: second, replaced: first });
   expect(holdersOn(first)).toBe(1);
   finishSync();
   expect([holdersOn(first), holdersOn(second)]).toEqual([0, 1]);
@@ -236,16 +262,42 @@ test('nothing takes the copy away while the primary is down', () => {
   world.run(400);
   world.removeService(db);
   world.run(30);
-  expect(record().Standby).toMatchObject({ NodeID: standby, HasCopy: true });
+  expect(standbyOf(record())).toMatchObject({ NodeID: standby, synced: true });
 });
 
-test('the standby ends with its label', () => {
-  const { world, primary, db, record, addNode, finishSync, holdersOn, plan } = start();
-  const standby = addNode();
-  finishSync();
-  world.updateService(db, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '24h' } }));
-  world.run(30);
-  expect([record().Standby, plan(), holdersOn(primary), holdersOn(standby)]).toEqual([undefined, undefined, 0, 0]);
+describe('a standby whose label is removed', () => {
+  function removeLabel() {
+    const cluster = start();
+    const { world, db, record, addNode, finishSync, context } = cluster;
+    const standby = addNode();
+    finishSync();
+    const job = standbyReleaseJob({ prove: unused }, { check: unused });
+    expect(job.input(world.view, record().ID)).toBeUndefined();
+    world.updateService(db, (spec) => ({ ...spec, Labels: { 'ruche.volume.snapshots': '24h' } }));
+    world.run(30);
+    const compare = (result: VolumeCheck) => {
+      expect(job.input(world.view, record().ID)).toMatchObject({ standby });
+      world.apply([
+        job.record(world.view, record().ID, { kind: 'succeeded', result }, context()) ?? expect.unreachable(),
+      ]);
+      world.run(30);
+    };
+    return { ...cluster, standby, compare };
+  }
+
+  test('gets no further sync, and ends once the primary has proven its data', () => {
+    const { primary, standby, record, holdersOn, plan, compare } = removeLabel();
+    expect([plan(), holdersOn(standby)]).toEqual([undefined, 1]);
+    compare({});
+    expect([record().Standby, holdersOn(primary), holdersOn(standby)]).toEqual([undefined, 0, 0]);
+  });
+
+  test('keeps its copy if the primary has gone back in time', () => {
+    const { world, standby, record, compare } = removeLabel();
+    compare({ problem: 'diverged' });
+    expect(syncedStandbyOf(record())).toBe(standby);
+    expect(volumeRecordProblems(world.view, undefined)[0]?.Message).toContain('--accept-data-loss');
+  });
 });
 
 test('a volume keeps its copy when its service is removed, and the next service continues with that standby', () => {
@@ -254,7 +306,7 @@ test('a volume keeps its copy when its service is removed, and the next service 
   finishSync();
   world.removeService(db);
   world.run(30);
-  expect([record().Standby, plan(), holdersOn(standby)]).toEqual([{ NodeID: standby, HasCopy: true }, undefined, 1]);
+  expect([standbyOf(record()), plan(), holdersOn(standby)]).toEqual([{ NodeID: standby, synced: true }, undefined, 1]);
   world.createService(specOf('db', STANDBY, [volume('data')]));
   world.run(30);
   expect(plan()?.to).toBe(standby);
@@ -320,7 +372,8 @@ test('fails over when the lease has ended, and the nodes exchange their roles', 
   work(34);
   expect(operations()).toEqual([]);
   work(20);
-  expect(record()).toMatchObject({ NodeID: standby, Generation: 2, OldCopies: [primary] });
+  expect(record()).toMatchObject({ NodeID: standby, Generation: 2 });
+  expect(nodesWithCopy(record(), 'outdated')).toEqual([primary]);
   expect(record().Standby?.NodeID).toBe(primary);
   const running = [...world.view.tasksOfService(db)].filter(({ DesiredState }) => DesiredState === 'running');
   expect(running).toMatchObject([{ NodeID: standby }]);
@@ -408,7 +461,7 @@ test.each(['staging', 'stopping', 'swapping'])('the data stays on a primary that
   expect(operations()).toMatchObject([
     { Status: { Phase: 'failed', Error: expect.stringContaining('is back online') } },
   ]);
-  expect(record()).toMatchObject({ NodeID: primary, Generation: 1, Standby: { HasCopy: true } });
+  expect(record()).toMatchObject({ NodeID: primary, Generation: 1, Copies: [{ State: 'synced' }] });
 });
 
 test('a drain moves the data to the standby', () => {
@@ -508,7 +561,7 @@ test('nothing moves to a standby that is shutting down too, and no failover foll
 });
 
 test('a former primary keeps its volume until the new generation has a copy, and then a snapshot for seven days', () => {
-  const { world, primary, context, record, finishSync, work } = startProtected();
+  const { world, primary, context, check, record, finishSync, work } = startProtected();
   const job = retirementJob(unused);
   const next = () => job.input(world.view, record().ID);
   world.setState(primary, 'down');
@@ -517,6 +570,8 @@ test('a former primary keeps its volume until the new generation has a copy, and
   work(5);
   expect(next()).toBeUndefined();
   finishSync();
+  expect(next()).toBeUndefined();
+  check(primary);
   expect(next()).toMatchObject({ nodeId: primary, snapshots: { retentionMs: 7 * 24 * 3_600_000 } });
   world.apply([job.record(world.view, record().ID, { kind: 'succeeded', result: undefined }, context()) ?? unused()]);
   expect(next()).toBeUndefined();
@@ -532,7 +587,7 @@ test('replaces a standby that cannot start the tasks, but never with one that ha
     world.run(340);
   };
   failToPrepare();
-  expect(record().Standby).toEqual({ NodeID: other, FormerNodeID: standby, RejectedNodeIDs: [standby] });
+  expect(standbyOf(record())).toEqual({ NodeID: other, replaced: standby, RejectedNodeIDs: [standby] });
   failToPrepare();
   expect(record().Standby).toMatchObject({ NodeID: other, StartError: 'no such path' });
 });
@@ -571,7 +626,7 @@ test('a standby that the constraints exclude gets no further sync, and is given 
   exclude(first);
   expect(plan()).toBeUndefined();
   world.run(20);
-  expect(record().Standby).toEqual({ NodeID: second, FormerNodeID: first });
+  expect(standbyOf(record())).toEqual({ NodeID: second, replaced: first });
   finishSync();
 
   exclude(second);

@@ -28,6 +28,7 @@ import {
   findAwaitedRestore,
   findDeclaredLocation,
   findFormerWriter,
+  findNewerData,
   findStartingLocation,
   findVolumeLocation,
   findVolumeRecord,
@@ -143,6 +144,10 @@ function planForRecords(view: View, query: VolumeQuery): VolumePlan | undefined 
   const location = locationOfRecords(records);
   if (location === undefined) return undefined;
   if (data.kind === 'split') return { kind: 'await-node', location, reason: describeSplit(view, data) };
+  const [newerData] = records.flatMap((record) => findNewerData(view, record) ?? []);
+  // The removal of the other node ends this wait too, and the scheduler does not follow that node.
+  if (newerData !== undefined)
+    return { kind: 'await-node', location, reason: newerData, until: query.now + MEMBER_POLL_MS };
   const isLost = view.get('node', location.NodeID) === undefined;
   if (isLost && records.every((record) => replicatingService(view, record)?.ID === query.service.ID)) {
     if (records.every((record) => canRebuild(view, record))) return undefined;

@@ -14,13 +14,15 @@ import {
   type Node,
   type NodeId,
   nodesOfOperation,
+  nodesWithCopy,
+  roleOfCopy,
   type VolumeCheck,
   type VolumeRecord,
   volumeLock,
 } from '../../../model/index.ts';
 import { MAX_CHANGES, type View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
-import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
+import { allOf } from '../../runtime/writes.ts';
 import { activeDumpRestores, changedOperation, findLockHolder } from './operations.ts';
 import { isDispensable, RecordWrites, tasksOfRecord } from './records.ts';
 
@@ -89,7 +91,7 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
       if (lastSuccessAt === undefined) return 0;
       // Syncs also fail when the node has found that a volume has diverged from its standby's copy.
       const hasProblem = checkedRecords(view, id).some(({ Problem, Standby }) => Problem ?? Standby?.PassError);
-      const hasNewerData = foreignRecords(view, id).some(({ NewerOn }) => NewerOn?.some((other) => other === id));
+      const hasNewerData = foreignRecords(view, id).some((record) => hasNewerCopy(record, id));
       return lastSuccessAt + (hasProblem || hasNewerData ? PROBLEM_INTERVAL_MS : CHECK_INTERVAL_MS);
     },
     async perform({ nodeId, current, superseded, foreign }, signal) {
@@ -98,6 +100,7 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
     },
     record(view, id, outcome, context) {
       if (outcome.kind === 'failed') return undefined;
+      const nodeId = id as NodeId; // The keys are node IDs.
       const superseded = supersededRecords(view, id);
       const checks = [...checkedRecords(view, id), ...foreignRecords(view, id)].flatMap((record, at) => {
         const writes = new RecordWrites(view, context);
@@ -106,15 +109,14 @@ export function volumeCheckJob(io: VolumeCheckIo): LeaderJob<CheckInput, readonl
         // A transaction changes a record only once. Marking the old copy starts another check.
         if (superseded.includes(record)) return [];
         if (record.NodeID === id) recordCheck(writes, record, check);
-        else recordForeignCheck(writes, record, id, check);
+        else recordForeignCheck(writes, record, nodeId, check);
         return writes.transactions();
       });
-      const marked = superseded.map((record) =>
-        putIfUnchanged('volumeRecord', {
-          ...record,
-          OldCopies: (record.OldCopies ?? []).filter((other) => other !== id),
-        }),
-      );
+      const marked = superseded.flatMap((record) => {
+        const writes = new RecordWrites(view, context);
+        writes.update(record, {}, { kind: 'marked', nodeId });
+        return writes.transactions();
+      });
       const parts = [...marked, ...checks].slice(0, MAX_WRITES_PER_CHECK);
       return parts.length === 0 ? undefined : allOf(parts);
     },
@@ -127,7 +129,11 @@ export function hasVolumeHost({ Description }: Node): boolean {
 }
 
 function nodesOf(record: VolumeRecord | undefined): NodeId[] {
-  return record === undefined ? [] : [...holdersOf(record).map(({ NodeID }) => NodeID), ...(record.OldCopies ?? [])];
+  return record === undefined ? [] : holdersOf(record);
+}
+
+function hasNewerCopy(record: VolumeRecord, nodeId: string): boolean {
+  return nodesWithCopy(record, 'newer').some((id) => id === nodeId);
 }
 
 function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
@@ -140,7 +146,7 @@ function sortedById(records: Iterable<VolumeRecord>): VolumeRecord[] {
  */
 function supersededRecords(view: View, nodeId: string): VolumeRecord[] {
   const loading = activeDumpRestores(view).flatMap(locksOf);
-  return sortedById(view.find('volumeRecord', 'oldCopy', nodeId)).filter(
+  return sortedById(view.find('volumeRecord', 'unmarked', nodeId)).filter(
     ({ NodeID, Name }) => !loading.includes(volumeLock(NodeID, Name)),
   );
 }
@@ -162,29 +168,23 @@ function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
  */
 function foreignRecords(view: View, nodeId: string): VolumeRecord[] {
   return sortedById(view.find('volumeRecord', 'holder', nodeId)).filter(
-    ({ NodeID, State, IsPooled, NewerOn }) => NodeID !== nodeId && State !== 'new' && (IsPooled ?? NewerOn),
+    (record) => record.NodeID !== nodeId && record.State !== 'new' && (record.IsPooled ?? hasNewerCopy(record, nodeId)),
   );
 }
 
 function recordForeignCheck(
   writes: RecordWrites,
   record: VolumeRecord,
-  id: string,
+  nodeId: NodeId,
   { generation = 0 }: VolumeCheck,
 ): void {
-  const { NewerOn = [], SkippedGeneration = 0 } = record;
-  const roles = holdersOf(record).filter(({ NodeID }) => NodeID === id);
-  const assigned = roles.find(({ Role }) => Role === 'primary')?.Generation ?? 0;
-  const others = NewerOn.filter((other) => other !== id);
+  const { Copies = [], SkippedGeneration = 0 } = record;
+  const assigned = Copies.find((copy) => copy.NodeID === nodeId && roleOfCopy(copy) === 'primary')?.Generation ?? 0;
   // A record that has come back from the trash has forgotten its former primaries, but it is ahead of all of them.
-  const isNewer = generation > assigned && (generation >= record.Generation || others.length < NewerOn.length);
-  const [holder] = roles;
-  if (!isNewer || holder === undefined) writes.update(record, { NewerOn: others });
-  else
-    writes.update(record, {
-      NewerOn: [...others, holder.NodeID].sort(compareText),
-      SkippedGeneration: Math.max(SkippedGeneration, Math.min(generation, MAX_ADOPTED_GENERATION)),
-    });
+  const isNewer = generation > assigned && (generation >= record.Generation || hasNewerCopy(record, nodeId));
+  const skipped = Math.max(SkippedGeneration, Math.min(generation, MAX_ADOPTED_GENERATION));
+  if (isNewer) writes.update(record, { SkippedGeneration: skipped }, { kind: 'reported-newer', nodeId });
+  else writes.update(record, {}, { kind: 'reported-older', nodeId });
 }
 
 function recordCheck(

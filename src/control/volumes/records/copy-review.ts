@@ -70,7 +70,7 @@ export function copyReviewJob(review: ReviewCopies): LeaderJob<ReviewInput> {
     *changedKeys(commit, view) {
       for (const { table, id, before, after } of commit.changes)
         if (table === 'node' && (hasCopies(before) || hasCopies(after))) yield id;
-      for (const record of affectedRecords(commit, view)) yield* holdersOf(record).map(({ NodeID }) => NodeID);
+      for (const record of affectedRecords(commit, view)) yield* holdersOf(record);
     },
     input(view, id) {
       const node = view.get('node', id);

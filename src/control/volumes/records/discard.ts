@@ -94,7 +94,11 @@ export function volumeReset(
     // for that volume, it is reused, because backups are found by the record's ID.
     const isKnown = existing !== undefined && existing.State !== 'new' && existing.Problem === undefined;
     if (isKnown)
-      writes.update(existing, { ...nextGeneration(existing, target), Claims, IsRequired, Released: undefined });
+      writes.update(
+        existing,
+        { ...nextGeneration(existing, target), Claims, IsRequired, Released: undefined },
+        { kind: 'invalidated' },
+      );
     else
       writes.create({
         ...fields,
@@ -120,7 +124,11 @@ export function volumeReset(
 export function recordHandover(view: View, record: VolumeRecord, target: Node, context: WriteContext): Transaction {
   checkReset(view, record, target);
   const writes = new RecordWrites(view, context);
-  writes.update(record, { ...placeOf(target), ...nextGeneration(record, target), Problem: undefined });
+  writes.update(
+    record,
+    { ...placeOf(target), ...nextGeneration(record, target), Problem: undefined },
+    { kind: 'invalidated' },
+  );
   replaceTasks(view, record, writes, context);
   return allOf(writes.transactions());
 }

@@ -8,15 +8,17 @@
  */
 import {
   asRemovedRecord,
-  type Holder,
-  holdersOf,
+  type Branch,
   isSetAside,
   type NodeId,
   pinnedHostname,
   type RemovedRecord,
   type ReportedSnapshot,
+  roleOfCopy,
   type Service,
   type ServiceSpec,
+  type Timestamp,
+  type VolumeCopy,
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -35,11 +37,24 @@ function removedRecords(view: View, recordId: string): RemovedRecord[] {
   });
 }
 
+/** Returns the branches of a record, also after its removal, or `undefined` if the store no longer has them. */
+export function findBranches(view: View, recordId: string): readonly Branch[] | undefined {
+  const record = view.get('volumeRecord', recordId);
+  if (record !== undefined) return record.Branches ?? [];
+  const known = removedRecords(view, recordId).flatMap(({ Branches }) => (Branches === undefined ? [] : [Branches]));
+  // A record that has come back from the trash only gains branches.
+  return known.toSorted((a, b) => a.length - b.length).at(-1);
+}
+
+/** Returns when a record was last removed, if the trash still has it. */
+export function findRemovalTime(view: View, recordId: string): Timestamp | undefined {
+  const ends = removedRecords(view, recordId).flatMap(({ Copies }) => Copies.flatMap(({ Until }) => Until ?? []));
+  return ends.toSorted((a, b) => Date.parse(a) - Date.parse(b)).at(-1);
+}
+
 /** Returns the highest generation that the store knows of a record, also after its removal, or else 0. */
 export function highestGeneration(view: View, recordId: string): number {
-  const ofHolders = removedRecords(view, recordId).flatMap(({ Holders }) =>
-    Holders.map(({ Generation }) => Generation),
-  );
+  const ofHolders = removedRecords(view, recordId).flatMap(({ Copies }) => Copies.map(({ Generation }) => Generation));
   return Math.max(view.get('volumeRecord', recordId)?.Generation ?? 0, ...ofHolders);
 }
 
@@ -69,17 +84,19 @@ export function verifyCopy(view: View, nodeId: NodeId, copy: ReportedSnapshot): 
     return { owner: undefined, isVerified: hasData && successor.Stack === copy.stack };
   }
 
-  const holders = [...(record === undefined ? [] : holdersOf(record)), ...removed.flatMap(({ Holders }) => Holders)];
-  return { owner, isVerified: holders.some((holder) => holder.NodeID === nodeId && canHaveCopy(holder, copy)) };
+  const known = [record, ...removed].flatMap((each) => each?.Copies ?? []).filter(({ NodeID }) => NodeID === nodeId);
+  return { owner, isVerified: record?.NodeID === nodeId || known.some((entry) => canHaveCopy(entry, copy)) };
 }
 
 /**
  * Reports whether a holder can have got a copy in its role. Without these limits, a standby or a former primary could
  * report a snapshot that is a little newer than the real one, and `ruche restore --at` would choose it.
  */
-function canHaveCopy({ Role, Generation, Until }: Holder, copy: ReportedSnapshot): boolean {
+function canHaveCopy(entry: VolumeCopy, copy: ReportedSnapshot): boolean {
+  const { State, Generation, Until } = entry;
+  if (State === 'newer') return false;
   const isWholeVolume = isSetAside({ Local: { Reason: copy.reason } });
-  if (Role === 'standby' && (isWholeVolume || !copy.isReceived)) return false;
+  if (roleOfCopy(entry) === 'standby' && (isWholeVolume || !copy.isReceived)) return false;
   // A current holder can be ahead of the store, if an older state of the cluster has been restored.
   if (Until === undefined) return true;
   if ((copy.generation ?? 0) > Generation) return false;

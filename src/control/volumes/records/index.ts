@@ -12,7 +12,14 @@ export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
 export { recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
-export { highestGeneration, isOutdatedMark, isVolumeVerified, verifyCopy } from './holders.ts';
+export {
+  findBranches,
+  findRemovalTime,
+  highestGeneration,
+  isOutdatedMark,
+  isVolumeVerified,
+  verifyCopy,
+} from './holders.ts';
 export { keepImplicitVolumes, mountsOf, targetOf, withImplicitMounts } from './implicit-mounts.ts';
 export {
   findDeclaredLocation,
@@ -60,6 +67,7 @@ export {
 export {
   describeNewerData,
   describeRecordProblem,
+  findNewerData,
   mayBeRemovedWithStack,
   nodesWithNewerData,
   volumeRecordProblems,

@@ -6,6 +6,7 @@
 import { compareText, formatShellArgument } from '../../../base/index.ts';
 import {
   claimKey,
+  copyHolderOf,
   declaredAffinityOf,
   type ExpectedVolume,
   expectedVolumeOf,
@@ -272,6 +273,7 @@ export function claimVolumes(
       ...expectedVolumeOf(record),
       IsRequired,
       ...storage,
+      ...proofOf(record),
       ...(AwaitsDump && { AwaitsDump }),
       ...sharingOf(view, task, node, mount),
     });
@@ -279,6 +281,11 @@ export function claimVolumes(
   const Hostname = assignHostname(writes, task, written, context.random);
   const transaction = allOf([...writes.transactions(), { preconditions, changes: [] }]);
   return { task: { ...task, Internal: { ...task.Internal, Volumes, ...(Hostname && { Hostname }) } }, transaction };
+}
+
+/** A node compares only a pooled volume with its standby's copy. That must happen even if the task's spec asks for neither. */
+function proofOf(record: VolumeRecord): Pick<ExpectedVolume, 'IsPooled'> {
+  return copyHolderOf(record) === undefined ? {} : { IsPooled: true };
 }
 
 /** Makes a node require network storage for a mount, if the task's slot has last used that on another node. */

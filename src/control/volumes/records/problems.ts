@@ -4,8 +4,10 @@ import {
   copyHolderOf,
   describeVolumeProblem,
   describeVolumes,
+  findCopyViolation,
   type Node,
   nameOf,
+  nodesWithCopy,
   type Permissions,
   stackId,
   undoCommandOf,
@@ -25,8 +27,11 @@ export function volumeRecordProblems(view: View, permissions: Permissions | unde
     // This data is being restored after the loss of its node, and the status has separate lines for that.
     if (isInRecovery(view, record) && view.get('node', record.NodeID) === undefined) return [];
     if (permissions?.views(Stack) === false) return [];
+    const undecided = nodesWithCopy(record, 'undecided').flatMap((id) => view.get('node', id) ?? []);
     const problems = [
       { Key: `volume/${ID}`, Message: describeRecordProblem(view, record) },
+      { Key: `volume-copies/${ID}`, Message: describeViolation(record) },
+      ...undecided.map((node) => ({ Key: `old-copy/${ID}/${node.ID}`, Message: describeUndecidedCopy(record, node) })),
       ...nodesWithNewerData(view, record).map((node) => ({
         Key: `newer-data/${ID}/${node.ID}`,
         Message: describeNewerData(view, record, node),
@@ -37,8 +42,29 @@ export function volumeRecordProblems(view: View, permissions: Permissions | unde
 }
 
 /** Returns the nodes with data of a record that is newer than the store. It no longer counts once it has its own record. */
-export function nodesWithNewerData(view: View, { Name, NewerOn = [] }: VolumeRecord): Node[] {
-  return NewerOn.flatMap((id) => (findVolumeRecord(view, id, Name) === undefined && view.get('node', id)) || []);
+export function nodesWithNewerData(view: View, record: VolumeRecord): Node[] {
+  const nodeIds = nodesWithCopy(record, 'newer').filter((id) => findVolumeRecord(view, id, record.Name) === undefined);
+  return nodeIds.flatMap((id) => view.get('node', id) ?? []);
+}
+
+/** A violation blocks nothing, because the record may be needed for a failover. */
+function describeViolation(record: VolumeRecord): string | undefined {
+  const violation = findCopyViolation(record);
+  if (violation === undefined) return undefined;
+  const listing = `ruche volume snapshot ls ${formatShellArgument(record.Name)}`;
+  return `the record of volume ${record.Name} is inconsistent: ${violation}; report this as a bug, and check its copies with "${listing}"`;
+}
+
+function describeUndecidedCopy(record: VolumeRecord, node: Node): string {
+  const host = nameOf('node', node);
+  const removal = `ruche volume rm ${formatShellArgument(record.Name)} --node ${host}`;
+  return `${host} may have an outdated copy of volume ${record.Name}, which stays there; if you do not need it, run "${removal}" when that node is back`;
+}
+
+/** Says why no task may start with a volume, if another node is known to have newer data. */
+export function findNewerData(view: View, record: VolumeRecord): string | undefined {
+  const [node] = nodesWithNewerData(view, record);
+  return node && describeNewerData(view, record, node);
 }
 
 /** Says that a node has newer data, and how to choose. The commands cover the whole stack, whose volumes must match. */
@@ -50,7 +76,9 @@ export function describeNewerData(view: View, record: VolumeRecord, node: Node):
     .sort(compareText);
   const resets = names.map((name) => `ruche volume reset ${formatShellArgument(name)} --to ${other}`).join(' && ');
   const problem = `${other} has newer data of volume ${record.Name}, from a failover or a move that the cluster has forgotten, and ${host} lacks those writes`;
-  return `${problem}; continue on ${other} with "${resets}", which leaves the data on ${host} behind, or move the newer data to the trash with "ruche volume rm ${names.map(formatShellArgument).join(' ')} --node ${other}"; to look at it first, run: ruche volume export ${formatShellArgument(record.Name)} FILE --node ${other}`;
+  if (node.Status.State === 'down')
+    return `${problem}; no task starts until you choose, so wait for ${other}, or give that data up with "ruche node rm ${other}"`;
+  return `${problem}; no task starts until you choose: continue on ${other} with "${resets}", which leaves the data on ${host} behind, or move the newer data to the trash with "ruche volume rm ${names.map(formatShellArgument).join(' ')} --node ${other}"; to look at it first, run: ruche volume export ${formatShellArgument(record.Name)} FILE --node ${other}`;
 }
 
 export function describeRecordProblem(view: View, record: VolumeRecord): string | undefined {

@@ -63,7 +63,7 @@ export function emptyOtherCopies(
   );
   return [...claimed, ...released].flatMap((record) => {
     if (loaded.includes(record) || view.get('node', record.NodeID) === undefined) return [];
-    const { ID, Problem: _problem, OldCopies: _copies, Branches: _branches, ...kept } = record;
+    const { ID, Problem: _problem, Branches: _branches, ...kept } = record;
     return writes.create({ ...kept, State: 'new', StartsEmpty: true, Replaces: ID });
   });
 }

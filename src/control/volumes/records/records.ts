@@ -5,18 +5,20 @@
 
 import { assert, compareText } from '../../../base/index.ts';
 import {
+  type CopyEvent,
   claimKey,
+  copiesAfter,
   copyHolderOf,
   declaredAffinityOf,
   describeVolumes,
   equalCanonical,
-  formerHoldersAfter,
   isJob,
   isTerminal,
   type Node,
   type NodeId,
   nameOf,
   newId,
+  nodesWithCopy,
   type ServiceSpec,
   type Task,
   type VolumeClaim,
@@ -93,8 +95,8 @@ export function isLeftBehind({ Claims, Released }: VolumeRecord): boolean {
 }
 
 /** Reports whether a record's data is still on the worker whose report has led to its adoption. No data follows it there. */
-export function isOnClaimingNode({ NodeID, ClaimedBy }: VolumeRecord): boolean {
-  return ClaimedBy === NodeID;
+export function isOnClaimingNode(record: VolumeRecord): boolean {
+  return nodesWithCopy(record, 'claimed').length > 0;
 }
 
 /** Reports whether the tasks of a service must never start without the data of a record, which may not exist yet. */
@@ -153,12 +155,13 @@ export class RecordWrites {
   }
 
   /** Creates a record. It replaces one that has the same name on the same node. */
-  create({ FormerHolders, ...fields }: NewRecord): VolumeRecord {
+  create(fields: NewRecord, ...events: CopyEvent[]): VolumeRecord {
     const { now, random } = this.#context;
     const defaults = { ID: newId(random), ...initialMeta(this.view, now), Generation: 1, Claims: [] };
-    // Former holders belong to the ID, and so not to a successor that starts as a copy of a record.
-    const history = fields.ID !== undefined && FormerHolders !== undefined && { FormerHolders };
-    const object = { ...defaults, ...fields, ...history, Internal: { Revision: 0 } };
+    // The copies on other nodes belong to the ID, and so not to a successor that starts from the fields of a record.
+    const Copies = fields.Copies?.filter(({ State }) => fields.ID !== undefined || State === 'claimed');
+    const record = { ...defaults, ...fields, Copies, Internal: { Revision: 0 } };
+    const object = this.#complete(record, record, events);
     const preconditions: Precondition[] = [
       { kind: 'absent', table: 'volumeRecord', id: object.ID },
       this.#takeName(object),
@@ -170,32 +173,12 @@ export class RecordWrites {
   /**
    * Changes fields of a record. A field that is set to `undefined` is removed. On another node, it replaces a record of
    * the same name.
+   *
+   * @param events What has happened to its copies, apart from what follows from its node and its standby.
    */
-  update({ ID }: VolumeRecord, change: Partial<VolumeRecord>): VolumeRecord {
+  update({ ID }: VolumeRecord, change: Partial<VolumeRecord>, ...events: CopyEvent[]): VolumeRecord {
     const before = this.#current(ID);
-    const {
-      Released,
-      Problem,
-      IsPooled,
-      IsShared,
-      Standby,
-      Branches,
-      NewerOn,
-      FormerHolders: _holders,
-      ...rest
-    } = { ...before, ...change };
-    const FormerHolders = formerHoldersAfter(before, { ...rest, Standby }, timeOfDay(this.view, this.#context.now));
-    const after = {
-      ...rest,
-      ...(FormerHolders.length > 0 && { FormerHolders }),
-      ...(Released && { Released }),
-      ...(Problem && { Problem }),
-      ...(IsPooled && { IsPooled }),
-      ...(IsShared && { IsShared }),
-      ...(Standby && { Standby }),
-      ...(Branches && { Branches }),
-      ...(NewerOn?.length && { NewerOn }),
-    };
+    const after = this.#complete(before, { ...before, ...change }, events);
     if (equalCanonical(before, after)) return before;
     const write = putIfUnchanged('volumeRecord', after);
     this.add(after.NodeID === before.NodeID ? write : withPrecondition(write, this.#takeName(after)));
@@ -254,6 +237,14 @@ export class RecordWrites {
   transactions(): Transaction[] {
     const parts = this.#staged.transactions();
     return parts.length === 0 ? [] : [allOf(parts)];
+  }
+
+  /** Brings the copies up to date, and removes the fields without a value. */
+  #complete(before: VolumeRecord, after: VolumeRecord, events: readonly CopyEvent[]): VolumeRecord {
+    const copies = copiesAfter(before, after, events, timeOfDay(this.view, this.#context.now));
+    const fields = Object.entries({ ...after, Copies: copies.length > 0 ? copies : undefined });
+    // Only optional fields can be undefined.
+    return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as unknown as VolumeRecord;
   }
 
   #current(id: string): VolumeRecord {

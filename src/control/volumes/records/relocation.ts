@@ -1,6 +1,8 @@
 import { assert } from '../../../base/index.ts';
 import {
   type Branch,
+  type CopyEvent,
+  formerPrimariesOf,
   type Node,
   type NodeId,
   nextGenerationOf,
@@ -9,6 +11,7 @@ import {
   STACK_LABEL,
   type StandbyAssignment,
   type Timestamp,
+  unmarkedNodesOf,
   type VolumeOperation,
   type VolumeRecord,
   type VolumeReference,
@@ -44,8 +47,6 @@ interface Relocation {
    * The slots that start on the node afterward. The caller must keep their tasks stopped until the transaction commits.
    */
   readonly slots: VolumeOperation['Spec']['MovedSlots'];
-  /** The node was the standby, and its copy has become the data. */
-  readonly isPromotion?: boolean;
 }
 
 /**
@@ -54,13 +55,13 @@ interface Relocation {
  */
 export function dataRelocation(
   view: View,
-  { nodeId, relocated, slots, isPromotion = false }: Relocation,
+  { nodeId, relocated, slots }: Relocation,
   context: WriteContext,
 ): Transaction {
   const node = view.get('node', nodeId);
   assert(node !== undefined, 'data arrives only on a node of the cluster', { nodeId });
   const writes = new RecordWrites(view, context);
-  for (const one of relocated) recordRelocation(writes, one, node, isPromotion, timeOfDay(view, context.now));
+  for (const one of relocated) recordRelocation(writes, one, node, timeOfDay(view, context.now));
   const withHostnames = relocated.filter(({ hostnames }) => hostnames !== undefined).map(({ volume }) => volume.Name);
   for (const { ServiceID, Slot: slot } of slots) {
     const service = view.get('service', ServiceID);
@@ -81,7 +82,6 @@ function recordRelocation(
   writes: RecordWrites,
   { volume, record, formerId, formerGeneration = 0, branch, hostnames }: RelocatedVolume,
   node: Node,
-  isPromotion: boolean,
   time: Timestamp,
 ): void {
   const Generation = Math.max(record === undefined ? 1 : nextGenerationOf(record), formerGeneration + 1);
@@ -99,22 +99,20 @@ function recordRelocation(
     writes.create({ ...names, ...arrived, IsRequired: true, ...(isIdFree && { ID: formerId }) });
     return;
   }
-  const otherNodes = (ids: readonly NodeId[]) =>
-    [...new Set(ids)].filter((id) => id !== node.ID && writes.view.get('node', id) !== undefined);
-  const OldCopies = otherNodes([...(record.OldCopies ?? []), record.NodeID]);
-  const isRetired = isPromotion || record.NodeID !== node.ID;
-  const formerPrimaries = isRetired ? [...(record.FormerPrimaries ?? []), record.NodeID] : record.FormerPrimaries;
-  writes.update(record, {
+  const change = {
     ...arrived,
-    OldCopies,
-    ...(formerPrimaries && { FormerPrimaries: otherNodes(formerPrimaries) }),
     Problem: undefined,
     IsPooled: volume.IsPooled,
     Standby: standbyAfter(record, node),
     // Disaster recovery also restores the volumes of replicas that were scaled away. They stay released, so that the
     // scheduler prefers the data that was in use.
     Released: isInRecovery(writes.view, record) ? record.Released : undefined,
-  });
+  };
+  const events: CopyEvent[] = [{ kind: 'invalidated' }];
+  if (record.NodeID !== node.ID) events.push({ kind: 'moved-away', nodeId: record.NodeID });
+  for (const nodeId of [record.NodeID, ...formerPrimariesOf(record), ...unmarkedNodesOf(record)])
+    if (writes.view.get('node', nodeId) === undefined) events.push({ kind: 'abandoned', nodeId });
+  writes.update(record, change, ...events);
 }
 
 /** Describes the volume that stays on a node when its record moves away or starts empty. */
@@ -126,7 +124,7 @@ export function oldCopyOf(view: View, record: Pick<VolumeRecord, 'Name' | 'NodeI
   };
 }
 
-/** No standby has the new generation yet. If the data has gone to its standby, the two nodes exchange their roles. */
+/** Returns the standby of a new generation. If the data has gone to its standby, the two nodes exchange their roles. */
 export function standbyAfter({ NodeID, Standby }: VolumeRecord, target: Node): StandbyAssignment | undefined {
   if (Standby?.NodeID === undefined) return undefined;
   return { NodeID: Standby.NodeID === target.ID ? NodeID : Standby.NodeID };

@@ -5,7 +5,7 @@ import { hasOtherData, recordsLiveAt } from './live-records.ts';
 const minute = (count: number) => `2030-01-01T00:${count}:00Z`;
 
 const record = (ID: string, createdAt: number, fields = {}) => ({
-  ...{ ID, Name: 'data', CreatedAt: minute(createdAt), Replicas: ['db.1'] },
+  ...{ ID, Name: 'data', CreatedAt: minute(createdAt), Replicas: ['db.1'], ReplacedBranches: [] },
   ...fields,
 });
 
@@ -51,4 +51,13 @@ test('a dump stays valid when its service gains a volume, but not when one of it
 test('the dump of a replicated database stays valid when a member is rebuilt', () => {
   const rebuilt = record('new', 30, { Replaces: 'old', IsReplicated: true });
   expect(candidates([rebuilt], [backup('a', 20, ['old'], 'dump')], 40)).toEqual(['a']);
+});
+
+test('a time before a reset does not select what a restore had discarded, and needs an ID if that is unknown', () => {
+  const restore = { Generation: 2, At: minute(25), From: { Time: minute(10) } };
+  const backups = [backup('restored', 10, ['old']), backup('discarded', 20, ['old'])];
+  const reset = (ReplacedBranches?: object[]) => [record('new', 40, { Replaces: 'old', ReplacedBranches })];
+  expect(candidates(reset([restore]), backups, 30)).toEqual(['restored']);
+  expect(() => candidates(reset(), backups, 30)).toThrow('by its ID');
+  expect(candidates(reset(), backups, 45)).toEqual([]);
 });

@@ -3,12 +3,14 @@
  * removal, give the name to a new volume record. The snapshots of the previous record keep that name, but `--at` must
  * choose them only for a time before the change. See docs/design/copies.md.
  */
+import { formatShellArgument, formatTimestamp } from '../../../../base/index.ts';
 import type { VolumeRecordInfo } from '../../../../contract/index.ts';
 import type { BackupSnapshot, Timestamp } from '../../../../model/index.ts';
+import { invalid } from '../../../http/errors.ts';
 
 type KnownRecord = Pick<
   VolumeRecordInfo,
-  'ID' | 'Name' | 'Branches' | 'CreatedAt' | 'Replaces' | 'Replicas' | 'IsReplicated'
+  'ID' | 'Name' | 'Branches' | 'CreatedAt' | 'Replaces' | 'ReplacedBranches' | 'Replicas' | 'IsReplicated'
 >;
 
 /** A volume record as it was at a past time. */
@@ -21,6 +23,7 @@ export interface LiveRecord extends Pick<VolumeRecordInfo, 'ID' | 'Name' | 'Bran
  * Returns the records whose data was live at a time.
  *
  * @param records The current records of one volume name or service.
+ * @throws {RucheError} If the history of that time is no longer known.
  */
 export function recordsLiveAt(records: readonly KnownRecord[], time: Timestamp): LiveRecord[] {
   const existed = ({ CreatedAt }: KnownRecord) => Date.parse(CreatedAt) <= Date.parse(time);
@@ -35,10 +38,18 @@ export function recordsLiveAt(records: readonly KnownRecord[], time: Timestamp):
       return wasLeftBehind ? [] : { ...record, isExclusive: true };
     }
     if (namesakes.length > 0) return [];
-    if (record.Replaces !== undefined) return { ID: record.Replaces, Name: record.Name, isExclusive: true };
+    if (record.Replaces !== undefined) return replacedRecord(record, record.Replaces);
     // Nothing is known about the time before this record, so any earlier snapshot with its name may be right.
     return { ...record, isExclusive: false };
   });
+}
+
+/** Without its branches, a time could select writes that a restore had discarded by then. */
+function replacedRecord({ Name, CreatedAt, ReplacedBranches: Branches }: KnownRecord, ID: string): LiveRecord {
+  if (Branches !== undefined) return { ID, Name, Branches, isExclusive: true };
+  throw invalid(
+    `volume ${Name} was reset at ${formatTimestamp(CreatedAt)}, and its history before that is no longer known, so choose a snapshot by its ID: ruche volume snapshot ls ${formatShellArgument(Name)}`,
+  );
 }
 
 /** Reports whether a snapshot has other data than that which its volumes had at the time of `live`. */

@@ -30,6 +30,7 @@ import {
   describeRecordProblem,
   describeSplit,
   type ExpandedMount,
+  findNewerData,
   findVolumeRecord,
   hasRun,
   hostnameOfData,
@@ -342,10 +343,10 @@ function adoptCopy(
     name: mount.name,
     stack: copy.Stack === mount.stack || isHostPath(mount.name) ? mount.stack : undefined,
   });
-  const claim = isClaimed && { ClaimedBy: node.ID };
+  const events = isClaimed ? [{ kind: 'adopted', nodeId: node.ID } as const] : [];
   const record =
     findVolumeRecord(view, node.ID, mount.name) ??
-    writes.create({ ...names, ...placeOf(node), ...claim, State: 'unmarked', IsRequired: true });
+    writes.create({ ...names, ...placeOf(node), State: 'unmarked', IsRequired: true }, ...events);
   if (mount.stack === undefined) writes.update(record, { IsExternal: true });
   return writes.transactions();
 }
@@ -365,7 +366,7 @@ export function findUnusableData(view: View, changes: readonly ServiceChange[]):
       // Check only services with a single replica. The lost data of one replica must not block the releases of a
       // replicated database.
       const records = data.kind === 'node' && slots.length === 1 ? data.records : [];
-      return records.flatMap((record) => describeRecordProblem(view, record) ?? []);
+      return records.flatMap((record) => describeRecordProblem(view, record) ?? findNewerData(view, record) ?? []);
     });
     return problems.map((problem) => finding('refusal', 'data-unusable', name, `${name}: ${problem}`));
   });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { withSyncedStandby } from '../../../../../../test/support/control/copies.ts';
 import { Labels, StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
 import type { NodeId } from '../../../../../model/index.ts';
 import { putIfUnchanged } from '../../../../runtime/writes.ts';
@@ -21,8 +22,8 @@ function gapsOf(change: { Labels?: object; Constraints?: (standby: NodeId) => st
   const records = [...world.view.list('volumeRecord')];
   world.apply(
     records.map((record, at) => {
-      const Standby = { NodeID: standbys[at] ?? expect.unreachable(), HasCopy: true } as const;
-      return putIfUnchanged('volumeRecord', { ...record, State: 'marked', NodeID: primary, Standby });
+      const moved = { ...record, State: 'marked', NodeID: primary, Copies: [] } as const;
+      return putIfUnchanged('volumeRecord', withSyncedStandby(moved, standbys[at] ?? expect.unreachable()));
     }),
   );
   const content = contentOf(world.view, world.stack, 1);

@@ -1,6 +1,13 @@
 /** Finds the groups that a revision would leave without a failover for some time. See docs/design/standby.md. */
 import { formatList } from '../../../../../base/index.ts';
-import { hasStandby, isHostPath, nameOf, type ServiceSpec, type VolumeRecord } from '../../../../../model/index.ts';
+import {
+  hasStandby,
+  isHostPath,
+  nameOf,
+  type ServiceSpec,
+  syncedStandbyOf,
+  type VolumeRecord,
+} from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { findGroup, SpecRules } from '../../../../placement/groups/index.ts';
 import { satisfiesConstraints } from '../../../../volumes/records/index.ts';
@@ -29,13 +36,12 @@ export function describeFailoverGaps(view: View, changes: readonly ServiceChange
 }
 
 function findCause(view: View, group: readonly ServiceSpec[], records: readonly VolumeRecord[]): string | undefined {
-  const holderOf = ({ Standby }: VolumeRecord) => (Standby?.HasCopy ? Standby.NodeID : undefined);
-  const copied = records.find((record) => holderOf(record) !== undefined);
-  const standby = view.get('node', (copied && holderOf(copied)) ?? '');
+  const copied = records.find((record) => syncedStandbyOf(record) !== undefined);
+  const standby = view.get('node', (copied && syncedStandbyOf(copied)) ?? '');
   if (copied === undefined || standby === undefined) return undefined;
   if (group.some((spec) => !satisfiesConstraints(view, spec, { NodeID: standby.ID })))
     return `the constraints exclude the standby ${nameOf('node', standby)}`;
   const present = findGroup(view, copied).records;
-  const joining = records.find((record) => !present.includes(record) && holderOf(record) !== standby.ID);
+  const joining = records.find((record) => !present.includes(record) && syncedStandbyOf(record) !== standby.ID);
   return joining && `volume ${joining.Name} joins the group, and the standby ${nameOf('node', standby)} lacks it`;
 }
