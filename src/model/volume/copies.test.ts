@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { changedRecord, SYNCED, withSyncedStandby } from '../../../test/support/control/copies.ts';
 import { anyHistory, anyRecord, firstRecord } from '../../../test/support/control/copy-histories.ts';
 import type { NodeId } from '../ids.ts';
-import { asRemovedRecord, copyHolderOf, findCopyViolation, holdersOf, type VolumeCopy } from './copies.ts';
+import { copyHolderOf, findCopyViolation, holdersOf, type VolumeCopy } from './copies.ts';
+import { asRemovedRecord } from './removed-record.ts';
 
 const [a, b, c] = ['a', 'b', 'c'] as NodeId[] as [NodeId, NodeId, NodeId];
 const Until = firstRecord.CreatedAt;
