@@ -6,7 +6,7 @@ import { hostPlatform, type Platform, parsePlatform, platformName, platformRank 
 import { imageError } from './errors.ts';
 import { BuildStore } from './operations/build-store.ts';
 import { commitImage } from './operations/commit.ts';
-import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
+import { type DistributionInspect, inspectDistribution, resolveDigest } from './operations/distribution.ts';
 import { type Filters, listImages, pruneCandidates } from './operations/filters.ts';
 import { findImage, imageNames, nameKey, requireImage, requireImages, withNamedImage } from './operations/find.ts';
 import { importImage } from './operations/import.ts';
@@ -30,6 +30,7 @@ import { layerFiles, saveImages } from './operations/save.ts';
 import type { CommitOptions, ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
 import type { PullOptions } from './pull-options.ts';
 import { familiarName, parseReference, withDefaultTag } from './reference.ts';
+import type { ConnectOptions } from './registry/client.ts';
 import { parseCredentials } from './registry/credentials.ts';
 import { handleLogin, type LoginResponse } from './registry/login.ts';
 import { DEFAULT_TIMEOUTS, type HttpResponse, HttpTransport } from './registry/transport.ts';
@@ -41,6 +42,12 @@ import { syncLayersPeriodically } from './store/unsynced-layers.ts';
 /** Opens the image store. Removes incomplete files left by a crash, and drops corrupt images with a warning. */
 export async function openImages(options: ImagesOptions): Promise<Images> {
   return new Images(await ContentStore.open(options), options);
+}
+
+interface RegistryLookup {
+  /** The value of the X-Registry-Auth header. */
+  readonly auth?: string;
+  readonly signal: AbortSignal;
 }
 
 /** The local image store. It accepts image names in their short form, and its errors use Docker's wording. */
@@ -315,18 +322,18 @@ export class Images {
     return saveImages(this.#content, names, signal);
   }
 
-  /** Returns a registry's information about an image. `auth` is the value of the X-Registry-Auth header. */
-  async distribution(
-    name: string,
-    options: { readonly auth?: string; readonly signal: AbortSignal },
-  ): Promise<DistributionInspect> {
-    return await inspectDistribution(name, {
-      settings: this.#options.registries,
-      transport: this.#transport,
-      clock: this.#options.clock,
-      credentials: parseCredentials(options.auth),
-      signal: options.signal,
-    });
+  /** Returns a registry's information about an image. */
+  async distribution(name: string, lookup: RegistryLookup): Promise<DistributionInspect> {
+    return await inspectDistribution(name, this.#connectOptions(lookup));
+  }
+
+  async registryDigest(name: string, lookup: RegistryLookup): Promise<string> {
+    return await resolveDigest(name, this.#connectOptions(lookup));
+  }
+
+  #connectOptions({ auth, signal }: RegistryLookup): ConnectOptions {
+    const { registries: settings, clock } = this.#options;
+    return { settings, transport: this.#transport, clock, credentials: parseCredentials(auth), signal };
   }
 
   hasLayer(diffId: string): boolean {

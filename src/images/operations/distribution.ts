@@ -4,8 +4,8 @@ import { invalidDocument } from '../documents/json.ts';
 import type { Platform } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
 import { parseReference, withDefaultTag } from '../reference.ts';
-import { RepositoryClient } from '../registry/client.ts';
-import { type Credentials, parseCredentials } from '../registry/credentials.ts';
+import { type ConnectOptions, RepositoryClient } from '../registry/client.ts';
+import { parseCredentials } from '../registry/credentials.ts';
 import { DEFAULT_TIMEOUTS, HttpTransport } from '../registry/transport.ts';
 import type { RegistryDeps } from './pull.ts';
 
@@ -16,10 +16,7 @@ export interface DistributionInspect {
 }
 
 /** Looks up an image in its registry without pulling it. Clients use the returned digest to pin a service's image. */
-export async function inspectDistribution(
-  text: string,
-  options: RegistryDeps & { readonly credentials: Credentials; readonly signal: AbortSignal },
-): Promise<DistributionInspect> {
+export async function inspectDistribution(text: string, options: ConnectOptions): Promise<DistributionInspect> {
   const reference = withDefaultTag(parseReference(text));
   const { client, fetched } = await RepositoryClient.connect(reference, options).catch(mapRegistryError);
   const { manifest, digest, sizeBytes } = fetched;
@@ -31,6 +28,11 @@ export async function inspectDistribution(
   const config = parseImageConfig(await client.fetchDocument(manifest.config, MAX_CONFIG_BYTES, options.signal));
   const { architecture, os, variant } = config;
   return { Descriptor, Platforms: [{ architecture, os, ...(variant === undefined ? {} : { variant }) }] };
+}
+
+/** Returns the digest that an image's name has in its registry. This does not count toward Docker Hub's limit. */
+export async function resolveDigest(text: string, options: ConnectOptions): Promise<string> {
+  return await RepositoryClient.resolve(withDefaultTag(parseReference(text)), options).catch(mapRegistryError);
 }
 
 /**

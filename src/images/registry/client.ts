@@ -2,33 +2,36 @@ import { createHash, type Hash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { backoffDelay, type Clock, RucheError, sleep } from '../../base/index.ts';
 import { computeDigest, type Digest, isDigest } from '../digest.ts';
-import {
-  ACCEPTED_MANIFESTS,
-  type Descriptor,
-  MAX_MANIFEST_BYTES,
-  type Manifest,
-  parseManifest,
-} from '../documents/manifest.ts';
+import { ACCEPTED_MANIFESTS, type Descriptor, MAX_MANIFEST_BYTES, parseManifest } from '../documents/manifest.ts';
 import { imageError } from '../errors.ts';
 import { DEFAULT_TAG, type Reference } from '../reference.ts';
 import type { BlobStore } from '../store/blobs.ts';
 import { explainDiskFull } from '../store/files.ts';
 import type { Credentials } from './credentials.ts';
+import { type FetchedManifest, ManifestCache } from './manifest-cache.ts';
+import { isTemporaryStatus, repeatWhileBusy } from './repeats.ts';
 import { errorFromResponse } from './response-errors.ts';
-import { RegistrySession } from './session.ts';
+import { type RegistryRequest, RegistrySession } from './session.ts';
 import { type RegistrySettings, resolveEndpoints } from './settings.ts';
-import { type HttpResponse, type HttpTransport, readBoundedBody, redactUrl, unreachableRegistry } from './transport.ts';
+import {
+  discard,
+  type HttpResponse,
+  type HttpTransport,
+  readBoundedBody,
+  redactUrl,
+  unreachableRegistry,
+} from './transport.ts';
 
 /** Maximum number of consecutive download attempts that receive no data. Any progress resets the count. */
 const MAX_ATTEMPTS_WITHOUT_PROGRESS = 5;
 /** The backoff between attempts to download a blob. */
 const DOWNLOAD_BACKOFF = { initialMs: 500, maxMs: 8000 };
 
-export interface FetchedManifest {
-  readonly manifest: Manifest;
-  readonly digest: Digest;
-  readonly sizeBytes: number;
-}
+/**
+ * Docker Hub counts each `GET` of a manifest toward its limit, and no `HEAD`. All clients of the process share the cache, so each use
+ * begins with a `HEAD`, in which the registry checks that client's credentials.
+ */
+const manifests = new ManifestCache();
 
 /** A client for one repository, bound to the first registry endpoint that served the manifest. */
 export class RepositoryClient {
@@ -42,14 +45,32 @@ export class RepositoryClient {
     this.#clock = clock;
   }
 
-  /**
-   * Finds an endpoint that has the image and fetches its manifest. A mirror is skipped on any error. Where plain HTTP
-   * is allowed, it is tried after HTTPS fails to connect.
-   */
-  static async connect(
+  /** Finds an endpoint that has the image and fetches its manifest. */
+  static connect(
     reference: Reference,
     options: ConnectOptions,
   ): Promise<{ readonly client: RepositoryClient; readonly fetched: FetchedManifest }> {
+    return RepositoryClient.#atFirstEndpoint(reference, options, async (client, name) => ({
+      client,
+      fetched: await client.fetchManifest(name, options.signal),
+    }));
+  }
+
+  /** Returns the digest of an image's manifest. It fetches the manifest only from a registry that does not name the digest otherwise. */
+  static resolve(reference: Reference, options: ConnectOptions): Promise<Digest> {
+    const { signal } = options;
+    return RepositoryClient.#atFirstEndpoint(reference, options, async (client, name) => {
+      const { digest, isBusy } = await client.#headManifest(name, signal);
+      return digest ?? (await client.#getManifest(name, !isBusy, signal)).digest;
+    });
+  }
+
+  /** A mirror is skipped on any error. Where plain HTTP is allowed, it is tried after HTTPS fails to connect. */
+  static async #atFirstEndpoint<T>(
+    reference: Reference,
+    options: ConnectOptions,
+    lookUp: (client: RepositoryClient, name: string) => Promise<T>,
+  ): Promise<T> {
     const endpoints = resolveEndpoints(reference.domain, options.settings);
     let failure: unknown;
     for (const endpoint of endpoints) {
@@ -58,8 +79,7 @@ export class RepositoryClient {
       const session = new RegistrySession(endpoint, reference, { ...options, credentials });
       const client = new RepositoryClient(session, reference, options.clock);
       try {
-        const name = reference.digest ?? reference.tag ?? DEFAULT_TAG;
-        return { client, fetched: await client.fetchManifest(name, options.signal) };
+        return await lookUp(client, reference.digest ?? reference.tag ?? DEFAULT_TAG);
       } catch (error) {
         options.signal.throwIfAborted();
         const isUnreachable = error instanceof RucheError && error.code === 'registry-unreachable';
@@ -70,16 +90,31 @@ export class RepositoryClient {
     throw failure;
   }
 
-  /** Fetches a manifest by tag or digest, and verifies it against the requested or the reported digest. */
+  /** Returns a manifest by tag or digest. It is verified against the requested or the reported digest. */
   async fetchManifest(name: string, signal: AbortSignal): Promise<FetchedManifest> {
-    const path = `/v2/${this.#reference.path}/manifests/${name}`;
-    const response = await this.#session.send({
-      method: 'GET',
-      path,
-      headers: { accept: ACCEPTED_MANIFESTS.join(', ') },
-      signal,
-    });
-    const url = this.#session.endpoint.base + path;
+    if (isDigest(name) && manifests.get(this.#manifestUrl(name)) === undefined)
+      return await this.#getManifest(name, true, signal);
+    const { digest, isBusy } = await this.#headManifest(name, signal);
+    const cached = digest && manifests.get(this.#manifestUrl(digest));
+    return cached ?? (await this.#getManifest(digest ?? name, !isBusy, signal));
+  }
+
+  #manifestUrl(name: string): string {
+    return `${this.#session.endpoint.base}/v2/${this.#reference.path}/manifests/${name}`;
+  }
+
+  /** Without a digest, a `GET` must follow, because only its response says why the registry refuses. */
+  async #headManifest(name: string, signal: AbortSignal): Promise<ManifestHead> {
+    const response = await this.#requestManifest('HEAD', name, true, signal);
+    await discard(response);
+    if (response.status !== 200) return { digest: undefined, isBusy: isTemporaryStatus(response.status) };
+    const digest = isDigest(name) ? name : (response.headers.get('docker-content-digest') ?? '');
+    return { digest: isDigest(digest) ? digest : undefined, isBusy: false };
+  }
+
+  async #getManifest(name: string, mayRepeat: boolean, signal: AbortSignal): Promise<FetchedManifest> {
+    const response = await this.#requestManifest('GET', name, mayRepeat, signal);
+    const url = this.#manifestUrl(name);
     if (response.status !== 200) throw await errorFromResponse(response, url, this.#reference);
     const contentType = response.headers.get('content-type') ?? '';
     const bytes = await readBoundedBody(response, MAX_MANIFEST_BYTES, url);
@@ -88,14 +123,32 @@ export class RepositoryClient {
     if (expected !== undefined && isDigest(expected) && expected !== digest) {
       throw imageError('image-digest-mismatch', { what: 'manifest', expected, actual: digest });
     }
-    return { manifest: parseManifest(bytes, contentType), digest, sizeBytes: bytes.length };
+    const fetched = { manifest: parseManifest(bytes, contentType), digest, sizeBytes: bytes.length };
+    manifests.add(this.#manifestUrl(digest), fetched);
+    return fetched;
+  }
+
+  #requestManifest(
+    method: 'GET' | 'HEAD',
+    name: string,
+    mayRepeat: boolean,
+    signal: AbortSignal,
+  ): Promise<HttpResponse> {
+    const headers = { accept: ACCEPTED_MANIFESTS.join(', ') };
+    const request = { method, path: `/v2/${this.#reference.path}/manifests/${name}`, headers, signal };
+    // Asking the next endpoint is faster than waiting for a mirror.
+    return mayRepeat && !this.#session.endpoint.isMirror ? this.#sendPatiently(request) : this.#session.send(request);
+  }
+
+  #sendPatiently(request: RegistryRequest): Promise<HttpResponse> {
+    return repeatWhileBusy(() => this.#session.send(request), this.#clock, request.signal);
   }
 
   /** Fetches a small blob, such as an image config, into memory. */
   async fetchDocument(blob: Descriptor, maxBytes: number, signal: AbortSignal): Promise<Buffer> {
     const path = `/v2/${this.#reference.path}/blobs/${blob.digest}`;
     const url = this.#session.endpoint.base + path;
-    const response = await this.#session.send({ method: 'GET', path, signal });
+    const response = await this.#sendPatiently({ method: 'GET', path, signal });
     if (response.status !== 200) throw await errorFromResponse(response, url, this.#reference);
     const bytes = await readBoundedBody(response, maxBytes, url);
     const actual = computeDigest(bytes);
@@ -136,7 +189,7 @@ export class RepositoryClient {
       } catch (error) {
         options.signal.throwIfAborted();
         stalledAttempts = progress.sizeBytes > before ? 0 : stalledAttempts + 1;
-        if (!isRetryable(error) || stalledAttempts >= MAX_ATTEMPTS_WITHOUT_PROGRESS) throw error;
+        if (!isBrokenTransfer(error) || stalledAttempts >= MAX_ATTEMPTS_WITHOUT_PROGRESS) throw error;
         await sleep(this.#clock, backoffDelay(DOWNLOAD_BACKOFF, stalledAttempts), options.signal);
         options.signal.throwIfAborted();
       }
@@ -152,7 +205,7 @@ export class RepositoryClient {
     const path = `/v2/${this.#reference.path}/blobs/${blob.digest}`;
     const url = this.#session.endpoint.base + path;
     const headers: Record<string, string> = progress.sizeBytes === 0 ? {} : { range: `bytes=${progress.sizeBytes}-` };
-    const response = await this.#session.send({ method: 'GET', path, headers, signal: options.signal });
+    const response = await this.#sendPatiently({ method: 'GET', path, headers, signal: options.signal });
     if (response.status !== 200 && response.status !== 206)
       throw await errorFromResponse(response, url, this.#reference);
     if (!resumesAtOffset(response, progress)) {
@@ -192,6 +245,12 @@ export interface DownloadOptions {
   readonly onVerify?: () => void;
 }
 
+interface ManifestHead {
+  readonly digest: Digest | undefined;
+  /** Whether the registry was still busy after the last repetition. */
+  readonly isBusy: boolean;
+}
+
 interface DownloadState {
   hash: Hash;
   sizeBytes: number;
@@ -211,7 +270,12 @@ function resumesAtOffset(response: HttpResponse, progress: DownloadState): boole
 /** Reports whether a transfer that failed with this error may succeed if it is repeated. */
 export function isRetryable(error: unknown): boolean {
   if (!(error instanceof RucheError)) return false;
-  if (error.code === 'registry-failed') return Number(error.params.status) >= 500;
+  if (error.code === 'registry-failed') return isTemporaryStatus(Number(error.params.status));
+  return error.code === 'registry-rate-limited' || isBrokenTransfer(error);
+}
+
+function isBrokenTransfer(error: unknown): boolean {
+  if (!(error instanceof RucheError)) return false;
   return (
     error.code === 'registry-unreachable' ||
     (error.code === 'registry-response-invalid' && error.params.isFinal !== true)

@@ -17,6 +17,7 @@ import { RucheError } from '../../base/index.ts';
 import { computeDigest } from '../digest.ts';
 import type { Images } from '../images.ts';
 import type { PullProgress } from '../pull-options.ts';
+import { MAX_REPEAT_WAIT_MS } from './repeats.ts';
 
 let registry: TestRegistry;
 let store: TestStore;
@@ -104,7 +105,7 @@ describe('pulling an image', () => {
     await pull('app:v1');
     registry.requests.length = 0;
     await pull('app:v1');
-    expect(registry.requests.map(({ path }) => path)).toEqual(['/v2/app/manifests/v1']);
+    expect(registry.requests).toMatchObject([{ method: 'HEAD', path: '/v2/app/manifests/v1' }]);
     expect(progress.at(-1)?.status).toBe(`Status: Image is up to date for ${registry.host}/app:v1`);
     expect(progress.at(-3)).toMatchObject({ status: 'Already exists' });
   });
@@ -143,7 +144,7 @@ describe('pulling an image', () => {
       response.end('{"schemaVersion":2}');
       return true;
     };
-    await expect(pull(`app@${digest}`)).rejects.toMatchObject({ code: 'image-digest-mismatch' });
+    await expect(pull(`other@${digest}`)).rejects.toMatchObject({ code: 'image-digest-mismatch' });
   });
 
   test('selects the requested platform from a multi-platform image', async () => {
@@ -218,7 +219,7 @@ describe('registry connections', () => {
     expect(requests).toBe(2);
   });
 
-  test('gives up after several attempts without progress, with exponential backoff', async () => {
+  test('gives up on a layer that the registry keeps refusing', async () => {
     registry.addImage('v1', [largeLayer(1000)]);
     registry.intercept = (request, response) => {
       if (!isBlob(request) || request.url?.endsWith(configOf()) === true) return false;
@@ -230,7 +231,8 @@ describe('registry connections', () => {
       code: 'registry-failed',
       message: expect.stringContaining('503'),
     });
-    expect(store.clock.waits.slice(0, 4)).toEqual([1000, 2000, 4000, 8000]);
+    expect(store.clock.waits.length).toBeGreaterThan(4);
+    expect(store.clock.waits.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(MAX_REPEAT_WAIT_MS);
     expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
   });
 
@@ -238,7 +240,7 @@ describe('registry connections', () => {
     images = await store.open({ timeouts: { connectMs: 1000, headersMs: 100, idleMs: 100 } });
     registry.intercept = () => true;
     await expect(pull('app:v1')).rejects.toThrow(
-      /^Get "http.*\/v2\/app\/manifests\/v1": timeout awaiting response headers$/,
+      /^Head "http.*\/v2\/app\/manifests\/v1": timeout awaiting response headers$/,
     );
   });
 
@@ -264,7 +266,7 @@ describe('registry connections', () => {
     registry = await TestRegistry.start();
     await expect(images.pull(`${host}/app:v1`, { signal: neverAborted })).rejects.toMatchObject({
       code: 'registry-unreachable',
-      message: `Get "http://${host}/v2/app/manifests/v1": dial tcp ${host}: connect: connection refused`,
+      message: `Head "http://${host}/v2/app/manifests/v1": dial tcp ${host}: connect: connection refused`,
     });
   });
 });
@@ -453,7 +455,7 @@ describe('authorization', () => {
         response.end(JSON.stringify({ token: 'T0' }));
         return true;
       }
-      response.setHeader('www-authenticate', 'Bearer realm="http://r/token",error="insufficient_scope"');
+      response.setHeader('www-authenticate', `Bearer realm="http://${registry.host}/token",error="insufficient_scope"`);
       return sendRegistryError(response, 401, 'UNAUTHORIZED', 'authentication required');
     };
     await expect(pull('app:v1')).rejects.toMatchObject({ kind: 'notFound', message: denied() + access });

@@ -151,10 +151,13 @@ export class HttpTransport {
     const { Agent, ProxyAgent } = await loadClient();
     const { connectMs } = this.#timeouts;
     const lookup = checkedLookup(destination, this.#settings);
-    if (proxy === undefined) return new Agent({ connect: { ...tls, lookup, timeout: connectMs } });
+    // Over HTTP/2, the layers share one connection, whose window limits them on a long route.
+    const connect = { ...tls, timeout: connectMs, allowH2: false };
+    if (proxy === undefined) return new Agent({ allowH2: false, connect: { ...connect, lookup } });
     return new ProxyAgent({
       uri: proxy,
-      requestTls: { ...tls, timeout: connectMs },
+      allowH2: false,
+      requestTls: connect,
       proxyTunnel: url.protocol === 'https:',
     });
   }

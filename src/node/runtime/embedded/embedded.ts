@@ -174,7 +174,7 @@ function imageLookup(images: Images): ImageLookup {
     },
     registryDigest: async (reference, credentials, signal) => {
       const options = { ...(credentials && { auth: credentials.RegistryAuth }), signal };
-      return (await images.distribution(reference, options)).Descriptor.digest;
+      return await images.registryDigest(reference, options);
     },
   };
 }
