@@ -7,7 +7,7 @@ import { uploadRejection } from '../api/index.ts';
 import { recordCopy, registryLoginCreation, uploadCreation } from '../control/index.ts';
 import type { TaggedImage } from '../engine/index.ts';
 import { imageError } from '../images/index.ts';
-import { type ImagePin, type NodeId, type PullCredentials, pinDigest } from '../model/index.ts';
+import { type ClusterImage, type ImagePin, type NodeId, type PullCredentials, pinDigest } from '../model/index.ts';
 import type { Peers } from '../rpc/index.ts';
 import { ManagerImageResolver } from './image-resolver.ts';
 
@@ -27,6 +27,7 @@ interface Host {
   registry?: string | Error;
   /** The only credentials that the registry accepts. */
   auth?: string;
+  listImages?: () => Promise<ClusterImage[]>;
   isUnreachable?: boolean;
   role?: 'worker';
 }
@@ -62,6 +63,7 @@ function setUp(...hosts: Host[]) {
       uploadRejection,
       view: () => world.view,
       replicate: async () => undefined,
+      listImages: host.listImages ?? (async () => []),
     });
   });
   const query = { reference: 'app:1', stack: undefined, credentials: { RegistryAuth: 'auth' } };
@@ -241,4 +243,19 @@ test('keeps the build of a manager that is down if another one has a copy', asyn
   write(world.store, recordCopy(world.store, image.ID, self.ID, { kind: 'stored', image }, 0)?.changes ?? []);
   world.setState(builder.ID, 'down');
   expect(await resolve(pin)).toEqual(pin);
+});
+
+test("stores the IDs of a registry's image, and reads them once for each digest", async () => {
+  const Images = [{ ID: digest('1'), Architecture: 'amd64' }];
+  const listImages = vi.fn(async () => Images);
+  const { resolve } = setUp({ listImages });
+  const pin = await resolve({ Source: 'registry', Digest: digest('d') });
+  expect(pin).toEqual({ Source: 'registry', Digest: digest('e'), Images });
+  expect(await resolve(pin)).toEqual(pin);
+  expect(listImages).toHaveBeenCalledOnce();
+});
+
+test('pins a digest whose manifest the registry withholds', async () => {
+  const { resolve } = setUp({ listImages: () => Promise.reject(new Error('toomanyrequests')) });
+  expect(await resolve()).toEqual({ Source: 'registry', Digest: digest('e') });
 });

@@ -9,6 +9,11 @@ import {
 import type { ImageLookup } from '../engine/index.ts';
 import {
   buildKey,
+  type ClusterImage,
+  hasFeatureLevel,
+  LEVEL_0_7,
+  ociArchitecture,
+  pinnedReference,
   type ImageOrigin,
   type ImagePin,
   type ImageUpload,
@@ -40,6 +45,13 @@ export interface ManagerImageResolverOptions {
   readonly view: () => View;
   /** Resolves when a second manager has a copy of the image with this ID, or after a bounded wait. */
   readonly replicate: (id: string, signal: AbortSignal) => Promise<void>;
+  /** Reads from the registry which images a reference with a digest has for these architectures. */
+  readonly listImages: (
+    reference: string,
+    architectures: readonly string[],
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+  ) => Promise<readonly ClusterImage[]>;
 }
 
 /** The image that has a tag on one manager. */
@@ -51,6 +63,8 @@ interface Copy {
   /** Whether the image was pulled from the tag's repository or pushed to it. */
   readonly followsRegistry: boolean;
 }
+
+const LIST_IMAGES_TIMEOUT_MS = 10_000;
 
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
@@ -85,7 +99,7 @@ export class ManagerImageResolver implements ImageResolver {
     const { pin, registryCopy } = await this.#searchCluster(query, signal);
     if (pin !== undefined) return pin;
     try {
-      return { Source: 'registry', Digest: await this.#resolveInRegistry(query, signal) };
+      return await this.#resolveInRegistry(query, signal);
     } catch (error) {
       // Engines record pulls and pushes for a repository, not for a tag. A tag that the registry has never had was
       // therefore added with `docker tag`.
@@ -197,13 +211,33 @@ export class ManagerImageResolver implements ImageResolver {
   }
 
   /** Tries the service's own credentials first, and then the cluster's, because the first may have expired. */
-  async #resolveInRegistry(query: ImageQuery, signal: AbortSignal): Promise<string> {
+  async #resolveInRegistry(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
     const stored = clusterCredentials(this.#options.view(), query.stack, query.reference);
     try {
-      return await this.#resolveWith(query.credentials ?? stored, query, signal);
+      return await this.#pinWith(query.credentials ?? stored, query, signal);
     } catch (error) {
       if (signal.aborted || query.credentials === undefined || stored === undefined) throw error;
-      return await this.#resolveWith(stored, query, signal);
+      return await this.#pinWith(stored, query, signal);
+    }
+  }
+
+  /** A pin without its images still works, for as long as the registry does. */
+  async #pinWith(credentials: PullCredentials | undefined, query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
+    const { clock, log, listImages } = this.#options;
+    const pin = { Source: 'registry', Digest: await this.#resolveWith(credentials, query, signal) } as const;
+    if (query.lastPin?.Source === 'registry' && query.lastPin.Digest === pin.Digest) return query.lastPin;
+    const view = this.#options.view();
+    if (!hasFeatureLevel(view, LEVEL_0_7)) return pin;
+    const image = pinnedReference(query.reference, pin, undefined);
+    const deadline = { what: `listing the images of ${image}`, timeoutMs: LIST_IMAGES_TIMEOUT_MS, signal };
+    try {
+      const list = (inner: AbortSignal) => listImages(image, architecturesOf(view), credentials, inner);
+      const Images = await withTimeout(clock, deadline, list);
+      return Images.length === 0 ? pin : { ...pin, Images };
+    } catch (error) {
+      signal.throwIfAborted();
+      log.warn({ image, reason: messageOf(error) }, 'pinning an image that the nodes can get only from its registry');
+      return pin;
     }
   }
 
@@ -237,6 +271,11 @@ export class ManagerImageResolver implements ImageResolver {
       Internal.Role === 'manager' && Status.State !== 'down' && ID !== this.#options.nodeId;
     return [...this.#options.view().list('node')].filter(isOtherManager).map(({ ID }) => ID);
   }
+}
+
+function architecturesOf(view: View): string[] {
+  const machines = [...view.list('node')].map(({ Description }) => Description?.Platform?.Architecture);
+  return [...new Set(machines.flatMap((machine) => ociArchitecture(machine) ?? []))].sort();
 }
 
 function clusterPin({ id, architecture, nodeId, taggedAt }: Copy): ImagePin {

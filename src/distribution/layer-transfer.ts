@@ -9,7 +9,7 @@ import {
   readContents,
   totalSize,
 } from '../images/index.ts';
-import { localImageIds } from '../model/index.ts';
+import { transferableImageIds } from '../model/index.ts';
 import { replicationError } from '../replication/index.ts';
 import { type CallerInfo, imageChunks, imageSizes, type Peers } from '../rpc/index.ts';
 import { encodeChunks } from './adaptive-compression.ts';
@@ -38,7 +38,7 @@ export function serveLayers({ peers, clock, replicas, manager }: LayerServer): v
     const localManager = manager();
     if (localManager === undefined) throw replicationError('manager-starting');
     if (caller === 'manager') return;
-    if (!(await hasTaskWith(localManager, nodeId, (template) => localImageIds(template).includes(image))))
+    if (!(await hasTaskWith(localManager, nodeId, (template) => transferableImageIds(template).includes(image))))
       throw distributionError('image-not-assigned', { image });
   };
   peers.handleCall(imageSizes, async ({ image }, { from, signal }) => {

@@ -4,7 +4,7 @@
 import { type Clock, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
 import { type Engine, type ImageArchives, type PeerFetchResult, parseImageId } from '../engine/index.ts';
 import { imageError } from '../images/index.ts';
-import { localImageIds, type NodeId, type TaskTemplate } from '../model/index.ts';
+import { transferableImageIds, type NodeId, type TaskTemplate } from '../model/index.ts';
 import { replicationError } from '../replication/index.ts';
 import { imageArchive, imageExists, imageFetch, type Peers, type Stream } from '../rpc/index.ts';
 import { abortOnClose, receiveBytes, sendBytes } from './byte-streams.ts';
@@ -45,7 +45,7 @@ export function serveWholeArchives({ peers, clock, engine, archives, replicas, m
     const localManager = manager();
     if (localManager === undefined) throw replicationError('manager-starting');
     const usesImage = (template: TaskTemplate) =>
-      template.Spec.ContainerSpec?.Image === image || localImageIds(template).includes(image);
+      template.Spec.ContainerSpec?.Image === image || transferableImageIds(template).includes(image);
     if (caller !== 'manager' && !(await hasTaskWith(localManager, nodeId, usesImage)))
       throw distributionError('image-not-assigned', { image });
     const signal = abortOnClose(stream);

@@ -51,7 +51,7 @@ export { decompress } from './layers/decompress.ts';
 export { writeArchive } from './operations/archive-writer.ts';
 export type { BuildStore } from './operations/build-store.ts';
 export { type Change, CONFIG_INSTRUCTIONS, parseCommand, variablesOf } from './operations/changes.ts';
-export { fetchImageConfig } from './operations/distribution.ts';
+export { fetchImageConfig, fetchImageIds } from './operations/distribution.ts';
 export { pruneCutoff } from './operations/filters.ts';
 export { expand, expandDocument, parseJsonList, splitRawWords, type Variables } from './operations/shell-words.ts';
 export { extractVerifiedImage } from './operations/verify-archive.ts';

@@ -182,7 +182,7 @@ export {
   registryCredentialsOf,
   registryLoginId,
 } from './image-catalog/kinds.ts';
-export { containerImageIds, localImageIds } from './image-catalog/local-images.ts';
+export { containerImageIds, localImageIds, transferableImageIds } from './image-catalog/local-images.ts';
 export {
   parseRegistryHost,
   registryOfImage,
@@ -713,6 +713,8 @@ export {
   originOf,
   type PullCredentials,
   pinDigest,
+  ociArchitecture,
+  pinnedImageId,
   pinnedReference,
   pinOf,
   registryOf,

@@ -417,3 +417,23 @@ describe('a long transfer', () => {
     expect(notices).toEqual(['copying the image from a manager: 1 KiB of 4 KiB']);
   });
 });
+
+test.each([
+  ['gets a pinned image from another node', `sha256:${'1'.repeat(64)}`],
+  ['fails without the ID of a pinned image', undefined],
+])('%s if its registry refuses', async (_title, copyId) => {
+  const requested: string[] = [];
+  const fetch: FetchImage = async (source) => {
+    requested.push(source);
+    return { isAvailable: true };
+  };
+  const { images, pulls } = createPuller(undefined, { fetch });
+  const reference = `app:1@sha256:${'e'.repeat(64)}`;
+  const outcome = images.ensure(reference, undefined, signal, { copyId }).then(
+    () => images.engineReference(reference),
+    (error) => error.code,
+  );
+  await settled();
+  pulls[0]?.reject(new Error('toomanyrequests'));
+  expect([await outcome, requested]).toEqual(copyId ? [copyId, [copyId]] : ['no-such-image', []]);
+});

@@ -83,6 +83,8 @@ interface PullContext extends Partial<PullObserver> {
   readonly taskId?: TaskId;
   /** The cluster's login, for a pull that has no task for which the node could request it. */
   readonly login?: PullCredentials | undefined;
+  /** The ID of the image that a digest stands for. Without it, only the registry can provide that image. */
+  readonly copyId?: string | undefined;
 }
 
 interface FetchOutcome {
@@ -152,8 +154,9 @@ export class ImagePuller {
     reference: string,
     credentials: PullCredentials | undefined,
     signal: AbortSignal,
-    { version = '', taskId, login, onWaiting, onFallback }: PullContext,
+    context: PullContext,
   ): Promise<void> {
+    const { version = '', taskId, login, copyId, onFallback } = context;
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#canSkipPull(reference, local)) return;
     if (isImageId(reference)) return await this.#fetchById(reference, signal);
@@ -163,7 +166,7 @@ export class ImagePuller {
     const recentFailure = this.#recentFailure(failureKey);
     if (local !== undefined && recentFailure !== undefined) return reportFallback(recentFailure);
     try {
-      const pullWith = (auth: PullCredentials | undefined) => this.#pull(reference, auth, local, signal, onWaiting);
+      const pullWith = (auth: PullCredentials | undefined) => this.#pull(reference, auth, local, signal, context);
       const lookUp = async () => login ?? (await this.#clusterCredentials(taskId, version));
       if (this.#options.findCredentials === undefined) await pullWith(credentials);
       else await pullWithEither(credentials, lookUp, pullWith, signal);
@@ -177,7 +180,7 @@ export class ImagePuller {
       // A concurrent pull may have stored the image in the meantime.
       const existing = local ?? (await this.#find(reference, signal));
       const { localImage, transfer }: FetchOutcome =
-        existing === undefined ? await this.#fetchFromPeer(reference, signal) : { localImage: existing };
+        existing === undefined ? await this.#fetchFromPeer(reference, signal, copyId) : { localImage: existing };
       const fields = { image: reference, isLocal: localImage !== undefined, reason };
       // A locally built image is not in any registry, so a failed pull is expected.
       const isExpected = localImage?.repoDigests.length === 0;
@@ -286,7 +289,7 @@ export class ImagePuller {
     credentials: PullCredentials | undefined,
     local: EngineImage | undefined,
     signal: AbortSignal,
-    onWaiting: PullObserver['onWaiting'] | undefined,
+    { onWaiting, copyId }: PullContext,
   ): Promise<void> {
     const { clock } = this.#options;
     const pull = this.#sharedPull(reference, credentials, local);
@@ -297,7 +300,7 @@ export class ImagePuller {
     if (!(await meetsDeadline(responded))) {
       onWaiting?.(`waiting for the registry of ${reference}`);
       void pull.firstResponse.then(() => onWaiting?.(undefined));
-      if (local === undefined && (await this.#fetchFromPeer(reference, signal)).localImage !== undefined) return;
+      if (local === undefined && (await this.#fetchFromPeer(reference, signal, copyId)).localImage !== undefined) return;
     }
     // Aborting ends only this wait. As in Docker Swarm, the pull continues so that later tasks can use it.
     await withDeadline(clock, { what, timeoutMs: PULL_TIMEOUT_MS, signal }, () => pull.done);
@@ -314,6 +317,7 @@ export class ImagePuller {
     const forget = () => void this.#pulls.delete(key);
     done.then((image) => {
       forget();
+      this.#engineIds.delete(reference);
       this.#options.onPulled?.(reference, image, local);
     }, forget);
     return pull;
@@ -376,20 +380,20 @@ export class ImagePuller {
     }
   }
 
-  async #fetchFromPeer(reference: string, signal: AbortSignal): Promise<FetchOutcome> {
+  async #fetchFromPeer(reference: string, signal: AbortSignal, copyId?: string): Promise<FetchOutcome> {
     const { clock } = this.#options;
     const limit = { what: `fetching ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };
-    const attempt = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
-    const { isAvailable, id, failure, hasCopiedData } = attempt;
-    if (id !== undefined && id !== parseImageId(reference)) this.#engineIds.set(reference, id);
+    const attempt = await withDeadline(clock, limit, () => this.#sharedFetch(reference, copyId ?? reference));
+    const { isAvailable, id = copyId, failure, hasCopiedData } = attempt;
+    if (isAvailable && id !== undefined && id !== parseImageId(reference)) this.#engineIds.set(reference, id);
     const localImage = isAvailable ? await this.#find(reference, signal) : undefined;
     return { localImage, transfer: failure?.message, hasCopiedData };
   }
 
-  #sharedFetch(reference: string): Promise<FetchAttempt> {
+  #sharedFetch(reference: string, source: string): Promise<FetchAttempt> {
     const { fetch } = this.#options;
     // A digest reference can only be resolved by a registry.
-    if (fetch === undefined || reference.includes('@'))
+    if (fetch === undefined || source.includes('@'))
       return Promise.resolve({ isAvailable: false, hasCopiedData: false });
     const existing = this.#fetches.get(reference);
     if (existing !== undefined) return existing;
@@ -400,7 +404,7 @@ export class ImagePuller {
       this.#progress.publish(reference, describeCopy(copiedBytes, totalBytes));
     };
     const fetched = this.#fetching
-      .run(() => this.#track(fetch(reference, signal, onProgress)), signal)
+      .run(() => this.#track(fetch(source, signal, onProgress)), signal)
       .then((result) => ({ ...result, hasCopiedData }));
     this.#fetches.set(reference, fetched);
     const forget = () => void this.#fetches.delete(reference);

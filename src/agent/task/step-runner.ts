@@ -14,6 +14,7 @@ import {
   optOutTargets,
   type PullCredentials,
   payloadFiles,
+  pinnedImageId,
   pinnedReference,
   pinOf,
   privateFilePaths,
@@ -227,13 +228,21 @@ export class StepRunner {
 
   /** Gets the image of a task that is not assigned yet. */
   async pullAhead({ reference, pin, credentials, login }: TaskImage, signal: AbortSignal): Promise<void> {
-    await this.#options.images.ensure(await this.#pinned(reference, pin, signal), credentials, signal, { login });
+    const context = { login, copyId: await this.#copyId(pin, signal) };
+    await this.#options.images.ensure(await this.#pinned(reference, pin, signal), credentials, signal, context);
   }
 
   async #pull({ task, template, observer }: StepTarget, signal: AbortSignal): Promise<void> {
     const image = await this.#exactImage(requireTemplate(task, template), signal);
     const version = `${task.ServiceID}/${task.SpecVersion}`;
-    await this.#options.images.ensure(image, template?.Credentials, signal, { ...observer, version, taskId: task.ID });
+    const context = { ...observer, version, taskId: task.ID, copyId: await this.#copyId(pinOf(template?.Image), signal) };
+    await this.#options.images.ensure(image, template?.Credentials, signal, context);
+  }
+
+  /** Returns the ID under which other nodes may have a registry's image. */
+  async #copyId(pin: ImagePin | undefined, signal: AbortSignal): Promise<string | undefined> {
+    if (pin?.Source !== 'registry' || pin.Images === undefined) return undefined;
+    return pinnedImageId(pin, (await this.#options.describe(signal)).Platform?.Architecture);
   }
 
   /** Returns the digest or ID that the template's tag is pinned to, or its reference if there is no pin. */

@@ -70,7 +70,7 @@ test('resolves a tag in a registry that does not support HEAD', async () => {
 
 test('repeats any few temporary refusals', async () => {
   const { digest } = publish();
-  const refusals = fc.array(fc.constantFrom(408, 429, 500, 502, 503, 504), { maxLength: 6 });
+  const refusals = fc.array(fc.constantFrom(408, 429, 500, 502, 503, 504), { maxLength: 3 });
   const property = fc.property(refusals, async (statuses) => {
     refuseNext([...statuses]);
     expect(await images.registryDigest(name(), options)).toBe(digest);

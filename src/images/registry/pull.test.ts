@@ -231,7 +231,7 @@ describe('registry connections', () => {
       code: 'registry-failed',
       message: expect.stringContaining('503'),
     });
-    expect(store.clock.waits.length).toBeGreaterThan(4);
+    expect(store.clock.waits.length).toBeGreaterThan(2);
     expect(store.clock.waits.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(MAX_REPEAT_WAIT_MS);
     expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
   });

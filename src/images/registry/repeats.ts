@@ -5,6 +5,8 @@ import { discard, type HttpResponse } from './transport.ts';
 
 /** The sum of all waits. It is shorter than the deadlines of a deployment's lookups, so that users get the registry's own message. */
 export const MAX_REPEAT_WAIT_MS = 20_000;
+/** A server error that lasts longer is an outage, in which a node should turn to its peers. */
+const MAX_FAILURE_WAIT_MS = 5_000;
 const BACKOFF = { initialMs: 250, maxMs: 2_000 };
 
 /** Status 501 and 505 say that the request can never succeed. */
@@ -18,7 +20,7 @@ export async function repeatWhileBusy(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<HttpResponse> {
-  let remainingMs = MAX_REPEAT_WAIT_MS;
+  let waitedMs = 0;
   for (let attempt = 0; ; attempt++) {
     // The random part keeps parallel lookups from meeting again.
     const backoffMs = backoffDelay(BACKOFF, attempt);
@@ -26,20 +28,20 @@ export async function repeatWhileBusy(
     try {
       const response = await send();
       waitMs += retryAfterMs(response, clock);
-      if (!isTemporaryStatus(response.status) || waitMs > remainingMs) return response;
+      if (!shouldRepeat(response.status, waitedMs + waitMs)) return response;
       await discard(response);
     } catch (error) {
-      if (!isTokenServerBusy(error) || waitMs > remainingMs) throw error;
+      const isFromTokenServer = error instanceof RucheError && error.code === 'registry-failed';
+      if (!isFromTokenServer || !shouldRepeat(Number(error.params.status), waitedMs + waitMs)) throw error;
     }
-    remainingMs -= waitMs;
+    waitedMs += waitMs;
     await sleep(clock, waitMs, signal);
     signal.throwIfAborted();
   }
 }
 
-function isTokenServerBusy(error: unknown): boolean {
-  const hasFailed = error instanceof RucheError && error.code === 'registry-failed';
-  return hasFailed && isTemporaryStatus(Number(error.params.status));
+function shouldRepeat(status: number, totalWaitMs: number): boolean {
+  return isTemporaryStatus(status) && totalWaitMs <= (status === 429 ? MAX_REPEAT_WAIT_MS : MAX_FAILURE_WAIT_MS);
 }
 
 /** The header has a number of seconds or a date. See RFC 9110, section 10.2.3. */

@@ -17,3 +17,9 @@ export function containerImageIds({ Spec, Image }: Pick<TaskTemplate, 'Spec' | '
 export function localImageIds(template: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
   return [...containerImageIds(template), ...projectDirectories(template.Spec).flatMap(({ Image }) => Image ?? [])];
 }
+
+/** Returns the IDs of the images that a manager may send for a template. Those of a registry stand in for a pull that has failed. */
+export function transferableImageIds(template: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
+  const pinned = pinOf(template.Image)?.Images ?? [];
+  return [...localImageIds(template), ...pinned.map(({ ID }) => ID)];
+}

@@ -4,8 +4,11 @@ import type { ServiceSpec } from './service-spec.ts';
 
 /** The content that an image tag stood for when the cluster resolved it. */
 export type ImagePin =
-  /** `Digest` identifies a manifest or a multi-platform index in the registry that the tag names. */
-  | { readonly Source: 'registry'; readonly Digest: string }
+  /**
+   * `Digest` identifies a manifest or a multi-platform index in the registry that the tag names. `Images` has what the registry has
+   * served to a manager under that digest, so that the nodes can get those images from each other while it is down.
+   */
+  | { readonly Source: 'registry'; readonly Digest: string; readonly Images?: readonly ClusterImage[] }
   /** The image was built or loaded in the cluster. `Images` has one entry for each architecture, and at least one. */
   | { readonly Source: 'cluster'; readonly Images: readonly ClusterImage[]; readonly Origin?: ImageOrigin };
 
@@ -99,10 +102,19 @@ export function pinDigest(pin: ImagePin): string {
  */
 export function pinnedReference(reference: string, pin: ImagePin, machine: string | undefined): string {
   if (pin.Source === 'registry') return `${reference}@${pin.Digest}`;
-  const architecture = OCI_ARCHITECTURES.get(machine ?? '') ?? machine;
-  const image = pin.Images.find(({ Architecture }) => Architecture === architecture) ?? pin.Images[0];
-  assert(image !== undefined, 'a pin has at least one image');
-  return image.ID;
+  const id = pinnedImageId(pin, machine) ?? pin.Images[0]?.ID;
+  assert(id !== undefined, 'a pin has at least one image');
+  return id;
+}
+
+/** Returns the ID of the pin's image for a node's architecture, if the pin has it. */
+export function pinnedImageId({ Images }: ImagePin, machine: string | undefined): string | undefined {
+  return Images?.find(({ Architecture }) => Architecture === ociArchitecture(machine))?.ID;
+}
+
+/** Translates what `uname -m` prints. */
+export function ociArchitecture(machine: string | undefined): string | undefined {
+  return OCI_ARCHITECTURES.get(machine ?? '') ?? machine;
 }
 
 const OCI_ARCHITECTURES = new Map([

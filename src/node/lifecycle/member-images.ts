@@ -18,7 +18,7 @@ import {
   transferFailure,
 } from '../../distribution/index.ts';
 import { type OnCopyProgress, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
-import type { ImageSource } from '../../images/index.ts';
+import { fetchImageIds, type ImageSource } from '../../images/index.ts';
 import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
 import { type DiskUsage, findShortage, measureDisk, spareBytes } from '../../os/index.ts';
 import { replicationError } from '../../replication/index.ts';
@@ -81,6 +81,13 @@ export class MemberImages implements ImagesPort {
       prefersLocalImages: context.configuration.preferLocalImages,
       view: () => this.#view(),
       replicate: (id, signal) => this.replicate(id, signal),
+      listImages: async (reference, architectures, credentials, signal) => {
+        // A simulated engine has no registry.
+        if (node.layers === undefined) return [];
+        const lookup = { settings, clock, auth: credentials?.RegistryAuth, signal };
+        const images = await fetchImageIds(reference, architectures, lookup);
+        return images.map(({ id, architecture }) => ({ ID: id, Architecture: architecture }));
+      },
     });
     serveLayers({ peers, clock, replicas, manager });
     serveWholeArchives({ ...node, peers, clock, replicas, manager });

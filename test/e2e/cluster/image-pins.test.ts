@@ -194,6 +194,18 @@ for (const engine of ['embedded', 'docker'] as const)
       await expect.poll(() => errorsOf('pulled'), patiently).toContain('keeps its previous image');
     });
 
+    test('a task moves to a node without its image while the registry is down', async () => {
+      const { image, publish, behavior } = await startRegistry(5006, swarm.hosts);
+      publish('moved');
+      await create('moving', '--no-resolve-image --constraint node.role==worker', image);
+      await expectVersions('moving', 'moved');
+      behavior.isBroken = true;
+      await docker('service update -d --no-resolve-image --constraint-rm node.role==worker --constraint-add node.role==manager moving');
+      await waitForUpdate('moving');
+      await expectVersions('moving', 'moved');
+      expect(await dockerOn(worker(), 'ps -q')).toBe('');
+    });
+
     test('nodes resolve a tag that no manager can, wait for its registry, and report what differs', async () => {
       const { image, publish, behavior } = await startRegistry(5003, swarm.workers);
       publish('old');
