@@ -19,10 +19,14 @@ jobs:
         include:
           - { runner: ubuntu-24.04, arch: amd64 }
           - { runner: ubuntu-24.04-arm, arch: arm64 }
+          - { runner: ubuntu-26.04, arch: amd64 }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # The package gets its runc from conda-forge on amd64, and from Debian on arm64.
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install -y mmdebstrap debian-archive-keyring
@@ -37,6 +41,7 @@ jobs:
         working-directory: examples/shop
         run: |
           sudo ruche init --advertise-addr "$(ip -json route get 192.0.2.1 | jq -r '.[0].prefsrc')"
+          # The new cluster encrypts, so its tasks start only if wg can set a key.
           sudo ruche ingress enable
           head -c 24 /dev/urandom | base64 >"$RUNNER_TEMP/backup-password"
           sudo ruche backup repository set /var/backups/ruche --password-file "$RUNNER_TEMP/backup-password"

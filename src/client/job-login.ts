@@ -1,8 +1,10 @@
 /** Logs in with the ID token of a CI job, and renews the result while the command runs. See docs/decisions/116-ci-login.md. */
+
 import { createHmac } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../base/index.ts';
 import { v1 } from '../contract/index.ts';
+import { fetchThroughProxy } from '../os/index.ts';
 import type { DaemonAddress, RemoteAddress } from './address.ts';
 import { fetchApi } from './api-client.ts';
 import { clientError } from './errors.ts';
@@ -61,7 +63,7 @@ async function requestIdToken(url: URL, requestToken: string): Promise<string> {
     headers: { authorization: `Bearer ${requestToken}` },
     signal: AbortSignal.timeout(ID_TOKEN_TIMEOUT_MS),
   };
-  const response = await fetch(url, options).catch((error: Error) => {
+  const response = await fetchThroughProxy(url, options).catch((error: Error) => {
     throw unavailable(messageOf(error.cause ?? error));
   });
   if (!response.ok) throw unavailable(`it responded with status ${response.status}`);

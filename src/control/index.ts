@@ -201,6 +201,8 @@ export {
   findRouteSecret,
   finishLimits,
   isLastOfVersion,
+  type RenewalQuery,
+  type RenewalWindow,
   workingTasks,
 } from './network/ingress/index.ts';
 export { affinityViolations } from './placement/affinity/index.ts';

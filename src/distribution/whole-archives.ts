@@ -4,7 +4,7 @@
 import { type Clock, type Log, messageOf, RucheError, Semaphore } from '../base/index.ts';
 import { type Engine, type ImageArchives, type PeerFetchResult, parseImageId } from '../engine/index.ts';
 import { imageError } from '../images/index.ts';
-import { transferableImageIds, type NodeId, type TaskTemplate } from '../model/index.ts';
+import { type NodeId, type TaskTemplate, transferableImageIds } from '../model/index.ts';
 import { replicationError } from '../replication/index.ts';
 import { imageArchive, imageExists, imageFetch, type Peers, type Stream } from '../rpc/index.ts';
 import { abortOnClose, receiveBytes, sendBytes } from './byte-streams.ts';

@@ -22,7 +22,7 @@ export const ingressError = defineErrors({
     kind: 'invalid',
     message: ({ name, reason }: { name: string; reason: string }) =>
       `lego cannot use the DNS provider ${name}: ${reason}. "lego dnshelp -c ${name}" lists the variables for --dns-credentials. ` +
-      "Debian's build omits some of the providers in its help, such as cloudflare. For those, install version 4 from " +
+      "Debian's build omits some of the providers in its help, such as cloudflare. For those, install lego from " +
       'https://github.com/go-acme/lego/releases as /usr/local/bin/lego on every manager',
   },
   'ingress-user-missing': {

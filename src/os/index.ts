@@ -88,6 +88,7 @@ export {
   sendSignal,
   undefinedIfNotFound,
 } from './processes.ts';
+export { fetchThroughProxy, proxyVariables } from './proxy.ts';
 export { removeTree } from './remove-tree.ts';
 export {
   defectOf,

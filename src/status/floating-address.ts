@@ -16,7 +16,7 @@ export function floatingAddressStatus(view: View): IngressStatus['FloatingAddres
   if (Holders.length === 0) Problems.push(describeNoHolder(Address, namesOf(candidates.filter(holds))));
   if (Holders.length > 1)
     Problems.push(
-      `the floating address ${Address} is on ${formatList(Holders)} at the same time: allow VRRP (IP protocol 112) between them`,
+      `the floating address ${Address} is on ${formatList(Holders)} at the same time: allow VRRP (IP protocol 112) between them, or, since Hetzner's firewall cannot, let them advertise addresses in a private network`,
     );
   for (const [problem, nodes] of Map.groupBy(ready, (node) => floatingReportOf(node, Address)?.Problem))
     if (problem !== undefined)

@@ -97,7 +97,7 @@ test('a client on amd64 installs the arm64 package and creates a cluster', async
   }
   expect(progress).toContain(`preparing ruche_${version}_arm64.deb`);
   await succeed('ssh', ['-L', `${socket}:/run/ruche/ruche.sock`, address(GUEST), 'true'], options);
-  expect(await docker('info --format', '{{.Architecture}} {{.RuncCommit.ID}}')).toBe('aarch64 1.3.6+ds1');
+  expect(await docker('info --format', '{{.Architecture}} {{.RuncCommit.ID}}')).toMatch(/^aarch64 1\.\d+\.\d+\+ds/);
 });
 
 test('runs a service, in which 32-bit programs have the same seccomp rules', async () => {

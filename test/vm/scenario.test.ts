@@ -110,6 +110,24 @@ test('forms a cluster', async () => {
   await expect.poll(() => docker('node ls --format {{.Hostname}}={{.Status}}')).toBe('vm1=Ready\nvm2=Ready');
 });
 
+/** Like Ubuntu's profile, it lets wg open no file outside /etc/wireguard. */
+const WG_PROFILE = `abi <abi/3.0>,
+include <tunables/global>
+profile wg /usr/bin/wg flags=(attach_disconnected) {
+  include <abstractions/base>
+  capability net_admin,
+  network,
+  /usr/bin/wg mr,
+  /etc/wireguard/{,**} rw,
+}`;
+
+test('confines wg before the first encrypted network', async () => {
+  await onBoth(`echo '${WG_PROFILE}' > /etc/apparmor.d/wg && apparmor_parser --replace /etc/apparmor.d/wg`);
+  const setKey = 'umask 077; wg genkey | cat > /run/key; wg set none private-key /run/key 2>&1 || true';
+  expect(await on(WORKER, setKey)).toContain('Permission denied');
+  expect(await on(WORKER, 'ruche doctor || true')).toMatch(/WireGuard.*supported by the kernel/);
+});
+
 test('deploys a stack with a secret, a published port and an NFS volume', async () => {
   await dockerOn(MANAGER, ['secret', 'create', 'greeting', '-'], SECRET);
   await docker('stack deploy --resolve-image never -c test/vm/stack.yml app');

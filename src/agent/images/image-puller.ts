@@ -300,7 +300,8 @@ export class ImagePuller {
     if (!(await meetsDeadline(responded))) {
       onWaiting?.(`waiting for the registry of ${reference}`);
       void pull.firstResponse.then(() => onWaiting?.(undefined));
-      if (local === undefined && (await this.#fetchFromPeer(reference, signal, copyId)).localImage !== undefined) return;
+      if (local === undefined && (await this.#fetchFromPeer(reference, signal, copyId)).localImage !== undefined)
+        return;
     }
     // Aborting ends only this wait. As in Docker Swarm, the pull continues so that later tasks can use it.
     await withDeadline(clock, { what, timeoutMs: PULL_TIMEOUT_MS, signal }, () => pull.done);

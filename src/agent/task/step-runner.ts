@@ -235,7 +235,12 @@ export class StepRunner {
   async #pull({ task, template, observer }: StepTarget, signal: AbortSignal): Promise<void> {
     const image = await this.#exactImage(requireTemplate(task, template), signal);
     const version = `${task.ServiceID}/${task.SpecVersion}`;
-    const context = { ...observer, version, taskId: task.ID, copyId: await this.#copyId(pinOf(template?.Image), signal) };
+    const context = {
+      ...observer,
+      version,
+      taskId: task.ID,
+      copyId: await this.#copyId(pinOf(template?.Image), signal),
+    };
     await this.#options.images.ensure(image, template?.Credentials, signal, context);
   }
 

@@ -1,6 +1,8 @@
 /** Turns the options of `ruche sso trust add` into the issuer and the claims of a rule. See docs/reference/ci.md. */
+
 import { messageOf } from '../../base/index.ts';
 import { GITHUB_ISSUER, type TrustRule } from '../../model/index.ts';
+import { fetchThroughProxy } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
 
 const LOOKUP_TIMEOUT_MS = 15_000;
@@ -105,7 +107,9 @@ async function lookUpRepository(system: CiSystem, issuer: string, path: string):
   const fail = (error: unknown): never => {
     throw unknown(`${url}: ${messageOf((error instanceof Error && error.cause) || error)}`);
   };
-  const response = await fetch(url, { headers, signal: AbortSignal.timeout(LOOKUP_TIMEOUT_MS) }).catch(fail);
+  const response = await fetchThroughProxy(url, { headers, signal: AbortSignal.timeout(LOOKUP_TIMEOUT_MS) }).catch(
+    fail,
+  );
   if (!response.ok)
     throw unknown(`${url}: status ${response.status}; if the repository is private, set ${system.tokenVariable}`);
   const { id, [system.pathField]: actualPath }: Record<string, unknown> = Object(await response.json().catch(fail));

@@ -4,6 +4,7 @@ import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
 import {
   defectOf,
+  exec,
   findProgram,
   findRunc,
   findUserNamespaceObstacle,
@@ -13,6 +14,7 @@ import {
   type ProgramHost,
   type ProgramName,
   readIfExists,
+  readScript,
 } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 import { runOnHost } from '../network/inspect.ts';
@@ -107,7 +109,17 @@ const wireguard: Check = async () => {
   );
   const modules = (await Promise.all(lists)).join('').replaceAll(/:.*/g, '');
   const loaded = firstExisting(['/sys/module/wireguard']);
-  return wireguardFinding(findProgram('wg') !== undefined, `${modules}${loaded ?? ''}`, findProgram('wireguard-go'));
+  const found = wireguardFinding(
+    findProgram('wg') !== undefined,
+    `${modules}${loaded ?? ''}`,
+    findProgram('wireguard-go'),
+  );
+  if (found.state !== 'ok' || process.getuid?.() !== 0) return found;
+  const { stdout } = await exec('sh', ['-s'], { input: readScript('detect-wireguard.sh') });
+  if (stdout.trim() === 'yes') return found;
+  const detail =
+    'installed, but a device with a key cannot be set up; this node cannot run tasks on encrypted networks';
+  return { ...found, state: 'note', detail, fix: 'enable IPv6, and look for denials of wg in: journalctl -k' };
 };
 
 const netfilter: Check = async () =>

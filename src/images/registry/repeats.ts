@@ -48,5 +48,5 @@ function shouldRepeat(status: number, totalWaitMs: number): boolean {
 function retryAfterMs({ headers }: HttpResponse, clock: Clock): number {
   const value = headers.get('retry-after') ?? '0';
   const waitMs = /^\d+$/.test(value) ? Number(value) * 1000 : Date.parse(value) - wallTime(clock);
-  return waitMs > 0 ? waitMs : 0;
+  return Number.isNaN(waitMs) ? 0 : Math.max(waitMs, 0);
 }

@@ -1,14 +1,25 @@
-import { mkdir } from 'node:fs/promises';
+import { constants, mkdir, open, readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { errorCode, execOutput, removeTree, syncDirectory, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { errorCode, removeTree, syncDirectory } from '../../os/index.ts';
 import { imageError } from '../errors.ts';
 
 /** Syncs the files and directories of one tree. Other entries, such as symlinks, have no content outside their directory and inode. */
 export async function syncTree(directory: string, signal: AbortSignal): Promise<void> {
-  const regularEntries = ['(', '-type', 'f', '-o', '-type', 'd', ')'];
-  const options = { cwd: directory, env: TOOL_ENVIRONMENT, processGroup: true, signal };
-  await execOutput('find', ['.', ...regularEntries, '-exec', 'sync', '{}', '+'], options);
+  await syncEntry(Buffer.from(directory), true, signal);
   await syncDirectory(dirname(directory));
+}
+
+/** The program `sync` cannot do this, because Ubuntu's flushes all file systems even if it is given a file. */
+async function syncEntry(path: Buffer, isDirectory: boolean, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
+  await using handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW);
+  // Paths through the descriptor stay short in a deep tree, and names in any encoding stay intact.
+  const prefix = Buffer.from(`/proc/self/fd/${handle.fd}/`);
+  const entries = isDirectory ? await readdir(prefix, { encoding: 'buffer', withFileTypes: true }) : [];
+  for (const entry of entries)
+    if (entry.isFile() || entry.isDirectory())
+      await syncEntry(Buffer.concat([prefix, entry.name]), entry.isDirectory(), signal);
+  await handle.sync();
 }
 
 /** Recreates a directory as empty and accessible only to its owner. */

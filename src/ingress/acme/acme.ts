@@ -55,6 +55,8 @@ async function loadLibrary() {
     return Object.assign(request, {
       signal,
       httpsAgent,
+      // The agent handles HTTPS_PROXY.
+      proxy: false,
       timeout: REQUEST_TIMEOUT_MS,
       maxContentLength: MAX_RESPONSE_BYTES,
     });
@@ -141,25 +143,36 @@ function zoneValidation(
   };
 }
 
-/** Runs an exchange with the CA under a deadline, and translates the library's errors. */
-async function withClient<T>(
-  { directoryUrl, accountKey, trustedRoots, externalAccount }: AcmeOrder,
+/** Runs an exchange with the CA as the order's account. */
+function withClient<T>(
+  order: AcmeOrder,
   canceled: AbortSignal,
   exchange: (client: Client, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  library ??= loadLibrary();
+  const { directoryUrl, accountKey, externalAccount } = order;
   const binding = externalAccount && { kid: externalAccount.KeyID, hmacKey: externalAccount.HMACKey };
-  const client = new (await library).Client({
-    directoryUrl,
-    accountKey,
-    ...(binding && { externalAccountBinding: binding }),
-  });
+  const account = { directoryUrl, accountKey, ...(binding && { externalAccountBinding: binding }) };
+  return withConnection(order, canceled, (acme, signal) => exchange(new acme.Client(account), signal));
+}
+
+/** Runs an exchange with the CA under a deadline, and translates the library's errors. */
+export async function withConnection<T>(
+  { directoryUrl, trustedRoots }: Pick<AcmeOrder, 'directoryUrl' | 'trustedRoots'>,
+  canceled: AbortSignal,
+  exchange: (acme: Awaited<ReturnType<typeof loadLibrary>>, signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  library ??= loadLibrary();
+  const acme = await library;
   const timeout = AbortSignal.timeout(EXCHANGE_TIMEOUT_MS);
   const signal = AbortSignal.any([canceled, timeout]);
-  const agent = new Agent({ keepAlive: true, ...(trustedRoots !== undefined && { ca: trustedRoots }) });
+  const agent = new Agent({
+    keepAlive: true,
+    proxyEnv: process.env,
+    ...(trustedRoots !== undefined && { ca: trustedRoots }),
+  });
   const connection: Connection = { signal, agent };
   try {
-    return await connections.run(connection, () => exchange(client, signal));
+    return await connections.run(connection, () => exchange(acme, signal));
   } catch (error) {
     if (error instanceof RucheError) throw error;
     const failure = ingressError('acme-failed', {

@@ -2,6 +2,7 @@ import type { Clock } from '../../base/index.ts';
 import { createRoot, newSigningRequest, parseServerCertificate, signEndpointCertificate } from '../../ca/index.ts';
 import type { CertificateIssuer } from '../../control/index.ts';
 import { createAccountKey, orderCertificate, type PublishChallenge } from './acme.ts';
+import { fetchRenewalWindow } from './renewal-information.ts';
 
 const withoutNameServers: PublishChallenge = () => Promise.reject(new Error('no name server can be reached'));
 
@@ -24,6 +25,7 @@ export function certificateIssuer(
     createAccountKey,
     order: async (order, signal) =>
       parseServerCertificate(await orderCertificate(order, runDirectory, publish, signal), order.host, wall.now()),
+    renewalWindow: fetchRenewalWindow,
     readSecret: async (data, host) => parseServerCertificate(Buffer.from(data, 'base64').toString(), host, wall.now()),
   };
 }

@@ -8,15 +8,26 @@ import { dirname, join } from 'node:path';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { AcmeOrder } from '../../control/index.ts';
 import type { DnsProvider } from '../../model/index.ts';
-import { describeExit, exec, requireProgram, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import {
+  describeExit,
+  exec,
+  localProgramHost,
+  type ProgramHost,
+  proxyVariables,
+  requireProgram,
+  TOOL_ENVIRONMENT,
+} from '../../os/index.ts';
 import { ingressError } from '../errors.ts';
 import { createUntrustedCertificate } from '../untrusted-certificate.ts';
-
-/** lego names an account's files after an email address. The CA never sees it, because the account already exists. */
-const ACCOUNT = 'account@ruche.invalid';
+import { ACCOUNT, dialectOf, type LegoDialect, whyProviderIsObsolete } from './lego-versions.ts';
 
 /** Variables that would make the dynamic linker or the C library load code. */
 const LOADER_VARIABLE = /^(LD_|GCONV_|GLIBC_)/;
+/** Version 5 reads all its options from variables too, and these run programs. */
+const HOOK_VARIABLE = /^LEGO_(CONFIG$|.*HOOK)/;
+
+/** The time at the start of a log entry, in the format of version 4 or 5. */
+const LOG_TIME = /^\d{4}[/-]\d\d[/-]\d\d[ T]\d\d:\d\d:\d\d\S* /m;
 
 /** Shorter values are settings such as a TTL, and replacing them would garble the message. */
 const MIN_REDACTED_LENGTH = 4;
@@ -33,31 +44,48 @@ type LegoResult =
  * Orders a certificate for a new key, which lego never sees.
  *
  * @param runDirectory Holds the account's key while lego runs, so it must not be on a disk.
- * @throws {RucheError} `program-unusable`
+ * @throws {RucheError} `program-unusable` or `dns-provider-refused`
  */
-export async function runLego(order: DnsOrder, runDirectory: string, signal: AbortSignal): Promise<LegoResult> {
-  const program = await requireProgram('lego');
+export async function runLego(
+  order: DnsOrder,
+  runDirectory: string,
+  signal: AbortSignal,
+  host: ProgramHost = localProgramHost(),
+): Promise<LegoResult> {
+  checkRunsNoOtherCode(order.dnsProvider);
+  const program = await requireProgram('lego', host);
+  const obsolete = await whyProviderIsObsolete(program, order.dnsProvider, signal);
+  if (obsolete !== undefined) throw ingressError('dns-provider-refused', { reason: obsolete });
+  const dialect = await dialectOf(program, signal);
   const { Name, Credentials, Resolvers } = order.dnsProvider;
   const { request, privateKey } = await newSigningRequest(order.host);
   const confinement = ['--pdeathsig=KILL', '--no-new-privs', '--inh-caps=-all', '--bounding-set=-all'];
   const options = [
     `--server=${new URL(order.directoryUrl).href}`,
     `--email=${ACCOUNT}`,
-    // lego requires this flag if the CA requires a binding, but it reads the binding only to register an account.
-    '--eab',
     '--path=.',
     '--csr=request.pem',
-    '--filename=issued',
     `--dns=${Name}`,
     ...Resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
   ];
-  const env = { ...Credentials, ...TOOL_ENVIRONMENT, ...(order.trustedRoots && { LEGO_CA_CERTIFICATES: 'roots.pem' }) };
+  const env = {
+    ...proxyVariables(),
+    ...Credentials,
+    ...TOOL_ENVIRONMENT,
+    ...(order.trustedRoots && { LEGO_CA_CERTIFICATES: 'roots.pem' }),
+  };
   await mkdir(runDirectory, { recursive: true });
   const cwd = await mkdtemp(join(runDirectory, 'lego-'));
   try {
-    await writeInputs(cwd, order, request);
-    const result = await exec('setpriv', [...confinement, program, ...options, 'run'], { cwd, env, signal });
-    if (result.code !== 0) return { kind: 'failed', reason: failureReason(describeExit(result), Credentials) };
+    await writeInputs(cwd, order, request, dialect);
+    const result = await exec('setpriv', [...confinement, program, ...dialect.argumentsWith(options)], {
+      cwd,
+      env,
+      signal,
+    });
+    // Version 5 logs to the standard output.
+    const log = result.stderr.trim() === '' && result.stdout.trim() !== '' ? result.stdout : describeExit(result);
+    if (result.code !== 0) return { kind: 'failed', reason: failureReason(log, Credentials) };
     const chain = await readFile(join(cwd, 'certificates/issued.crt'), 'utf8');
     return { kind: 'issued', pem: `${chain}\n${privateKey}` };
   } finally {
@@ -65,14 +93,14 @@ export async function runLego(order: DnsOrder, runDirectory: string, signal: Abo
   }
 }
 
-async function writeInputs(directory: string, order: DnsOrder, request: string): Promise<void> {
+async function writeInputs(directory: string, order: DnsOrder, request: string, dialect: LegoDialect): Promise<void> {
   const account = join('accounts', new URL(order.directoryUrl).host.replaceAll(':', '_'), ACCOUNT);
-  const registration = { uri: order.accountUrl, body: { status: 'valid' } };
+  const registration = dialect.registrationOf(order.accountUrl);
   const files = {
     'request.pem': request,
     'roots.pem': order.trustedRoots ?? '',
     [`${account}/account.json`]: JSON.stringify({ email: ACCOUNT, registration }),
-    [`${account}/keys/${ACCOUNT}.key`]: createPrivateKey(order.accountKey).export({ type: 'sec1', format: 'pem' }),
+    [`${account}/${dialect.keyFile}`]: createPrivateKey(order.accountKey).export({ type: 'sec1', format: 'pem' }),
   };
   for (const [name, content] of Object.entries(files)) {
     const path = join(directory, name);
@@ -86,7 +114,7 @@ async function writeInputs(directory: string, order: DnsOrder, request: string):
  * credential is replaced by its name, and each query is removed.
  */
 export function failureReason(log: string, credentials: DnsProvider['Credentials']): string {
-  let reason = log.split(/^\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d /m).at(-1) ?? '';
+  let reason = log.split(LOG_TIME).at(-1) ?? '';
   const longestFirst = Object.entries(credentials).sort(([, a], [, b]) => b.length - a.length);
   for (const [name, value] of longestFirst) {
     if (value.length < MIN_REDACTED_LENGTH) continue;
@@ -108,7 +136,6 @@ export async function checkDnsProvider(
   runDirectory: string,
   signal: AbortSignal,
 ): Promise<void> {
-  checkRunsNoOtherCode(dnsProvider);
   const { root, pem } = await createUntrustedCertificate('127.0.0.1');
   const { privateKey: accountKey } = await newSigningRequest();
   let hasStartedOrder = false;
@@ -134,7 +161,8 @@ function checkRunsNoOtherCode({ Name, Credentials }: DnsProvider): void {
   if (Name === 'exec' || Name === 'manual')
     throw refuse(`${Name} needs a program or a terminal on the leader, so use httpreq instead`);
   for (const name of Object.keys(Credentials)) {
-    if (LOADER_VARIABLE.test(name) || name in TOOL_ENVIRONMENT) throw refuse(`its credentials must not set ${name}`);
+    if (LOADER_VARIABLE.test(name) || HOOK_VARIABLE.test(name) || name in TOOL_ENVIRONMENT)
+      throw refuse(`its credentials must not set ${name}`);
     if (name.endsWith('_FILE'))
       throw refuse(`${name} names a file, which the next leader may lack, so set the value itself`);
   }

@@ -213,7 +213,8 @@ function createTunnelScript({ name, keyFile, port }: Wireguard, namespace: strin
     `i=0; while [ -n "$(ss -lnuH 'sport = :${port}')" ]; do i=$((i+1)); ` +
     `[ $i -lt 50 ] || { echo 'UDP port ${port}, for encrypted networks, is in use' >&2; exit 1; }; sleep 0.01; done`;
   const create = `{ ip link add ${name} type wireguard 2> /dev/null || setsid wireguard-go ${name}; }`;
-  const configure = `wg set ${name} private-key ${keyFile} listen-port ${port}`;
+  // Ubuntu's AppArmor profile lets wg read a pipe, but no file outside /etc/wireguard. An empty input would remove the key.
+  const configure = `key=$(cat ${keyFile}) && echo "$key" | wg set ${name} private-key /dev/stdin listen-port ${port}`;
   return `${waitForPort}; ${create} && ${configure} && ip link set ${name} netns ${namespace} || exit`;
 }
 

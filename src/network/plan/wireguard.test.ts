@@ -57,7 +57,7 @@ test('puts the VXLAN socket of an encrypted network in a namespace that has only
   const lines = all.flatMap((batch) => batchLines(batch).map((line) => `${batch.namespace ?? 'machine'}: ${line}`));
   expect(lines.filter((line) => /vxlan|wireguard/.test(line))).toMatchInlineSnapshot(`
     [
-      "machine: i=0; while [ -n "$(ss -lnuH 'sport = :4790')" ]; do i=$((i+1)); [ $i -lt 50 ] || { echo 'UDP port 4790, for encrypted networks, is in use' >&2; exit 1; }; sleep 0.01; done; { ip link add ruche.69a69a69 type wireguard 2> /dev/null || setsid wireguard-go ruche.69a69a69; } && wg set ruche.69a69a69 private-key /run/key0 listen-port 4790 && ip link set ruche.69a69a69 netns r-net-tunnels || exit",
+      "machine: i=0; while [ -n "$(ss -lnuH 'sport = :4790')" ]; do i=$((i+1)); [ $i -lt 50 ] || { echo 'UDP port 4790, for encrypted networks, is in use' >&2; exit 1; }; sleep 0.01; done; { ip link add ruche.69a69a69 type wireguard 2> /dev/null || setsid wireguard-go ruche.69a69a69; } && key=$(cat /run/key0) && echo "$key" | wg set ruche.69a69a69 private-key /dev/stdin listen-port 4790 && ip link set ruche.69a69a69 netns r-net-tunnels || exit",
       "r-net-tunnels: link add vx0 netns r-net-demo mtu 1350 type vxlan id 4097 dstport 4789 srcport 49152 49407 local :: nolearning proxy",
     ]
   `);

@@ -16,6 +16,7 @@ import {
 import {
   describeExit,
   missingProgramError,
+  proxyVariables,
   requireProgram,
   spawn,
   streamProgram,
@@ -57,7 +58,6 @@ const REFUSED_DELETION =
   /^Remove\(<(?:snapshot|index|data)\/.*(?:403 Forbidden|Access ?Denied|permission denied|operation not permitted)/im;
 /** Keeps the command line of `restic forget` far below the kernel's limit. */
 const MAX_IDS_PER_COMMAND = 5_000;
-const PROXY_VARIABLES = ['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY', 'https_proxy', 'http_proxy', 'no_proxy'];
 
 export interface ResticOptions {
   /** Holds restic's cache and temporary files, which are encrypted. */
@@ -495,7 +495,7 @@ export class Restic {
       throw error;
     }
     const env = {
-      ...Object.fromEntries(PROXY_VARIABLES.map((name) => [name, process.env[name]])),
+      ...proxyVariables(),
       ...TOOL_ENVIRONMENT,
       TMPDIR: temporary,
       RESTIC_REPOSITORY: withLogin(location, Rest),

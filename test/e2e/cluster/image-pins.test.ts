@@ -200,7 +200,9 @@ for (const engine of ['embedded', 'docker'] as const)
       await create('moving', '--no-resolve-image --constraint node.role==worker', image);
       await expectVersions('moving', 'moved');
       behavior.isBroken = true;
-      await docker('service update -d --no-resolve-image --constraint-rm node.role==worker --constraint-add node.role==manager moving');
+      await docker(
+        'service update -d --no-resolve-image --constraint-rm node.role==worker --constraint-add node.role==manager moving',
+      );
       await waitForUpdate('moving');
       await expectVersions('moving', 'moved');
       expect(await dockerOn(worker(), 'ps -q')).toBe('');

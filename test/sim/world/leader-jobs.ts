@@ -40,6 +40,8 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
       withTimeout(environment.clock, { what: `ordering ${host}`, timeoutMs: ORDER_TIMEOUT_MS, signal }, (inner) =>
         simulatedCall(environment, inner, () => issued(host, CERTIFICATE_VALIDITY_MS)),
       ),
+    renewalWindow: (_query, signal) =>
+      simulatedCall(environment, signal, () => ({ start: 0, end: wallTime(environment.clock) })),
     readSecret: async (_data, host) => issued(host, CERTIFICATE_VALIDITY_MS),
   };
   const movedTag = () => {

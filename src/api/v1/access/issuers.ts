@@ -1,6 +1,8 @@
 /** Reads the signing keys of the OpenID Connect issuers that an administrator has trusted. */
+
 import type { JSONWebKeySet, JWTVerifyGetKey } from 'jose';
 import { type Clock, type Instant, messageOf } from '../../../base/index.ts';
+import { fetchThroughProxy } from '../../../os/index.ts';
 import { readObject } from '../../http/body.ts';
 import { accessError, invalid } from '../../http/errors.ts';
 
@@ -47,7 +49,7 @@ export async function downloadKeys(issuer: string): Promise<JSONWebKeySet> {
 }
 
 async function download(url: string, signal: AbortSignal): Promise<Readonly<Record<string, unknown>>> {
-  const response = await fetch(url, { signal, redirect: 'error', headers: { accept: 'application/json' } });
+  const response = await fetchThroughProxy(url, { signal, redirect: 'error', headers: { accept: 'application/json' } });
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of response.body ?? []) {

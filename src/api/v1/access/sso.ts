@@ -7,6 +7,7 @@ import type { Configuration } from 'openid-client';
 import { messageOf } from '../../../base/index.ts';
 import { type LoginRequest, USER_NAME } from '../../../contract/index.ts';
 import { newId, type SsoProvider, type User } from '../../../model/index.ts';
+import { fetchThroughProxy } from '../../../os/index.ts';
 import type { View } from '../../../store/index.ts';
 import { endpointOf, grantsOf } from '../../access/identity.ts';
 import { unsavedMeta } from '../../access/requests.ts';
@@ -32,7 +33,12 @@ export async function discover(provider: SsoProvider): Promise<Configuration> {
   const url = parseIssuer(Issuer);
   const isLocal = url.protocol === 'http:';
   const oidc = await import('openid-client');
-  const options = { timeout: TIMEOUT_SECONDS, execute: isLocal ? [oidc.allowInsecureRequests] : [] };
+  const options = {
+    timeout: TIMEOUT_SECONDS,
+    execute: isLocal ? [oidc.allowInsecureRequests] : [],
+    // The library types a body more broadly than Node.js does.
+    [oidc.customFetch]: (target: string, request: object) => fetchThroughProxy(target, request as RequestInit),
+  };
   try {
     const configuration = await oidc.discovery(url, ClientID, ClientSecret, undefined, options);
     configurations.set(provider, configuration);

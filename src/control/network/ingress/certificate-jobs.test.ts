@@ -11,6 +11,7 @@ import { acmeAccountUpdate } from './acme-account.ts';
 import { certificateJobs } from './certificate-jobs.ts';
 import { desiredCertificate } from './certificate-sources.ts';
 import { certificateRenewal } from './certificate-writes.ts';
+import type { RenewalWindow } from './renewal-information-job.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -20,7 +21,11 @@ const HOST = 'shop.example.com';
 function setUp() {
   const store = new Store();
   const random = new SeededRandom(1);
-  const ca = { error: undefined as Error | undefined, orderMinutes: [] as number[] };
+  const ca = {
+    error: undefined as Error | undefined,
+    orderMinutes: [] as number[],
+    window: undefined as RenewalWindow | undefined,
+  };
   let now = 0;
   const issued = (by: string) => ({
     certificate: `${by} on day ${Math.floor(now / DAY_MS)}`,
@@ -36,6 +41,7 @@ function setUp() {
       if (ca.error !== undefined) throw ca.error;
       return issued(new URL(directoryUrl).hostname);
     },
+    renewalWindow: async () => ca.window,
     readSecret: async (data) => {
       if (atob(data) === 'junk') throw new Error('it is junk');
       return issued(atob(data));
@@ -104,6 +110,17 @@ test('orders by default once no proxy is starting, renews, and orders again from
   expect(await on(59, node(2))).toEqual([`${LETS_ENCRYPT} on day 0`]);
   expect(await on(61)).toEqual([`${LETS_ENCRYPT} on day 61`]);
   expect(await on(62, running(2), swarm({ 'acme-directory': 'https://ca.test/dir' }))).toEqual(['ca.test on day 62']);
+});
+
+test("renews within the CA's window if that is earlier, and otherwise at the usual time", async () => {
+  const { on, ca } = setUp();
+  await on(0, swarm(), routed(), running());
+  ca.window = { start: 10 * DAY_MS, end: 11 * DAY_MS };
+  for (const day of [5, 9.9]) expect(await on(day)).toEqual([`${LETS_ENCRYPT} on day 0`]);
+  expect(await on(11)).toEqual([`${LETS_ENCRYPT} on day 11`]);
+  ca.window = { start: 200 * DAY_MS, end: 201 * DAY_MS };
+  for (const day of [12, 70]) expect(await on(day)).toEqual([`${LETS_ENCRYPT} on day 11`]);
+  expect(await on(72)).toEqual([`${LETS_ENCRYPT} on day 72`]);
 });
 
 test.each([true, false])('orders certificates after a restore, unless it is a rehearsal (%s)', async (IsRehearsal) => {

@@ -31,6 +31,7 @@ import { initialMeta } from '../../runtime/write-context.ts';
 import { type AccountKey, acmeAccountUpdate } from './acme-account.ts';
 import { challengeZone, desiredCertificate, findRouteSecret } from './certificate-sources.ts';
 import { type KeyedCertificate, removal, storeCertificate, storeFailure } from './certificate-writes.ts';
+import { type FetchRenewalWindow, renewalInformationJob } from './renewal-information-job.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const INTERNAL_VALIDITY_MS = 90 * DAY_MS;
@@ -70,6 +71,7 @@ export interface CertificateIssuer {
   createAccountKey(): Promise<AccountKey>;
   /** Creates a key and orders a certificate. An error can have the property `retryAfterMs`, if the CA requests a pause. */
   order(order: AcmeOrder, signal: AbortSignal): Promise<IssuedCertificate>;
+  readonly renewalWindow: FetchRenewalWindow;
   /** Parses the base64 data of a secret, and rejects unless it has a valid certificate for the host name and its key. */
   readSecret(data: string, host: string): Promise<IssuedCertificate>;
 }
@@ -80,6 +82,7 @@ export function certificateJobs(issuer: CertificateIssuer): readonly LeaderJob[]
     acmeAccountJob(issuer),
     internalCertificateJob(issuer),
     acmeCertificateJob(issuer),
+    renewalInformationJob(issuer.renewalWindow, hostKeys),
     secretCertificateJob(issuer),
     unusedCertificateJob,
     unusedFailureJob('unused-acme-failure', (host) => certificateFailureId(host, 'acme')),

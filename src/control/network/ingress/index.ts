@@ -23,5 +23,6 @@ export {
   proxyPortPreconditions,
   routeWarnings,
 } from './proxy-checks.ts';
+export type { RenewalQuery, RenewalWindow } from './renewal-information-job.ts';
 export { failureReports, workingTasks } from './task-routes.ts';
 export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';

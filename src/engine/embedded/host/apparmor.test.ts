@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { chooseProfile } from './apparmor.ts';
+import { chooseProfile as choose } from './apparmor.ts';
 
+const chooseProfile = (list: string, lastLoaded: string | undefined) => choose(list, lastLoaded, true);
 const LIST = 'lsb_release (enforce)\nruche-default (enforce)\n';
 
 test("uses Docker's profile when it is loaded", () => {
@@ -19,4 +20,9 @@ test('loads the Ruche profile once, and again after an upgrade changes it', () =
 test('reloads the profile after a reboot even though its file still exists', () => {
   const { textToLoad } = chooseProfile('', undefined);
   expect(chooseProfile('', textToLoad)).toEqual({ name: 'ruche-default', textToLoad });
+});
+
+test('declares its ABI first, if the host has that file', () => {
+  expect(choose('', undefined, true).textToLoad).toMatch(/^abi <abi\/3\.0>,\n/);
+  expect(choose('', undefined, false).textToLoad).not.toContain('abi <');
 });

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { missingProgramError, osError, readIfExists, runCommand } from '../../../os/index.ts';
@@ -7,8 +8,11 @@ const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 const DOCKER_PROFILE = 'docker-default';
 const RUCHE_PROFILE = 'ruche-default';
 
+/** From ABI 5 on, the rule `network` no longer covers Unix sockets. AppArmor 2 has no ABI files, and needs no declaration. */
+const ABI = 'abi/3.0';
+
 /** As strict as Docker's profile: it allows file and network access, and denies mounts and sensitive kernel files. */
-const profileText = `#include <tunables/global>
+const profileRules = `#include <tunables/global>
 
 profile ${RUCHE_PROFILE} flags=(attach_disconnected,mediate_deleted) {
   #include <abstractions/base>
@@ -49,7 +53,9 @@ profile ${RUCHE_PROFILE} flags=(attach_disconnected,mediate_deleted) {
 export function chooseProfile(
   kernelList: string,
   lastLoaded: string | undefined,
+  hasAbiFile: boolean,
 ): { readonly name: string; readonly textToLoad?: string } {
+  const profileText = hasAbiFile ? `abi <${ABI}>,\n${profileRules}` : profileRules;
   const loaded = kernelList.split('\n').map((line) => line.split(' ')[0]);
   if (loaded.includes(DOCKER_PROFILE)) return { name: DOCKER_PROFILE };
   if (loaded.includes(RUCHE_PROFILE) && lastLoaded === profileText) return { name: RUCHE_PROFILE };
@@ -69,7 +75,11 @@ export async function defaultAppArmorProfile(
   if ((await readIfExists('/sys/module/apparmor/parameters/enabled'))?.trim() !== 'Y') return undefined;
   const path = join(runDirectory, RUCHE_PROFILE);
   const kernelList = (await readIfExists(LOADED_PROFILES)) ?? '';
-  const { name, textToLoad } = chooseProfile(kernelList, await readIfExists(path));
+  const { name, textToLoad } = chooseProfile(
+    kernelList,
+    await readIfExists(path),
+    existsSync(`/etc/apparmor.d/${ABI}`),
+  );
   if (textToLoad === undefined) return name;
   if (parserPath === undefined) throw missingProgramError('apparmor_parser');
   const tempPath = `${path}.new`;
