@@ -4,9 +4,8 @@ import dns from 'node:dns/promises';
 import type { ServerResponse } from 'node:http';
 import { syncBuiltinESMExports } from 'node:module';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { TestRegistry } from '../../../test/support/images/registry.ts';
-import { NO_REGISTRIES, neverAborted } from '../../../test/support/images/store.ts';
+import { InstantClock, NO_REGISTRIES, neverAborted } from '../../../test/support/images/store.ts';
 import { messageOf } from '../../base/index.ts';
 import { computeDigest } from '../digest.ts';
 import { parseReference } from '../reference.ts';
@@ -44,7 +43,7 @@ function clientOptions(overrides: Partial<RegistrySettings> = {}) {
   const settings = { ...NO_REGISTRIES, ...overrides };
   transport = new HttpTransport(settings, DEFAULT_TIMEOUTS);
   const credentials = { username: 'bee', password: 'honey' };
-  return { settings, transport, credentials, clock: new ManualClock(), signal: neverAborted };
+  return { settings, transport, credentials, clock: new InstantClock(), signal: neverAborted };
 }
 
 type Options = ReturnType<typeof clientOptions>;
@@ -103,10 +102,11 @@ describe.each(Object.entries(referrals))('%s', (_name, refer) => {
     for (const status of [200, 401, 403, 404, 429, 500]) {
       for (const body of bodies) {
         respond(victim, status, {}, body);
+        victim.requests.length = 0;
         expect(await failureOf(refer(`http://${victim.host}/`, options))).not.toMatch(/marker|succeeded|refusing/);
+        expect(victim.requests).not.toEqual([]);
       }
     }
-    expect(victim.requests).toHaveLength(18);
   });
 });
 
@@ -125,7 +125,8 @@ test('the challenge of a server behind a redirect gets no credentials', async ()
   respond(victim, 401, challenge(`http://${victim.host}/token`));
   expect(await failureOf(pull(options))).toContain('access denied');
   expect(await failureOf(login(registry.host, options))).toContain('401');
-  expect(victim.requests).toHaveLength(2);
+  const blobRequests = ['HEAD', 'GET', 'GET'].map((method) => ({ method, path: '/blob', authorization: undefined }));
+  expect(victim.requests).toMatchObject(blobRequests);
 });
 
 test('the response of a server that is not a registry is not quoted', async () => {

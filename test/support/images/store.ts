@@ -11,7 +11,7 @@ import { ManualClock } from '../base/manual-clock.ts';
 import { type ArchiveEntry, buildArchive } from './archive.ts';
 
 /** A clock whose timers fire immediately. It records each requested delay in `waits`. */
-class InstantClock implements Clock {
+export class InstantClock implements Clock {
   readonly waits: number[] = [];
   readonly #inner = new ManualClock(Date.UTC(2026, 0, 1));
 
