@@ -5,15 +5,24 @@ import { INTERRUPTED_STATUS } from './exit-status.ts';
 import { readTextOrStdin } from './input-files.ts';
 import { writeError } from './output.ts';
 
+let promptedMs = 0;
+
+/** Returns for how long this command has run, in milliseconds, without the time in which it has waited for answers. */
+export function commandDurationMs(): number {
+  return performance.now() - promptedMs;
+}
+
 /** Prompts for a line on the terminal. Without a terminal, it throws an error that recommends `option`. */
 export async function prompt(question: string, option: string, { isHidden = false } = {}): Promise<string> {
   if (!process.stdin.isTTY) throw cliError('prompt-needs-terminal', { option });
   const output = isHidden ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr;
   const terminal = createInterface({ input: process.stdin, output, terminal: true });
   if (isHidden) writeError(question);
+  const askedAt = performance.now();
   try {
     return await terminal.question(question);
   } finally {
+    promptedMs += performance.now() - askedAt;
     terminal.close();
     if (isHidden) writeError('\n');
   }

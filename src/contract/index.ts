@@ -159,7 +159,7 @@ export { describeCircumstances, describeIncomplete, describeLog } from './wordin
 export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
 export { describeDataLoss, describeStandby, formatCopyAge } from './wording/protection.ts';
 export { describeReplacement, nodeAddCommand } from './wording/recovery.ts';
-export { commandOf } from './wording/remedies.ts';
+export { commandOf, quoteCommand } from './wording/remedies.ts';
 export { describeSplitRisk } from './wording/services.ts';
 export {
   changedServices,

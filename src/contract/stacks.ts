@@ -296,7 +296,10 @@ const planSchema = named('Plan', {
   ),
   Placement: Type.Optional(list(text(), 'The services that are kept on one node, and why.')),
   RepeatedNotes: Type.Optional(
-    list(text(), 'The entries of `Data`, `Placement` and `Warnings` that the plan of the running revision had too.'),
+    list(
+      text(),
+      'The entries of `Data`, `Placement` and `Warnings` that the plan of the running revision had too. A repeated `Check` is listed as `NAME: CHECK`.',
+    ),
   ),
   DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
   ...warningProperties,

@@ -495,6 +495,8 @@ export {
   type CdiAlias,
   type DataPath,
   type DiskPressure,
+  type DiskUser,
+  MAX_DISK_USERS,
   MAX_LEASE_GRANTS,
   MAX_UNMET_REQUIREMENTS,
   type ManagerProbe,

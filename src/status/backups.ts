@@ -1,5 +1,5 @@
 import { formatBytes, formatList, type Instant } from '../base/index.ts';
-import type { BackupStatus, ClusterStatus } from '../contract/index.ts';
+import { type BackupStatus, type ClusterStatus, commandOf } from '../contract/index.ts';
 import {
   type BackupState,
   backupGroupOf,
@@ -39,8 +39,7 @@ import {
 import type { View } from '../store/index.ts';
 import { recoveryProblems } from './recovery.ts';
 
-const DAMAGE =
-  'the backup repository is damaged, so old and new snapshots may be unreadable; run: ruche backup verify --repair';
+const DAMAGE = `the backup repository is damaged, so old and new snapshots may be unreadable; run: ${commandOf({ Kind: 'repair-backups' })}`;
 
 type LastBackup = Pick<BackupStatus['Snapshots'][number], 'Time' | 'Kind'>;
 
@@ -131,16 +130,17 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
     isGlobal && nodes.size > 0 && (nodes.size > 1 || soleDump !== undefined || stackOf(service) === undefined);
   const hasDump = snapshots.some(({ Kind }) => Kind === 'dump');
   const omittedTargets = hasFiles && !hasDump ? targetsWithoutBackup(service?.Spec.TaskTemplate) : [];
+  const acceptance = commandOf({ Kind: 'accept-backup-size', Service: name });
   const small = snapshots.find(isImplausiblySmall);
   const unsaved = state === undefined ? [] : findUnsavedVolumes(view, state);
   return {
     unsaved:
       unsaved.length > 0
-        ? `the last backup of ${name} does not include the ${describeVolumes(unsaved)}; run: ruche backup now ${name}`
+        ? `the last backup of ${name} does not include the ${describeVolumes(unsaved)}; run: ${commandOf({ Kind: 'back-up', Service: name })}`
         : undefined,
     smallDump:
       small &&
-      `the dump of ${name} has only ${formatBytes(small.SizeBytes)}, although its volume has ${formatBytes(small.VolumeBytes ?? 0)}; check that ruche.backup.command saves the right database, and if it does, run: ruche backup now ${name} --accept-size`,
+      `the dump of ${name} has only ${formatBytes(small.SizeBytes)}, although its volume has ${formatBytes(small.VolumeBytes ?? 0)}; check that ruche.backup.command saves the right database, and if it does, run: ${acceptance}`,
     mounts:
       omittedTargets.length > 0
         ? `the backup of ${name} does not include ${formatList(omittedTargets)}, because it copies only named local volumes; use ruche.backup.command for other data`
@@ -158,7 +158,7 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
         : undefined,
     shrinkage:
       shrunk &&
-      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ruche backup now ${name} --accept-size`,
+      `the backup of ${name} has shrunk from ${formatBytes(shrunk.FormerSizeBytes ?? 0)} to ${formatBytes(shrunk.SizeBytes)}; check its data, and if that is expected, run: ${acceptance}`,
     omission:
       partial &&
       `the backup of ${name} lacks the paths that are too long to be restored, such as the one in ${describeVolumes(partial.Volumes)} that starts with ${partial.OmittedPath}; rename or remove them`,
@@ -175,7 +175,7 @@ function healthOf(
   if (schedule !== undefined && findRepository(view) === undefined)
     return {
       State: 'no-repository',
-      Problem: 'the cluster has no backup repository; run: ruche backup repository set',
+      Problem: `the cluster has no backup repository; run: ${commandOf({ Kind: 'set-repository' })}`,
     };
   if (record?.Attempt?.Error !== undefined) return { State: 'failed', Problem: record.Attempt.Error };
   if (dueAt !== undefined && overdueAt !== undefined && now > overdueAt)
@@ -194,7 +194,10 @@ export function backupWarnings(
   now: Instant,
   permissions: Permissions | undefined,
 ): { readonly problems: ClusterProblem[]; readonly notes: Warnings } {
-  const problems = [...volumeRecordProblems(view, permissions), ...recoveryProblems(view, permissions)];
+  const problems: ClusterProblem[] = [
+    ...volumeRecordProblems(view, permissions),
+    ...recoveryProblems(view, permissions),
+  ];
   const notes: Warnings = [...untrackedDataWarnings(view, permissions)];
   for (const status of backupStatuses(view, now, permissions)) {
     const findings = findingsOf(view, status, now);
@@ -259,7 +262,7 @@ function mayBePaused(view: View, { service, pendingRequest, dueAt }: BackupState
 /** A restore that has begun to replace the data waits for its node without a limit, and a failover waits for the restore. */
 function describeWayOut(view: View, { ID, Spec: { Source, Target } }: VolumeOperation): string {
   if (changesNode(Source) || view.get('node', Target.NodeID)?.Status.State !== 'down') return '';
-  return `; to continue without ${Target.Hostname}, run: ruche volume restore --cancel ${ID} --yes`;
+  return `; to continue without ${Target.Hostname}, run: ${commandOf({ Kind: 'cancel-restore', OperationID: ID, IsConfirmed: true })}`;
 }
 
 /** `failoverFindings` reports an automatic failover until its promotion, unless a step has failed. */

@@ -30,11 +30,13 @@ import {
   workerHeartbeatPeriodMs,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { acceptedRemedies } from './accepted-remedies.ts';
 import { autoscaleWarnings } from './autoscale.ts';
 import { backupWarnings } from './backups.ts';
 import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
+import { diskUserWarnings } from './disk-users.ts';
 import { evictionPauseWarnings } from './eviction-pause.ts';
 import { expectedFailovers } from './failover-progress.ts';
 import { failoverFindings } from './failovers.ts';
@@ -137,6 +139,7 @@ export function* assessCluster(
         'data-path',
         brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
       ),
+      ...withCode('disk-use', diskUserWarnings(view, own, permissions)),
       ...withCode('overload', overloadProblems(manager)),
       ...withCode('manager-memory', heapProblems(view, manager.stats?.().heapPercents ?? new Map())),
       ...withCode('task-history', taskCapacityWarnings(view)),
@@ -205,8 +208,10 @@ function withCode(code: string, warnings: Readonly<ClusterStatus['Warnings']>): 
 }
 
 function withRemedies(view: View, warning: ClusterStatus['Warnings'][number]): typeof warning {
-  const Remedies = warning.Key === undefined ? [] : remediesOfProblem(view, warning.Key);
-  return Remedies.length === 0 ? warning : { Remedies, ...warning };
+  const { Remedies: own, ...rest } = warning;
+  const ofKey = () => (warning.Key === undefined ? [] : remediesOfProblem(view, warning.Key));
+  const Remedies = acceptedRemedies(view, own ?? ofKey());
+  return own === undefined && Remedies.length === 0 ? rest : { ...rest, Remedies };
 }
 
 /** Moves the warnings about previews to the end, and removes the key and the code that would mark them as problems. */
@@ -224,7 +229,7 @@ function overloadProblems(manager: StatusSource): ClusterStatus['Warnings'] {
   const effects = 'rolling updates are slower and dead nodes are detected later';
   const advice = 'check its CPU, memory and network, or move its tasks to other nodes';
   const Message = `manager ${nameOf('node', node)} is overloaded, so ${effects}: ${advice}`;
-  return [{ Key: 'overload', Message, Remedies: inspectNode(node, 'ruche doctor') }];
+  return [{ Key: 'overload', Message, Remedies: inspectNode(node, 'check-host') }];
 }
 
 function byName(a: { readonly Name: string }, b: { readonly Name: string }): number {

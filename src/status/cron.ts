@@ -1,5 +1,5 @@
 import type { Instant } from '../base/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { type ClusterStatus, quoteCommand } from '../contract/index.ts';
 import { requireSchedule, stackOf } from '../control/index.ts';
 import {
   type ClusterProblem,
@@ -39,7 +39,7 @@ export function cronProblems(view: View, permissions: Permissions | undefined, n
     if (result?.State === 'failed')
       report(
         'cron-run',
-        `run ${result.Number} of ${name} failed (${result.Message}): see "ruche cron logs ${name} ${result.Number}"`,
+        `run ${result.Number} of ${name} failed (${result.Message}): see ${quoteCommand({ Kind: 'read-run-logs', Service: name, Run: result.Number })}`,
       );
     const gap = recentGap(Cron);
     if (gap !== undefined) {

@@ -1,4 +1,5 @@
 import { formatList } from '../base/index.ts';
+import { quoteCommand } from '../contract/index.ts';
 import {
   dataPathAddressOf,
   ENCRYPTION_LABEL,
@@ -37,7 +38,7 @@ function encryptionWarnings(view: View, ready: readonly Node[]): readonly string
     const excluded = ready.filter(({ Description }) => Description?.Internal?.TunnelKeys === undefined);
     if (excluded.length === 0) return [];
     return [
-      `the cluster is encrypted, so its networks exclude nodes without WireGuard (${namesOf(excluded)}): run "ruche doctor" there`,
+      `the cluster is encrypted, so its networks exclude nodes without WireGuard (${namesOf(excluded)}): run ${quoteCommand({ Kind: 'check-host' })} there`,
     ];
   }
   if (ready.length < 2) return [];
@@ -48,10 +49,10 @@ function encryptionWarnings(view: View, ready: readonly Node[]): readonly string
   if (![...view.list('network')].some((network) => carriesPlainTraffic(view, network))) return [];
   if (exposed.length > 0)
     return [
-      `nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run "ruche cluster update --encryption"`,
+      `nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run ${quoteCommand({ Kind: 'enable-encryption' })}`,
     ];
   return [
-    'the nodes exchange unencrypted traffic, because WireGuard did not work when the cluster was created: run "ruche cluster update --encryption", or to accept that, "ruche cluster update --no-encryption"',
+    `the nodes exchange unencrypted traffic, because WireGuard did not work when the cluster was created: run ${quoteCommand({ Kind: 'enable-encryption' })}, or to accept that, ${quoteCommand({ Kind: 'decline-encryption' })}`,
   ];
 }
 

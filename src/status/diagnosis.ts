@@ -1,5 +1,5 @@
-import { trueFirst } from '../base/index.ts';
-import { type ClusterStatus, commandOf, type FailoverProgress } from '../contract/index.ts';
+import { formatList, trueFirst } from '../base/index.ts';
+import { type ClusterStatus, commandOf, type FailoverProgress, quoteCommand } from '../contract/index.ts';
 import { describeRejoinedData, findRejoinedNode, isPreview, isUnusedButRequired, outageOf } from '../control/index.ts';
 import {
   type ClusterProblem,
@@ -18,6 +18,7 @@ import { describeProgress } from './failover-progress.ts';
 import { describeAuthOutage, hasLostOnlyDaemon } from './outages.ts';
 import { locksAtStart, remediesOfProblem } from './remedies.ts';
 import { serviceProblem } from './status-problems.ts';
+import { formerManagerAddresses } from './stranded-workers.ts';
 
 type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
 type Warnings = Readonly<ClusterStatus['Warnings']>;
@@ -101,8 +102,8 @@ function diagnoseLostNode(view: View, node: Node, permissions: Permissions | und
       (record) =>
         isUnusedButRequired(record) || (record.IsRequired && record.Claims.some(({ Slot }) => Slot !== undefined)),
     );
-    if (!hasData) return { Cause, Remedy: `run: ruche node rm ${node.ID}` };
-    const otherwise = `otherwise, run: ruche node replace ${node.ID}`;
+    if (!hasData) return { Cause, Remedy: `run: ${commandOf({ Kind: 'remove-node', Node: node.ID })}` };
+    const otherwise = `otherwise, run: ${commandOf({ Kind: 'replace-node', NodeID: node.ID })}`;
     if (!hasRejoined) return { Cause, Remedy: `to keep its data, join ${name} again; ${otherwise}` };
     const rejoined = describeRejoinedData(
       view,
@@ -110,15 +111,22 @@ function diagnoseLostNode(view: View, node: Node, permissions: Permissions | und
     );
     return { Cause, ...(rejoined && { Remedy: `${rejoined.remedy}; ${otherwise}` }) };
   }
+  const formerAddresses = formerManagerAddresses(view, node);
+  if (formerAddresses.length > 0)
+    return {
+      Cause: `node ${name} still calls ${formatList(formerAddresses)}, where there is no manager any more`,
+      Remedy: `run ${quoteCommand({ Kind: 'print-join-command' })}, and then its command on ${name}, which keeps its identity and its data`,
+    };
   const isLockable = locksAtStart(view, node);
   if (hasLostOnlyDaemon(view, node)) {
-    const command = `systemctl start ruche${isLockable ? ' && docker swarm unlock' : ''}`;
+    const command =
+      commandOf({ Kind: 'start-daemon' }) + (isLockable ? ` && ${commandOf({ Kind: 'unlock-manager' })}` : '');
     const Remedy = `run on ${name}: ${command}`;
     return { Cause: `the daemon on node ${name} has stopped${isLockable ? ' or is locked' : ''}`, Remedy };
   }
   const fallback = promotion === undefined ? '' : `; if it stays down, continue from its standby with: ${promotion}`;
   const check = `check the power and the network of ${name}${fallback}`;
-  const unlock = `if ${name} has restarted, it is locked, so run there: docker swarm unlock`;
+  const unlock = `if ${name} has restarted, it is locked, so run there: ${commandOf({ Kind: 'unlock-manager' })}`;
   return { Cause, Remedy: isLockable ? `${unlock}; otherwise, ${check}` : check };
 }
 

@@ -1,5 +1,5 @@
 import { formatList } from '../base/index.ts';
-import type { DnsZoneStatus } from '../contract/index.ts';
+import { type DnsZoneStatus, quoteCommand } from '../contract/index.ts';
 import {
   DNS_PORT,
   type DnsZone,
@@ -18,11 +18,8 @@ import {
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
-/** The simplest remedy for a domain that depends on one server. */
-export const ENABLE_ZONE = 'ruche ingress enable --dns-zone SUBDOMAIN';
-
-const CHOOSE_SERVERS = 'run "ruche ingress enable --dns-servers NODE,NODE,NODE"';
-const SEE_RECORDS = '"ruche ingress status" lists the records';
+const CHOOSE_SERVERS = `run ${quoteCommand({ Kind: 'choose-name-servers' })}`;
+const SEE_RECORDS = `${quoteCommand({ Kind: 'inspect-ingress' })} lists the records`;
 
 /** A node in the answers. Only a name server that is up has a report. */
 interface Member extends ZoneNode {
@@ -162,9 +159,10 @@ function reachabilityProblems(zone: string, member: Member, servers: readonly Me
 function addressProblems(zone: string, nodes: readonly Node[]): string[] {
   if (nodes.length === 0) return [];
   const names = formatList(nodes.map(displayName).sort());
-  return [
-    `${zone} leaves out ${names} for lack of a public address: run "ruche node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS NODE"`,
-  ];
+  const commands = nodes.map((node) =>
+    quoteCommand({ Kind: 'set-public-address', NodeID: node.ID, Name: displayName(node) }),
+  );
+  return [`${zone} leaves out ${names} for lack of a public address: run ${formatList(commands.sort())}`];
 }
 
 /**

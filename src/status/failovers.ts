@@ -1,7 +1,14 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
-import { formatList, formatMs, formatShellArgument, type Instant } from '../base/index.ts';
-import type { Problem } from '../contract/index.ts';
-import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
+import { formatList, formatMs, type Instant } from '../base/index.ts';
+import {
+  type ClusterStatus,
+  commandOf,
+  formatCopyAge,
+  type Problem,
+  parseReplica,
+  quoteCommand,
+  type Remedy,
+} from '../contract/index.ts';
 import {
   describeRejoinedData,
   describeReturn,
@@ -24,6 +31,7 @@ import {
   nameOfGroup,
   outageOf,
   poolHealthOf,
+  remedyOfVolume,
   type StandbyGroup,
   servicesOfRecord,
   stackOf,
@@ -40,12 +48,12 @@ import {
   locksOf,
   type Node,
   nameOf,
+  type OldCopy,
+  TASK_LEASE_MS,
   type Task,
   type Timestamp,
-  type VolumeOperation,
   type VolumeRecord,
   volumeLock,
-  volumesOfOperation,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { describeProgress, type ExpectedFailover, expectedFailovers } from './failover-progress.ts';
@@ -80,42 +88,52 @@ export function failoverFindings(source: ProtectionSource): Finding[] {
   return [
     ...visibleGroups.flatMap((group) => describeGroup(source, group, expected) ?? []),
     ...undoneJobs(view).filter(isVisible),
-    ...past.map(({ Message, Stack }) => ({ Message, ...(Stack && { Stack }) })),
+    ...past.map(({ Key: _key, At: _at, ...note }) => note),
   ];
 }
 
 /** Lists the failovers that have given a copy the next generation, for as long as their operations are kept. */
-export function pastFailovers(view: View): Array<ClusterProblem & { readonly At: Timestamp }> {
+export function pastFailovers(
+  view: View,
+): Array<ClusterProblem & { readonly At: Timestamp; readonly Remedies: Remedy[] }> {
   return listOperations(view).flatMap((operation) => {
     const { Source, Target, Stack } = operation.Spec;
     const { PromotedAt, CopiedAt, OldCopies = [] } = operation.Status;
     if (Source.Kind !== 'standby' || PromotedAt === undefined || CopiedAt === undefined) return [];
-    const volumes = describeVolumes(volumesOfOperation(operation));
-    const summary = `${Source.Replica} has failed over from ${Source.Hostname} to ${Target.Hostname}, and the writes to ${volumes} after ${timeOfDay(view, CopiedAt)} are missing`;
-    const Message = summary + describeKeptWrites(view, view.get('node', Source.NodeID), OldCopies);
-    return { Key: `failover/${operation.ID}`, Message, ...(Stack && { Stack }), At: timeOfDay(view, PromotedAt) };
+    // A node that is cut off accepts writes until its leases end.
+    const lastWriteAt = Math.min(PromotedAt, (Source.DownSince ?? PromotedAt) + TASK_LEASE_MS);
+    const move = `${Stack ?? parseReplica(Source.Replica).Service} has failed over from ${Source.Hostname} to ${Target.Hostname}.`;
+    const loss = `Up to ${formatCopyAge(Math.max(0, lastWriteAt - CopiedAt))} of its last writes are missing.`;
+    const { advice, Remedies } = adviseOnLostWrites(view, view.get('node', Source.NodeID), OldCopies);
+    const Message = `${move} ${loss} ${advice}`.trimEnd();
+    const At = timeOfDay(view, PromotedAt);
+    return { Key: `failover/${operation.ID}`, Message, Remedies, ...(Stack && { Stack }), At };
   });
 }
 
-/** Says where the writes are that a failover has lost. Returns the end of a message, or an empty string if they are gone. */
-function describeKeptWrites(
-  view: View,
-  former: Node | undefined,
-  copies: VolumeOperation['Status']['OldCopies'] & {},
-): string {
-  const [first, ...others] = copies;
-  if (former === undefined || first === undefined) return '';
+/** Says where the writes are that a failover has lost. The advice is empty if they are gone. */
+function adviseOnLostWrites(view: View, former: Node | undefined, copies: readonly OldCopy[]): Advice {
+  if (former === undefined || copies.length === 0) return { advice: '', Remedies: [] };
   const host = nameOf('node', former);
-  const argument = others.length === 0 ? formatShellArgument(first.Name) : 'VOLUME';
+  const withCommands = (text: string, Remedies: Remedy[]) => ({
+    advice: `${text}, run: ${Remedies.map(commandOf).join(' && ')}`,
+    Remedies,
+  });
   // Only the former node itself turns its volumes into snapshots, and it never returns from these states.
   const rejoined = findRejoinedNode(view, former);
-  if (rejoined !== undefined)
-    return `; if ${host} has kept its disk, export them with: ruche volume export ${argument} FILE --node ${rejoined.ID}`;
-  if (former.Internal.HasLeft) return `; ${host} has left the cluster, and they are still on its disk`;
+  if (rejoined !== undefined) {
+    const exports = copies.map(({ Name }): Remedy => ({ Kind: 'export-copy', Volume: Name, Node: rejoined.ID }));
+    return withCommands(`If ${host} has kept its disk, it has them. To look at them`, exports);
+  }
+  if (former.Internal.HasLeft)
+    return { advice: `They are on the disk of ${host}, which has left the cluster.`, Remedies: [] };
   // The node sets its volume aside only while the record exists.
-  if ([...view.find('volumeRecord', 'volume', first.Name)].length === 0) return '';
-  const when = former.Status.State === 'ready' ? host : `when ${host} is back, it`;
-  return `; ${when} keeps them for seven days in a snapshot that is listed as "left behind" once no standalone container uses the volume there, and you can export that; see: ruche volume snapshot ls ${argument}`;
+  const records = copies.flatMap(({ Name }) => [...view.find('volumeRecord', 'volume', Name)].slice(0, 1));
+  if (records.length === 0) return { advice: '', Remedies: [] };
+  if (former.Status.State !== 'ready')
+    return { advice: `When ${host} is back, it keeps them for seven days.`, Remedies: [] };
+  const lists = records.map((record) => remedyOfVolume('list-snapshots', record));
+  return withCommands(`For seven days, ${host} keeps them in the snapshots marked "left behind". To find those`, lists);
 }
 
 /** Says how to get back the data of a lost primary. */
@@ -123,7 +141,9 @@ function describeRepair(view: View, primary: Node): string {
   const host = nameOf('node', primary);
   if (outageOf(primary)?.cause === 'pool') return `repair the disk of ${host}`;
   if (primary.Internal.HasLeft) return `join ${host} again`;
-  return locksAtStart(view, primary) ? `bring ${host} back and run "docker swarm unlock" there` : `bring ${host} back`;
+  return locksAtStart(view, primary)
+    ? `bring ${host} back and run ${quoteCommand({ Kind: 'unlock-manager' })} there`
+    : `bring ${host} back`;
 }
 
 /**
@@ -136,10 +156,9 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
   const toTimeOfDay = (time: Instant) => time + clockOffsetMs(view);
   const problems = new Map<string, Finding>();
   const report = (event: string, name: string, Stack: string | undefined) => {
-    const Command = `ruche restart ${name}`;
-    const Message = `${event} the job ${name} finished; if it migrates that data, repeat it: ${Command}`;
-    const Remedies: Remedy[] = [{ Kind: 'command', Command }];
-    problems.set(name, { Key: `failover/job/${name}`, Message, Remedies, ...(Stack && { Stack }) });
+    const restart: Remedy = { Kind: 'restart', Service: name };
+    const Message = `${event} the job ${name} finished; if it migrates that data, repeat it: ${commandOf(restart)}`;
+    problems.set(name, { Key: `failover/job/${name}`, Message, Remedies: [restart], ...(Stack && { Stack }) });
   };
   const restoredSince = Math.max(since, toTimeOfDay(view.storeTime) - UNDONE_JOB_MS);
   for (const record of view.list('volumeRecord')) {
@@ -227,8 +246,7 @@ function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord):
   const holder = holderId && view.get('node', holderId);
   const toFormerPrimary = describeReturn(view, group);
   let fallback: Advice = { advice: 'restore a backup', Remedies: [] };
-  if (toFormerPrimary !== undefined)
-    fallback = { advice: toFormerPrimary.advice, Remedies: [{ Kind: 'command', Command: toFormerPrimary.command }] };
+  if (toFormerPrimary !== undefined) fallback = { advice: toFormerPrimary.advice, Remedies: [toFormerPrimary.reset] };
   else if (holder !== undefined) {
     const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
     fallback = { advice: `run: ${commandOf(remedy)}`, Remedies: [remedy] };
@@ -236,7 +254,7 @@ function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord):
 
   const rejoined = describeRejoinedData(view, group.records);
   if (rejoined !== undefined) {
-    const Remedies: Remedy[] = [{ Kind: 'command', Command: rejoined.command }, ...fallback.Remedies];
+    const Remedies: Remedy[] = [rejoined.reset, ...fallback.Remedies];
     return { advice: `${rejoined.advice}; otherwise, ${fallback.advice}`, Remedies };
   }
   // Neither a removed node nor one that runs without the data can bring it back.
@@ -285,7 +303,8 @@ export function describeOutage(
       return { kind: 'waiting', reason: `that node has ${formatMs(remainingMs)} left to return` };
     return {
       kind: 'waiting',
-      reason: obstacle?.reason ?? 'another volume operation is in progress; see: ruche volume history',
+      reason:
+        obstacle?.reason ?? `another volume operation is in progress; see: ${commandOf({ Kind: 'list-operations' })}`,
     };
   }
   if ('Refusal' in decision) return { kind: 'refused', reason: decision.Refusal };
@@ -311,7 +330,7 @@ export function describeFailoverWait(
   const name = nameOf('node', standby);
   const isManual = describeOutage(view, group, now)?.kind === 'refused';
   const Hint = isManual
-    ? `Its standby ${name} does not take over by itself. For the reason and the command, see "ruche status".`
-    : `Its standby ${name} takes over if its copy is current and the machine stays off. See "ruche status".`;
+    ? `Its standby ${name} does not take over by itself. For the reason and the command, see ${quoteCommand({ Kind: 'show-status' })}.`
+    : `Its standby ${name} takes over if its copy is current and the machine stays off. See ${quoteCommand({ Kind: 'show-status' })}.`;
   return { Reason: 'node', Message: `node ${nameOf('node', primary)}, which has the data, went down`, Hint };
 }

@@ -1,5 +1,5 @@
 import { maskPasswords } from '../base/index.ts';
-import { type ClusterStatus, describeSource } from '../contract/index.ts';
+import { type ClusterStatus, describeSource, quoteCommand } from '../contract/index.ts';
 import { type Findings, isPreview, stackOf } from '../control/index.ts';
 import {
   type ClusterProblem,
@@ -17,7 +17,9 @@ type Failure = Findings['failures'][number];
 
 /** Returns what notifications report: the problems in a status, the failovers, and the failed deployments. */
 export function findingsOf(view: View, status: ClusterStatus): Findings {
-  const failovers = pastFailovers(view).map((failover) => ({ ...failover, Type: 'failover' }) as const);
+  const failovers = pastFailovers(view).map(
+    ({ Remedies: _remedies, ...failover }) => ({ ...failover, Type: 'failover' }) as const,
+  );
   return {
     problems: statusProblems(view, status).map(withoutSecrets),
     failures: [...failovers, ...failedDeployments(view).map(withoutSecrets)],
@@ -80,7 +82,7 @@ function failedUpdate(view: View, service: Service): Failure | undefined {
   const name = nameOf('service', service);
   return {
     Key: `update/${ID}/${StartedAt}`,
-    Message: `the update of service ${name} failed and started a rollback: see "ruche explain ${name}"`,
+    Message: `the update of service ${name} failed and started a rollback: see ${quoteCommand({ Kind: 'explain', Service: name })}`,
     ...(Stack && { Stack }),
     At: StartedAt,
   };

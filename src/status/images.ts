@@ -1,5 +1,5 @@
 import { formatList } from '../base/index.ts';
-import type { CatalogImage, ClusterStatus } from '../contract/index.ts';
+import { type CatalogImage, type ClusterStatus, quoteCommand } from '../contract/index.ts';
 import {
   availableManagers,
   currentImages,
@@ -138,7 +138,10 @@ function singleCopyWarnings(
   singles: readonly CatalogImage[],
   permissions: Permissions | undefined,
 ): Warnings {
-  const advice = availableManagers(view).length === 1 ? 'add managers, or use a registry' : 'see "ruche image ls"';
+  const advice =
+    availableManagers(view).length === 1
+      ? 'add managers, or use a registry'
+      : `see ${quoteCommand({ Kind: 'list-images' })}`;
   const isMerged = permissions?.viewsAllStacks !== false && singles.some(({ Stack }) => Stack !== singles[0]?.Stack);
   const groups = Map.groupBy(singles, ({ Stack }) => (isMerged ? undefined : Stack));
   return Array.from(groups, ([Stack, images]) => ({

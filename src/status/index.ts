@@ -4,14 +4,15 @@
  * - `services/` explains why tasks do not run.
  */
 
+export { acceptedRemedies } from './accepted-remedies.ts';
 export { describeObstacle } from './autoscale.ts';
 export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
 export { assessCluster, type StatusOptions, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';
 export { assessDataProtection } from './data-protection.ts';
-export { dnsZoneStatus, ENABLE_ZONE } from './dns-zone.ts';
+export { dnsZoneStatus } from './dns-zone.ts';
 export { evictionPauseWarnings } from './eviction-pause.ts';
-export { undoneJobs } from './failovers.ts';
+export { failoverFindings, undoneJobs } from './failovers.ts';
 export { findingsOf } from './findings.ts';
 export { floatingReportOf } from './floating-address.ts';
 export { catalogImages, describeUpload, visibleUses } from './images.ts';

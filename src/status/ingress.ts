@@ -1,5 +1,5 @@
 import { formatList, type Instant, plural } from '../base/index.ts';
-import type { DeploymentStatus, IngressStatus } from '../contract/index.ts';
+import { type DeploymentStatus, type IngressStatus, quoteCommand } from '../contract/index.ts';
 import {
   addressUsage,
   canPassChallenges,
@@ -36,7 +36,7 @@ import {
   serviceModeKind,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { dnsZoneStatus, ENABLE_ZONE } from './dns-zone.ts';
+import { dnsZoneStatus } from './dns-zone.ts';
 import { floatingAddressStatus } from './floating-address.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
 import { describeAuthOutage, errorProblems, hasNoProxy, isUnwantedOutage } from './outages.ts';
@@ -113,7 +113,11 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
       ([Stack, routes]) => {
         const hosts = formatList([...new Set(routes.map(({ Host }) => Host))]);
         const Key = `ingress/disabled/${Stack ?? ''}`;
-        return { Key, Message: `no proxy serves ${hosts}: run "ruche ingress enable"`, ...(Stack && { Stack }) };
+        return {
+          Key,
+          Message: `no proxy serves ${hosts}: run ${quoteCommand({ Kind: 'enable-ingress' })}`,
+          ...(Stack && { Stack }),
+        };
       },
     );
   const warnings: ClusterProblem[] = Problem === undefined ? [] : [{ Key: 'ingress', Message: Problem }];
@@ -153,8 +157,10 @@ export function ingressProblems(view: View, visible: View, environment: IngressE
 }
 
 function clusterProblem(network: Network | undefined, nodes: readonly NodeStatus[]): string | undefined {
-  if (network === undefined) return 'the HTTP proxy needs the ingress network: run "ruche ingress enable" to create it';
-  if (nodes.length === 0) return 'no node has the label that selects the ingress nodes: see "ruche ingress status"';
+  if (network === undefined)
+    return `the HTTP proxy needs the ingress network: run ${quoteCommand({ Kind: 'enable-ingress' })} to create it`;
+  if (nodes.length === 0)
+    return `no node has the label that selects the ingress nodes: see ${quoteCommand({ Kind: 'inspect-ingress' })}`;
   if (nodes.every(({ State }) => State === 'down')) return 'all ingress nodes are down';
   return undefined;
 }
@@ -281,7 +287,8 @@ function describeDeadRoute(view: View, { ID, Spec }: Service, route: HttpRoute):
       DesiredState === 'running' && Status.Probes?.Ports?.Closed.includes(checkedPortOf(route)),
   );
   const problem = refusing && closedPortProblem(refusing.Status);
-  if (refusing === undefined || problem === undefined) return `no task is ready: run "ruche explain ${Spec.Name}"`;
+  if (refusing === undefined || problem === undefined)
+    return `no task is ready: run ${quoteCommand({ Kind: 'explain', Service: Spec.Name ?? '' })}`;
   // Only the proxies know whether they have kept an earlier port of a ready task.
   return isReady(refusing.Status) ? `${problem}; ${KEPT_PORT_NOTE}` : problem;
 }
@@ -345,7 +352,7 @@ export function urlStatuses(
   const zone = dnsZoneStatus(view);
   const zoneProblem = ({ Host }: RouteStatus) =>
     zone?.Delegation === 'missing' && isInZone(Host, zone.Name)
-      ? `${zone.Name} is not delegated yet: see "ruche ingress status"`
+      ? `${zone.Name} is not delegated yet: see ${quoteCommand({ Kind: 'inspect-ingress' })}`
       : undefined;
   const URLProblems = routes.flatMap((route) => {
     const URL = urlOf(route, settings);
@@ -377,7 +384,7 @@ export function singleServerWarnings(view: View, services: Iterable<Service>): r
   const publicHosts = [...new Set(hosts)].filter((host) => !isPrivateName(host));
   if (publicHosts.length === 0) return [];
   return [
-    `visitors cannot reach ${formatList(publicHosts)} if the server in the DNS record fails. Unless you have a load balancer, run "${ENABLE_ZONE}"`,
+    `visitors cannot reach ${formatList(publicHosts)} if the server in the DNS record fails. Unless you have a load balancer, run ${quoteCommand({ Kind: 'enable-zone' })}`,
   ];
 }
 

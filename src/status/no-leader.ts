@@ -1,4 +1,5 @@
 import { formatList } from '../base/index.ts';
+import { quoteCommand } from '../contract/index.ts';
 import { hasLeases } from '../control/index.ts';
 import { type ManagerProbe, nameOf, TASK_LEASE_MS } from '../model/index.ts';
 import { NO_LEADER_MESSAGE, type View } from '../store/index.ts';
@@ -25,7 +26,7 @@ export function describeNoLeader(probes: readonly ManagerProbe[]): string {
   const reachesQuorum = managers - unreachable.length > managers / 2;
   const advice = reachesQuorum
     ? 'A majority of the managers is online, so they can elect a leader. If this error persists, check their disks, their logs and the network between them.'
-    : 'Start them or restore the network. If they still run, the swarm may be working without this node. Only if they are permanently lost, run "ruche init --force-new-cluster" on this node.';
+    : `Start them or restore the network. If they still run, the swarm may be working without this node. Only if they are permanently lost, run ${quoteCommand({ Kind: 'force-new-cluster' })} on this node.`;
   return [NO_LEADER_MESSAGE, ...missing, advice].join(' ');
 }
 

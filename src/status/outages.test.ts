@@ -49,6 +49,42 @@ test('without a quorum, the status names the services that stop', () => {
   expect(site.assess(undefined, []).Quorum.Problem).toContain('to prevent two writers: shop_db. Other tasks');
 });
 
+test('a worker that has missed the new address of its only manager gets the command that reconnects it', () => {
+  const site = new Site();
+  const [worker, manager] = [site.nodeOf('app'), site.nodeOf('db')];
+  const move = () =>
+    site.changeNode(manager, (node) => ({
+      ...node,
+      ManagerStatus: { Reachability: 'reachable', Addr: '192.0.2.2:2377' },
+      Internal: { ...node.Internal, FormerManagerAddr: { Addr: '192.0.2.1:2377', Until: site.clock.now() } },
+    }));
+  move();
+  site.run(600);
+  site.setState(worker, 'down');
+  expect(site.assess().Diagnosis?.Remedy).toContain('check the power');
+  move();
+  expect(site.assess().Diagnosis).toEqual({
+    Cause: expect.stringContaining('still calls 192.0.2.1:2377'),
+    Remedy: expect.stringContaining('ruche join-token worker'),
+  });
+});
+
+test('a full disk names the services that fill it, to those who may see them', () => {
+  const site = new Site();
+  const Users = [
+    { ServiceID: site.named('app').ID, Place: 'containers', Amount: 3 * 2 ** 30 },
+    { ServiceID: site.named('db').ID, Place: 'volumes', Amount: 2 ** 30 },
+  ] as const;
+  site.report(site.nodeOf('app'), { DiskPressure: { Path: '/', Resource: 'space', Users } });
+  const notes = (permissions?: Permissions) =>
+    site.assess(permissions).Warnings.filter(({ Code }) => Code === 'disk-use');
+  expect(notes().map(({ Message }) => Message)).toEqual([
+    expect.stringMatching(/^shop_app has 3 GiB on the full disk of .* outside its volumes; .* ruche restart shop_app$/),
+    expect.stringMatching(/^shop_db has 1 GiB .* in its volumes$/),
+  ]);
+  expect(notes(new Permissions([{ Role: 'operator', Stack: 'blog' }]))).toEqual([]);
+});
+
 test('a stopped daemon is no outage, unless its host is gone too', () => {
   const site = new Site();
   const [lost, other] = [site.nodeOf('app'), site.nodeOf('db')];
@@ -72,7 +108,7 @@ test('problems have typed remedies, and the one that loses nothing comes first',
   const { Nodes, Services, Warnings } = site.assess();
   const [node] = Nodes.Attention;
   expect(node?.Remedies).toEqual([
-    { Kind: 'command', Command: 'systemctl start ruche', Node: node?.Name },
+    { Kind: 'start-daemon', RunsOn: node?.Name },
     { Kind: 'replace-node', NodeID: lost },
   ]);
   const explain = [{ Kind: 'explain', Service: 'shop_app' }];

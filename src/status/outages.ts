@@ -1,5 +1,7 @@
 /** Distinguishes a site that is down from one that has only lost redundancy. */
+
 import { formatList, type Instant } from '../base/index.ts';
+import { quoteCommand } from '../contract/index.ts';
 import {
   describeDataRollback,
   failureReports,
@@ -49,7 +51,7 @@ export function describeAuthOutage(view: View, service: Service, { ForwardAuth }
   if (auth === undefined) return describeMissingAuth(ForwardAuth);
   if (workingTasks(view, auth.service, auth.route).length > 0 || servesWithoutDaemon(view, auth.service))
     return undefined;
-  return `its authentication service has no ready task: run "ruche explain ${nameOf('service', auth.service)}"`;
+  return `its authentication service has no ready task: run ${quoteCommand({ Kind: 'explain', Service: nameOf('service', auth.service) })}`;
 }
 
 function servesWithoutDaemon(view: View, { ID }: Service): boolean {

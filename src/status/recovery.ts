@@ -1,5 +1,5 @@
-import { formatBytes, formatShellArgument, formatTimestamp, unreachable } from '../base/index.ts';
-import type { ClusterStatus, RecoveryProgress } from '../contract/index.ts';
+import { formatBytes, formatTimestamp, unreachable } from '../base/index.ts';
+import { type ClusterStatus, commandOf, type RecoveryProgress } from '../contract/index.ts';
 import {
   activeOperations,
   canRebuild,
@@ -17,6 +17,7 @@ import {
   syncedStandbyOf,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { referenceTo } from './remedies.ts';
 
 /** Describes the volumes that recoveries have yet to bring back. */
 export function describeRecoveries(view: View): Omit<RecoveryProgress, 'Services'> {
@@ -59,7 +60,7 @@ export function recoveryProblems(view: View, permissions: Permissions | undefine
     return [
       {
         Key: 'cluster-restore',
-        Message: 'the cluster is being restored; if "ruche cluster restore" has ended, run it again',
+        Message: 'the cluster is being restored; if the command that began the restore has ended, run it again',
       },
     ];
   return describeRecoveries(view)
@@ -85,19 +86,19 @@ export function recoveryNotes(
     const records = [...view.find('volumeRecord', 'node', node.ID)];
     // A standby has newer data than a backup, and `failoverFindings` has the advice for it.
     const withoutCopy = records.filter((record) => syncedStandbyOf(record) === undefined);
+    const replacement = commandOf({ Kind: 'replace-node', ...referenceTo(view, node) });
     const rejoined = describeRejoinedData(view, withoutCopy);
     if (rejoined !== undefined) {
-      notes.push({ Message: `${rejoined.advice}; otherwise, run: ruche node replace ${node.ID}` });
+      notes.push({ Message: `${rejoined.advice}; otherwise, run: ${replacement}` });
       continue;
     }
     const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
     const hasBackup = findRepository(view) !== undefined && withoutCopy.some(({ LastBackup }) => LastBackup);
     if (!isReplicated && !hasBackup) continue;
     const name = nameOf('node', node);
-    const reference = view.byName('node', name).length === 1 ? formatShellArgument(name) : node.ID;
     const remedy = isReplicated ? 'rebuild its replicas' : 'continue from its backups';
     notes.push({
-      Message: `${name} is down and has data; if it will not return, ${remedy} with: ruche node replace ${reference} [USER@HOST]`,
+      Message: `${name} is down and has data; if it will not return, ${remedy} with: ${replacement}`,
     });
   }
   return notes;

@@ -1,14 +1,13 @@
 /** What a user can do about each kind of problem. The dashboard shows remedies as buttons, and the diagnosis prints their commands. */
-import { formatShellArgument as quote } from '../base/index.ts';
+
 import type { Remedy } from '../contract/index.ts';
 import {
   canRebuild,
   describeRejoinedData,
   findRejoinedNode,
   findRepository,
-  hostnameOfData,
-  isLeftBehind,
   missingVolumes,
+  remedyOfVolume,
 } from '../control/index.ts';
 import {
   conditionsOf,
@@ -21,34 +20,39 @@ import {
   type VolumeRecord,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { formerManagerAddresses } from './stranded-workers.ts';
 
 /** @param id The second part of the problem's key. */
 type Rule = (view: View, id: string) => Remedy[];
 
-const command = (Command: string): Remedy => ({ Kind: 'command', Command });
-
-export function commandOnNode(node: Node, Command: string): Remedy {
-  return { Kind: 'command', Command, Node: nameOf('node', node) };
-}
+type HostCommand = 'check-host' | 'read-pool-log' | 'read-space-log';
+type ServiceKind = Exclude<Extract<Remedy, { Service: string }>['Kind'], 'read-run-logs'> | 'back-up';
 
 /** The page of a node has its usage, and moves its tasks and data. The command looks for the cause on the machine. */
-export function inspectNode(node: Node | undefined, diagnostic: string): Remedy[] {
-  return node === undefined ? [] : [{ Kind: 'inspect-node', NodeID: node.ID }, commandOnNode(node, diagnostic)];
+export function inspectNode(node: Node | undefined, Kind: HostCommand): Remedy[] {
+  return node === undefined
+    ? []
+    : [
+        { Kind: 'inspect-node', NodeID: node.ID },
+        { Kind, RunsOn: nameOf('node', node) },
+      ];
 }
 
-function ofService(...kinds: Array<Extract<Remedy, { Service: string }>['Kind'] | 'back-up'>): Rule {
+/** Identifies a node for a remedy, by its hostname unless another node has that too. */
+export function referenceTo(view: View, node: Node): { NodeID: string; Name?: string } {
+  const Name = nameOf('node', node);
+  return { NodeID: node.ID, ...(view.byName('node', Name).length === 1 && { Name }) };
+}
+
+function ofService(...kinds: readonly ServiceKind[]): Rule {
   return (view, id) => {
     const service = view.get('service', id);
     return service === undefined ? [] : kinds.map((Kind) => ({ Kind, Service: nameOf('service', service) }));
   };
 }
 
-export function remedyOfVolume(Kind: 'list-snapshots' | 'reset-volume', { ID, Name, NodeID }: VolumeRecord): Remedy {
-  return { Kind, RecordID: ID, Volume: Name, NodeID };
-}
-
 function backupRemedies(view: View, id: string): Remedy[] {
-  if (findRepository(view) === undefined) return [command('ruche backup repository set LOCATION')];
+  if (findRepository(view) === undefined) return [{ Kind: 'set-repository' }];
   return id === 'cluster' ? [{ Kind: 'back-up' }] : ofService('back-up')(view, id);
 }
 
@@ -58,38 +62,20 @@ function isBeingRestored(view: View, { ID }: VolumeRecord): boolean {
   return missing !== undefined && missing.state !== 'blocked';
 }
 
+/** Returns the remedies for data that a recovery cannot restore. Any other problem of a volume has its own. */
 function volumeRemedies(view: View, id: string): Remedy[] {
   const record = view.get('volumeRecord', id);
   if (record === undefined || isBeingRestored(view, record)) return [];
-  const isOnRemovedNode = view.get('node', record.NodeID) === undefined;
-  if (isOnRemovedNode && canRebuild(view, record)) return [command('ruche node add USER@HOST')];
-  if (isLeftBehind(record) && !isOnRemovedNode)
-    return [command(`ruche volume reset ${quote(record.Name)} --to ${hostnameOfData(view, record)}`)];
+  if (canRebuild(view, record)) return [{ Kind: 'add-node' }];
   const restores = isHostPath(record.Name) ? [] : [remedyOfVolume('list-snapshots', record)];
-  const standby = view.get('node', copyHolderOf(record) ?? record.Standby?.NodeID ?? '');
-  if (record.Problem === 'diverged') {
-    const promotions: Remedy[] =
-      standby === undefined ? [] : [{ Kind: 'switch-to-standby', Replica: record.Name, Node: nameOf('node', standby) }];
-    return [...promotions, remedyOfVolume('reset-volume', record), ...restores];
-  }
   // The warning about the failover has the remedy that uses the standby's copy.
-  if (view.get('node', copyHolderOf(record) ?? '') !== undefined) return restores;
-  // With any other problem, the data still exists somewhere.
-  const isLost = record.Problem === 'missing' || record.Problem === 'replaced' || isOnRemovedNode;
-  return isLost ? [...restores, remedyOfVolume('reset-volume', record)] : restores;
+  const hasCopy = view.get('node', copyHolderOf(record) ?? '') !== undefined;
+  return hasCopy ? restores : [...restores, remedyOfVolume('reset-volume', record)];
 }
 
 function openTimeline(view: View, id: string): Remedy[] {
   const record = view.get('volumeRecord', id);
   return record === undefined ? [] : [remedyOfVolume('list-snapshots', record)];
-}
-
-/** Resuming a schedule computes its next time again. */
-function restartSchedule(view: View, id: string): Remedy[] {
-  const job = view.get('service', id);
-  if (job === undefined) return [];
-  const update = (option: string) => `docker service update -d ${option} ${quote(nameOf('service', job))}`;
-  return [command(`${update('--label-add ruche.cron.suspend=true')} && ${update('--label-rm ruche.cron.suspend')}`)];
 }
 
 const inspectIngress: Rule = () => [{ Kind: 'inspect-ingress' }];
@@ -103,25 +89,24 @@ const rules: Readonly<Record<string, Rule>> = {
   outage: ofService('read-logs'),
   canary: ofService('cancel-canary'),
   'cron-run': ofService('read-logs', 'run-job'),
-  'cron-clock': restartSchedule,
-  stack: (_view, Stack) => [{ Kind: 'list-revisions', Stack }],
+  'cron-clock': ofService('reset-schedule'),
   ingress: inspectIngress,
   certificate: inspectIngress,
   'outage/ingress': inspectIngress,
   'outage/omitted': inspectIngress,
-  'ingress/disabled': () => [command('ruche ingress enable')],
-  'data-path': () => [command('ruche network doctor')],
+  'ingress/disabled': () => [{ Kind: 'enable-ingress' }],
+  'data-path': () => [{ Kind: 'check-network' }],
   backup: backupRemedies,
   'backup-size': backupRemedies,
   'backup-omission': backupRemedies,
-  'backup-damage': () => [command('ruche backup verify --repair')],
-  'backup-repository': () => [command('ruche backup verify')],
+  'backup-damage': () => [{ Kind: 'repair-backups' }],
+  'backup-repository': () => [{ Kind: 'verify-backups' }],
   volume: volumeRemedies,
   standby: openTimeline,
   failover: openTimeline,
   split: ofService('scale-to-one'),
-  'volume-pool': (view, id) => inspectNode(view.get('node', id), 'journalctl -u ruche --grep pool'),
-  'early-deletion': (view, id) => inspectNode(view.get('node', id), 'journalctl -u ruche --grep "free space"'),
+  'volume-pool': (view, id) => inspectNode(view.get('node', id), 'read-pool-log'),
+  'early-deletion': (view, id) => inspectNode(view.get('node', id), 'read-space-log'),
   conversion: listOperations,
   move: listOperations,
   restore: listOperations,
@@ -140,7 +125,7 @@ export function remediesOfProblem(view: View, key: string): Remedy[] {
 export function remediesOfNode(view: View, node: Node): Remedy[] {
   const { State } = node.Status;
   if (State === 'down') return remediesOfDownNode(view, node);
-  if (State !== 'ready' || conditionsOf(node).length > 0) return [commandOnNode(node, 'ruche doctor')];
+  if (State !== 'ready' || conditionsOf(node).length > 0) return [{ Kind: 'check-host', RunsOn: nameOf('node', node) }];
   const { Availability = 'active' } = node.Spec;
   return Availability === 'active' ? [] : [{ Kind: 'activate-node', NodeID: node.ID }];
 }
@@ -155,8 +140,10 @@ function remediesOfDownNode(view: View, node: Node): Remedy[] {
   const { MarkedDown, HasLeft } = node.Internal;
   const replacement: Remedy = { Kind: 'replace-node', NodeID: node.ID };
   if (findRejoinedNode(view, node) !== undefined) return [replacement];
-  const start = MarkedDown?.HasLostDaemon && !HasLeft ? [commandOnNode(node, 'systemctl start ruche')] : [];
-  const unlock = locksAtStart(view, node) ? [commandOnNode(node, 'docker swarm unlock')] : [];
+  if (formerManagerAddresses(view, node).length > 0) return [{ Kind: 'print-join-command' }, replacement];
+  const RunsOn = nameOf('node', node);
+  const start: Remedy[] = MarkedDown?.HasLostDaemon && !HasLeft ? [{ Kind: 'start-daemon', RunsOn }] : [];
+  const unlock: Remedy[] = locksAtStart(view, node) ? [{ Kind: 'unlock-manager', RunsOn }] : [];
   return [...start, ...unlock, replacement];
 }
 
@@ -182,7 +169,7 @@ export function remediesOfService(view: View, id: ServiceId): Remedy[] {
       view,
       records.filter(({ NodeID }) => NodeID === node.ID),
     );
-    if (rejoined !== undefined) return [command(rejoined.command), ...remediesOfNode(view, node), ...general];
+    if (rejoined !== undefined) return [rejoined.reset, ...remediesOfNode(view, node), ...general];
     const ofNode = remediesOfNode(view, node);
     if (canRebuild(view, record)) return [...ofNode, ...general];
     if (record.LastBackup !== undefined) return [...ofNode, remedyOfVolume('list-snapshots', record), ...general];

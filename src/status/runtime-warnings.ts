@@ -1,4 +1,5 @@
 import { formatList } from '../base/index.ts';
+import { commandOf, quoteCommand } from '../contract/index.ts';
 import { visibleView } from '../control/index.ts';
 import {
   describeCaveat,
@@ -20,12 +21,13 @@ const REPORTED_GAPS = [
   {
     field: 'UnmappedServices',
     cause: 'a mount is on a file system that cannot be idmapped, such as NFS',
-    advice: 'to accept that, set "userns_mode: host"',
+    advise: () => 'to accept that, set "userns_mode: host"',
   },
   {
     field: 'ServicesAwaitingUserNamespace',
     cause: 'the node did not support them when the tasks started',
-    advice: 'to replace the tasks, run "ruche restart SERVICE"',
+    advise: (names: readonly string[]) =>
+      `to replace the tasks, run: ${names.map((Service) => commandOf({ Kind: 'restart', Service })).join(' && ')}`,
   },
 ] as const;
 
@@ -65,7 +67,7 @@ function clusterWarnings(view: View, ready: readonly Node[]): string[] {
   const messages: string[] = [];
   if (withOldRunc.length > 0)
     messages.push(
-      `operators may become root on ${formatNames(withOldRunc)}, whose runc has known container escapes: run "ruche doctor" there to see what to install`,
+      `operators may become root on ${formatNames(withOldRunc)}, whose runc has known container escapes: run ${quoteCommand({ Kind: 'check-host' })} there to see what to install`,
     );
   if (unfiltered.length > 0)
     messages.push(
@@ -106,12 +108,12 @@ function olderServiceWarnings(view: View): string[] {
 }
 
 function serviceWarnings(view: View, nodes: readonly Node[]): string[] {
-  return REPORTED_GAPS.flatMap(({ field, cause, advice }) => {
+  return REPORTED_GAPS.flatMap(({ field, cause, advise }) => {
     const ids = new Set(nodes.flatMap(({ Description }) => Description?.Internal?.[field] ?? []));
     const services = [...ids].flatMap((id) => view.get('service', id) ?? []);
     const names = services.filter(({ Spec }) => hasUserNamespace(Spec)).map((service) => nameOf('service', service));
     if (names.length === 0) return [];
-    return [`tasks of ${formatList(names.sort())} run without user namespaces, because ${cause}: ${advice}`];
+    return [`tasks of ${formatList(names.sort())} run without user namespaces, because ${cause}: ${advise(names)}`];
   });
 }
 

@@ -24,7 +24,13 @@ test('reports a split from the scaling that causes it, and then the copy that is
   expect(scale(2)).toEqual([{ Key: expect.any(String), Stack: 'shop', Message: expect.stringContaining('is split') }]);
   expect([1, 2, 3].filter(promptsFor)).toEqual([3]);
   expect(splitDataWarnings(world.view, new Permissions([{ Role: 'viewer', Stack: 'blog' }]))).toEqual([]);
-  expect(scale(1)).toEqual([{ Stack: 'shop', Message: expect.stringContaining('former replicas') }]);
+  expect(scale(1)).toEqual([
+    {
+      Stack: 'shop',
+      Message: expect.stringContaining('former replicas'),
+      Remedies: [{ Kind: 'remove-copy', Volumes: ['uploads'], Node: expect.any(String) }],
+    },
+  ]);
 });
 
 const onePerNode = { TaskTemplate: { Placement: { MaxReplicas: 1 } } };

@@ -1,5 +1,5 @@
-import { formatList, formatShellArgument } from '../base/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { formatList } from '../base/index.ts';
+import { type ClusterStatus, commandOf, quoteCommand, type Remedy } from '../contract/index.ts';
 import { hostnameOfData, stackOf, visibleView } from '../control/index.ts';
 import {
   describeVolumes,
@@ -37,7 +37,7 @@ function describeCopies(view: View, service: Service, name: string): Warnings {
   const serviceName = nameOf('service', service);
   const volume = describeVolumes([name]);
   if (used.length > 1) {
-    const Message = `the data of ${serviceName} in ${volume} is split between ${hostsOf(used)}, so each replica sees only a part; run "ruche scale ${serviceName}=1", or if that is intended, list the node of each replica in the label ruche.volume.nodes`;
+    const Message = `the data of ${serviceName} in ${volume} is split between ${hostsOf(used)}, so each replica sees only a part; run ${quoteCommand({ Kind: 'scale-to-one', Service: serviceName })}, or if that is intended, list the node of each replica in the label ruche.volume.nodes`;
     return [{ Message, ...(hasRequiredData(service.Spec) && { Key: `split/${service.ID}/${name}` }) }];
   }
   const [current] = used;
@@ -45,6 +45,9 @@ function describeCopies(view: View, service: Service, name: string): Warnings {
     ({ Released, IsRequired, Stack }) => IsRequired && Released?.Reason === 'surplus' && Stack === current?.Stack,
   );
   if (current === undefined || unused.length === 0) return [];
-  const Message = `${serviceName} does not see what its former replicas wrote to ${volume} on ${hostsOf(unused)}; save what you need, and then run: ruche volume rm ${formatShellArgument(name)} --node NODE`;
-  return [{ Message }];
+  const Remedies = unused.map(
+    (record): Remedy => ({ Kind: 'remove-copy', Volumes: [name], Node: hostnameOfData(view, record) }),
+  );
+  const Message = `${serviceName} does not see what its former replicas wrote to ${volume} on ${hostsOf(unused)}; save what you need, and then run: ${Remedies.map(commandOf).join(' && ')}`;
+  return [{ Message, Remedies }];
 }

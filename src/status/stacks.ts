@@ -1,4 +1,5 @@
 import { formatList, type Instant } from '../base/index.ts';
+import { commandOf, quoteCommand, type Remedy } from '../contract/index.ts';
 import { canRollBack, latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
 import type { ClusterProblem, Permissions } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -6,7 +7,10 @@ import type { View } from '../store/index.ts';
 const SHORTENED_HISTORY_WARNING_MS = 24 * 60 * 60_000;
 
 /** Returns a warning for each visible stack that a failed deployment has left between two revisions. Previews are expected to fail. */
-export function stackProblems(view: View, permissions: Permissions | undefined): ClusterProblem[] {
+export function stackProblems(
+  view: View,
+  permissions: Permissions | undefined,
+): Array<ClusterProblem & { Remedies: Remedy[] }> {
   return Array.from(view.list('stack')).flatMap((stack) => {
     const { Name } = stack.Spec;
     const { State, Number: revision } = latestRecord(stack);
@@ -14,12 +18,16 @@ export function stackProblems(view: View, permissions: Permissions | undefined):
     if (State !== 'failed' && State !== 'rollback-failed') return [];
     if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
-    const rollback = canRollBack(view, stack) ? `, or run: ruche rollback ${Name}` : '';
-    const advice = `see "ruche stack history ${Name}", and deploy it again${rollback}`;
+    const history: Remedy = { Kind: 'list-revisions', Stack: Name };
+    const rollbacks: Remedy[] = canRollBack(view, stack) ? [{ Kind: 'roll-back-stack', Stack: Name }] : [];
+    const advice = [`see ${quoteCommand(history)}, and deploy it again`, ...rollbacks.map(commandOf)].join(
+      ', or run: ',
+    );
     return {
       Key: `stack/${Name}`,
       Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,
       Stack: Name,
+      Remedies: [history, ...rollbacks],
     };
   });
 }
@@ -35,7 +43,7 @@ export function variableWarnings(
     if (pending.length === 0) return [];
     const names = formatList(pending.map(({ Name }) => Name));
     return {
-      Message: `stack ${Stack} has changes of variables that are not deployed (${names}): apply them with "ruche deploy", or undo them with "ruche env"`,
+      Message: `stack ${Stack} has changes of variables that are not deployed (${names}): apply them with ${quoteCommand({ Kind: 'deploy' })}, or review them with ${quoteCommand({ Kind: 'list-variables', Stack })}`,
       Stack,
     };
   });

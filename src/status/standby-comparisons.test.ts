@@ -22,13 +22,14 @@ function withDifference(world: StandbyWorld, ageMs: number): ProtectionSource {
 
 test('a difference is a problem for three days, and then a note', () => {
   const world = new StandbyWorld();
+  const Remedies = [{ Kind: 'export-snapshot', Volume: 'shop_db', SnapshotID: 's0' }];
   const problem = (text: string) => [
-    { Key: expect.any(String), Message: expect.stringContaining(text), Stack: 'shop' },
+    { Key: expect.any(String), Message: expect.stringContaining(text), Stack: 'shop', Remedies },
   ];
   expect(warningsOf(world.withCopy(1_000))).toEqual([]);
   expect(warningsOf(withDifference(world, DAY_MS))).toEqual(problem('--snapshot s0'));
   expect(warningsOf(withDifference(world, 4 * DAY_MS))).toEqual([
-    { Message: expect.stringContaining('"base/1" in shop_db'), Stack: 'shop' },
+    { Message: expect.stringContaining('"base/1" in shop_db'), Stack: 'shop', Remedies },
   ]);
 });
 

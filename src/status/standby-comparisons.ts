@@ -1,6 +1,6 @@
 /** Reports the results of comparing the standbys' copies with their originals. See docs/design/standby.md. */
-import { formatList, formatShellArgument } from '../base/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { formatList } from '../base/index.ts';
+import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import type { VolumeRecord } from '../model/index.ts';
 import type { ProtectionSource } from './protection-source.ts';
 import { type AssessedStandby, HIDDEN_REASON } from './standbys.ts';
@@ -31,10 +31,13 @@ function describeDifference(source: ProtectionSource, { summary }: AssessedStand
   const { file, snapshotId, comparedAt } = difference;
   const [primary, standby] = [summary.Hostname, summary.Standby.Hostname];
   const finding = `the file ${file} in ${Name} has differed between ${primary} and its standby ${standby}`;
-  const version = `the version of ${standby} is in the trash; to get it, run: ruche volume export ${formatShellArgument(Name)} DIRECTORY --snapshot ${snapshotId}`;
+  const remedy: Remedy = { Kind: 'export-snapshot', Volume: Name, SnapshotID: snapshotId };
+  const version = `the version of ${standby} is in the trash; to get it, run: ${commandOf(remedy)}`;
   const Message = `${finding}, so check that file and both disks; ${version}`;
   const isProblem = source.now - comparedAt < DIFFERENCE_PROBLEM_MS;
-  return [{ ...(isProblem && { Key: `standby-difference/${ID}` }), Message, ...(Stack && { Stack }) }];
+  return [
+    { ...(isProblem && { Key: `standby-difference/${ID}` }), Message, Remedies: [remedy], ...(Stack && { Stack }) },
+  ];
 }
 
 function describeFailure({ group, records, summary }: AssessedStandby): Warnings {

@@ -160,7 +160,7 @@ test('after a second failure without a copy, the status names the volume of the 
   world.changeRecord({ Standby: { NodeID: world.standby } }, { kind: 'moved-away', nodeId: world.standby });
   expect(outageOf(world)).toContain('ruche volume reset shop_db --to ');
   expect(failoverFindings(world.withCopy(1_000))[0]?.Remedies).toEqual([
-    { Kind: 'command', Command: expect.stringMatching(/^ruche volume reset shop_db --to \S+$/) },
+    { Kind: 'use-copy', Volumes: ['shop_db'], Node: expect.any(String) },
   ]);
   world.changeRecord({ Standby: { NodeID: world.standby } }, SYNCED);
   expect(outageOf(world)).toContain('--accept-data-loss');
@@ -192,7 +192,7 @@ test('a job that completed after the promoted copy is a problem until it is repe
     expect.objectContaining({
       Key: 'failover/job/shop_migrate',
       Stack: 'shop',
-      Remedies: [{ Kind: 'command', Command: 'ruche restart shop_migrate' }],
+      Remedies: [{ Kind: 'restart', Service: 'shop_migrate' }],
     }),
   );
   world.updateService(ID, toImage('web:2'));

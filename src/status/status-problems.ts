@@ -1,4 +1,4 @@
-import type { ClusterStatus, NodeSummary } from '../contract/index.ts';
+import { type ClusterStatus, commandOf, type NodeSummary } from '../contract/index.ts';
 import { isPreview, type ObservedProblem } from '../control/index.ts';
 import type { View } from '../store/index.ts';
 
@@ -27,7 +27,7 @@ export function statusProblems(view: View, status: Omit<ClusterStatus, 'ClusterI
     }),
     ...paused.map(({ ID, Name, Stack, Rollout }) => ({
       Key: `rollout/${ID}`,
-      Message: `service ${Name}: ${Rollout?.Message}; when the cause has gone, continue with: ruche restart ${Name}`,
+      Message: `service ${Name}: ${Rollout?.Message}; when the cause has gone, continue with: ${commandOf({ Kind: 'restart', Service: Name })}`,
       ...(Stack && { Stack }),
     })),
     ...Services.Unconverged.map(serviceProblem),

@@ -1,9 +1,8 @@
 import { formatMs, type Instant } from '../base/index.ts';
-import type { ClusterStatus } from '../contract/index.ts';
+import { type ClusterStatus, commandOf, type Remedy } from '../contract/index.ts';
 import { stackOfTask } from '../control/index.ts';
 import { labelValue, nameOf, type Permissions, SLOW_STOP_MS, type Task } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { commandOnNode } from './remedies.ts';
 
 /**
  * Names the services whose tasks are slow to stop, including services that were removed. It is a problem once the wait exceeds
@@ -31,13 +30,15 @@ export function stoppingTaskWarnings(
     const subject = `task ${task.ID} of service ${template.ServiceName} on ${nameOf('node', node)}`;
     const more = others.length === 0 ? '' : `, and ${others.length} more are slow too`;
     const container = task.Status.ContainerStatus?.ContainerID.slice(0, 12);
-    const kill = container && `docker kill ${container}`;
-    const advice = kill ? `; to end it now, run on that node: ${kill}` : '';
+    const kill: Remedy | undefined = container
+      ? { Kind: 'kill-container', Container: container, RunsOn: nameOf('node', node) }
+      : undefined;
+    const advice = kill ? `; to end it now, run on that node: ${commandOf(kill)}` : '';
     const isProblem = waitOf(task) >= limitMs;
     return {
       ...(isProblem && { Key: `stopping/${task.ServiceID}` }),
       Message: `${subject} has been stopping for more than ${formatMs(isProblem ? limitMs : SLOW_STOP_MS)}${more}${advice}`,
-      ...(kill && { Remedies: [commandOnNode(node, kill)] }),
+      ...(kill && { Remedies: [kill] }),
       ...(Stack && { Stack }),
     };
   });

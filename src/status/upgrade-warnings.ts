@@ -1,9 +1,9 @@
 import { formatList } from '../base/index.ts';
+import { quoteCommand } from '../contract/index.ts';
 import { featureLevelError, isFeatureLevelHeld, nameOf, rucheVersionOf } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
-const HOLD_WARNING =
-  'the feature level is held, so an upgrade can be undone but enables no new features: when it is complete, run "ruche cluster release"';
+const HOLD_WARNING = `the feature level is held, so an upgrade can be undone but enables no new features: when it is complete, run ${quoteCommand({ Kind: 'release-upgrade' })}`;
 
 /**
  * Describes an unfinished upgrade and its next step. Nodes that are down count with the version that they last reported,
@@ -34,7 +34,7 @@ export function upgradeWarnings(view: View): string[] {
   if (namesByVersion.size > 1) {
     const groups = Array.from(namesByVersion, ([version, names]) => `${version} (${formatList(names.sort())})`);
     warnings.push(
-      `nodes run different versions of Ruche: ${formatList(groups.sort())}. To finish the upgrade, run "ruche cluster upgrade"`,
+      `nodes run different versions of Ruche: ${formatList(groups.sort())}. To finish the upgrade, run ${quoteCommand({ Kind: 'upgrade-cluster' })}`,
     );
   }
   if (isFeatureLevelHeld(cluster)) warnings.push(HOLD_WARNING);

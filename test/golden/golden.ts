@@ -49,6 +49,14 @@ export function goldenJson(name: string, describe: () => unknown): void {
   });
 }
 
+/** Compares the output of a command with `data/<name>.txt`. */
+export function expectGoldenText(name: string, text: string): void {
+  update(`${name}.txt`, text);
+  expect(text, 'If the change is deliberate, run `UPDATE_GOLDEN=1 npx vitest run test/golden`.').toBe(
+    read(`${name}.txt`),
+  );
+}
+
 export function mapValues<A, B>(
   record: Readonly<Record<string, A>>,
   map: (value: A, key: string) => B,

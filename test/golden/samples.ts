@@ -107,6 +107,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       HasLeft: true,
       IsIsolated: true,
       DownSince: NOW,
+      FormerManagerAddr: { Addr: '192.0.2.1:2377', Until: 1 },
       PoolDeadSince: 1_700_000_000_000,
       RevokedLeases: [{ TaskID: 'task1' as TaskId, At: 1_700_000_000_000 }],
       ReturnedAt: NOW,

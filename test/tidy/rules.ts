@@ -4,7 +4,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   model: ['base'],
   raft: ['base'],
   store: ['base', 'model'],
-  control: ['base', 'model', 'store'],
+  control: ['base', 'model', 'store', 'contract'],
   contract: ['base', 'model'],
   compose: ['base', 'model'],
   network: ['base', 'model', 'os'],
@@ -36,6 +36,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   api: ['status', 'os', 'contract', 'history', 'base', 'ca', 'model', 'store', 'control', 'engine', 'rpc'],
   sim: [
+    'status',
     'volumes',
     'contract',
     'base',

@@ -281,7 +281,7 @@ function Success({ lines }: { lines: readonly string[] }) {
   );
 }
 
-export function ResetVolume({ remedy }: { remedy: Extract<Remedy, { Volume: string }> }) {
+export function ResetVolume({ remedy }: { remedy: Extract<Remedy, { RecordID: string }> }) {
   const { Volume: Name, NodeID: Node } = remedy;
   const submit = (Plan?: string) => send(v1('POST /volume-records/reset', { body: { Name, Node, Plan } }));
   return (

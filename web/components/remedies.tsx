@@ -1,5 +1,6 @@
 import type { ReactNode } from 'react';
 import { Link, useLocation } from 'wouter';
+import { commandOf, isKnownRemedy } from '../../src/contract/wording/remedies.ts';
 import { useCluster } from '../data/cluster.ts';
 import type { Finding } from '../data/findings.ts';
 import { denial } from '../data/session.ts';
@@ -36,7 +37,12 @@ export function Findings({ findings }: { findings: readonly Finding[] }) {
             {remedies.length > 0 && (
               <div className="row">
                 {remedies.map((remedy, at) => (
-                  <RemedyButton key={remedy.Kind} remedy={remedy} stack={stack} isBest={at === 0 && tone === 'bad'} />
+                  <RemedyButton
+                    key={JSON.stringify(remedy)}
+                    remedy={remedy}
+                    stack={stack}
+                    isBest={at === 0 && tone === 'bad'}
+                  />
                 ))}
               </div>
             )}
@@ -131,17 +137,25 @@ function RemedyButton({ remedy, stack, isBest }: { remedy: Remedy; stack: string
       return link('Open the images', '/images');
     case 'list-destinations':
       return link('Open the destinations', '/notifications');
-    case 'command':
-      return (
-        <div className="row">
-          {remedy.Node && <small>Run on {remedy.Node}</small>}
-          <Command text={remedy.Command} />
-        </div>
-      );
+    case 'restart':
+      return serviceAction('Restart', remedy.Service);
+    case 'roll-back-stack':
+      return link('Choose a revision to roll back to', `${stackHref(remedy.Stack)}/deployments`);
+    case 'restore-stack':
+      return link('Open the trash', '/volumes');
     default:
-      remedy satisfies never;
-      return null;
+      return isKnownRemedy(remedy) && <CommandRemedy remedy={remedy} />;
   }
+}
+
+/** Shows a remedy that the dashboard cannot carry out. */
+function CommandRemedy({ remedy }: { remedy: Remedy }) {
+  return (
+    <div className="row">
+      {'RunsOn' in remedy && <small>Run on {remedy.RunsOn}</small>}
+      <Command text={commandOf(remedy)} />
+    </div>
+  );
 }
 
 interface PageActionProps {

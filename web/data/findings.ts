@@ -65,7 +65,7 @@ function findingOfUnreachableManager({ ID, Name }: ClusterStatus['Quorum']['Mana
     tone: 'warn',
     subject: { name: Name || ID, href: `/nodes/${ID}` },
     message: 'this manager is unreachable',
-    remedies: [{ Kind: 'command', Command: 'ruche doctor', Node: Name || ID }],
+    remedies: [{ Kind: 'check-host', RunsOn: Name || ID }],
   };
 }
 

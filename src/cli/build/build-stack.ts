@@ -367,7 +367,10 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
   return problems.map((problem) => `${build.location.file}:${build.location.line}: services.${key}.build.${problem}`);
 }
 
-/** Builds and publishes a target, and returns its tag. It prints only one line if the services already have the result. */
+/**
+ * Builds and publishes a target, and returns its tag. It prints only one line if the services already have the result,
+ * and after a short rebuild on a terminal.
+ */
 async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, flags: BuildFlags): Promise<string> {
   const current = await withCurrentBases(decision);
   const target = flags.cache === false ? { ...current, build: { ...current.build, no_cache: true } } : current;
@@ -376,9 +379,11 @@ async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, f
   try {
     const ids = await buildTarget({ ...session, log }, target);
     const tag = decision.action === 'keep' ? decision.tag : await publish({ ...session, log }, target, ids);
+    const isRebuild = decision.action === 'build' && session.checkout.deployed.Revision > 0;
+    const summary = isRebuild && `The image of ${keysOf(target)} was built because ${decision.cause}.`;
     if (await isDeployed(session, target, tag)) log.replaceWith(describeUnchanged(decision));
-    else if (decision.action === 'build' && session.checkout.deployed.Revision > 0)
-      session.checkout.notes.add(`The image of ${keysOf(target)} was built because ${decision.cause}.`);
+    else if (summary && log.isTransient) log.replaceWith(printable(summary));
+    else if (summary) session.checkout.notes.add(summary);
     return tag;
   } finally {
     log.flush();
@@ -472,9 +477,11 @@ async function upload(
   images: readonly SavedImage[],
 ): Promise<void> {
   const onProgress = (layer: SavedLayer, readBytes: number) => {
+    if (log.isTransient) return;
     log.flush();
     showLayerProgress(layer, readBytes);
   };
+  if (log.isTransient) log.write(`Uploading ${name}.\n`);
   const result = await uploadImage(cluster, { name, stack, images, signal, onProgress });
   const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
   const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

@@ -1,4 +1,4 @@
-import { plural, sanitizeLine } from '../../base/index.ts';
+import { assert, plural, sanitizeLine } from '../../base/index.ts';
 import {
   changedServices,
   describeEffects,
@@ -9,6 +9,7 @@ import {
   shortenDigests,
   withoutRepeatedNotes,
 } from '../../contract/index.ts';
+import { hasBuildTag } from '../../model/index.ts';
 import { paint, printable, type Style } from '../output.ts';
 
 type ServiceChange = Plan['Changes'][number];
@@ -48,6 +49,8 @@ const URGENT_CODES = new Set([
 ]);
 /** The beginning of a longer plan may have left the screen when the prompt appears. */
 const SCREEN_LINES = 20;
+/** A plan with at most this many lines needs no empty ones between its parts. */
+const SHORT_PLAN_LINES = 12;
 
 /** What the client knows beyond the cluster's plan. */
 export interface LocalNotes {
@@ -81,7 +84,7 @@ export function formatPlan(complete: Plan, options: PlanOptions): string[] {
   ];
   const blocks = [
     [`Cluster: ${printable(cluster)}`, ...(isUnchanged ? [] : formatTitle(plan)), ...risks],
-    [...summarized.flatMap(summarizeService), ...detailed.flatMap(formatService), ...formatObjects(plan.Objects)],
+    [...summarized.flatMap(summarizeService), ...formatServices(detailed), ...formatObjects(plan.Objects)],
     [
       ...section('yellow', 'Changed by other commands since the last deployment:', formatManualChanges(plan)),
       ...labeled('Placement:', placement),
@@ -92,7 +95,9 @@ export function formatPlan(complete: Plan, options: PlanOptions): string[] {
         : formatSummary(plan, detailed, omittedWarnings)),
     ],
   ];
-  const lines = blocks.filter((block) => block.length > 0).flatMap((block, at) => (at === 0 ? block : ['', ...block]));
+  const isShort = risks.length === 0 && blocks.flat().length <= SHORT_PLAN_LINES;
+  const filled = blocks.filter((block) => block.length > 0);
+  const lines = filled.flatMap((block, at) => (at === 0 || isShort ? block : ['', ...block]));
   const needsReminder = risks.length > 0 && lines.length > SCREEN_LINES;
   return needsReminder ? [...lines, paint('yellow', 'Read the warnings at the top of this plan.')] : lines;
 }
@@ -143,16 +148,28 @@ function sign(action: Action): string {
   return paint(style, text);
 }
 
-function formatHeading(change: ServiceChange): string {
-  const { Name, Action } = change;
-  return `${sign(Action)} ${Action} ${paint('bold', printable(Name))}: ${printable(describeEffects(change))}`;
+/** @param changes Services with the same action and the same effects. */
+function formatHeading(changes: readonly ServiceChange[]): string {
+  const [first] = changes;
+  assert(first !== undefined, 'a heading has a service');
+  const names = paint('bold', printable(changes.map(({ Name }) => Name).join(', ')));
+  const each = changes.length > 1 ? ' (each)' : '';
+  return `${sign(first.Action)} ${first.Action} ${names}${each}: ${printable(describeEffects(first))}`;
 }
 
-function formatService(change: ServiceChange): string[] {
-  return [formatHeading(change), ...formatFields(change.Fields).map((line) => `    ${line}`), ...formatCheck(change)];
+/** Lists each set of changed fields once, below all services that have it. */
+function formatServices(changes: readonly ServiceChange[]): string[] {
+  const byFields = Map.groupBy(changes, ({ Action, Fields }) => [Action, ...formatFields(Fields)].join('\n'));
+  return [...byFields.values()].flatMap((group) => {
+    const byEffects = Map.groupBy(group, (change) => `${describeEffects(change)} ${change.Check}`);
+    const headings = [...byEffects.values()].flatMap((same) => [formatHeading(same), ...formatCheck(same[0])]);
+    const fields = formatFields(group[0]?.Fields ?? []);
+    const scope = byEffects.size > 1 ? paint('dim', `  (all ${group.length} services)`) : '';
+    return [...headings, ...fields.map((line, at) => `    ${line}${at === 0 ? scope : ''}`)];
+  });
 }
 
-function formatCheck({ Check }: ServiceChange): string[] {
+function formatCheck({ Check }: Pick<ServiceChange, 'Check'> = {}): string[] {
   return Check === undefined ? [] : [`    ${paint('dim', printable(`Check: ${Check}`))}`];
 }
 
@@ -174,7 +191,7 @@ function summarizeService(change: ServiceChange): string[] {
     )?.[1];
     return setting === undefined ? [] : `${setting} ${After}`;
   });
-  return [formatHeading(change), `    ${printable(details.join('; '))}`, ...formatCheck(change)];
+  return [formatHeading([change]), `    ${printable(details.join('; '))}`, ...formatCheck(change)];
 }
 
 function formatFields(fields: readonly FieldChange[]): string[] {
@@ -193,7 +210,7 @@ function formatValues({ Field, Before, After, Redacted }: FieldChange): readonly
   if (Redacted) return [paint('dim', '(hidden)')];
   const texts = [Before, After].filter((value) => value !== undefined).map(escapeValue);
   // A field that is added or removed has only one value.
-  const [old = '', current] = Field === 'image' ? texts.map(shortenDigests) : texts;
+  const [old = '', current] = Field === 'image' ? shortenImages(texts) : texts;
   if (current === undefined) return [shorten(old, 0)];
   const [tag, digest] = old.split('@');
   const hasTagMoved = Field === 'image' && digest !== undefined && current.startsWith(`${tag}@`);
@@ -202,6 +219,18 @@ function formatValues({ Field, Before, After, Redacted }: FieldChange): readonly
   const isLong = Math.max(old.length, current.length) > MAX_VALUE_CHARACTERS;
   const start = isLong ? Math.max(0, commonPrefixLength(old, current) - CONTEXT_CHARACTERS) : 0;
   return [shorten(old, start), shorten(current, start)];
+}
+
+/**
+ * Shortens the old and the new image. Each service has its own name for an image that they are all built from, so two
+ * builds with one name are shown by their tags alone. The services then have the same line.
+ */
+function shortenImages(images: readonly string[]): string[] {
+  const references = images.map((image) => image.replace(/@.*/, ''));
+  const tags = references.map((reference) => reference.replace(/.*:/, ''));
+  const names = new Set(references.map((reference) => reference.replace(/:[^:]*$/, '')));
+  const isRebuild = references.every(hasBuildTag) && names.size === 1 && new Set(tags).size === 2;
+  return isRebuild ? tags : images.map(shortenDigests);
 }
 
 function commonPrefixLength(a: string, b: string): number {

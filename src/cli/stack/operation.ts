@@ -15,7 +15,7 @@ import { retryDuringOutage } from '../polling.ts';
 import { volumeCliError } from '../volume/errors.ts';
 import { awaitOperation } from '../volume/operation.ts';
 import { progressDisplay } from './progress.ts';
-import { describeLog, type OutputFlags, screenOf, withProgress } from './wait.ts';
+import { adviseInvestigation, describeLog, type OutputFlags, screenOf, withProgress } from './wait.ts';
 
 /** Returns the status of a deployment or an operation. With `after`, it waits for a change from that `Index`. */
 type StatusReader = (query: { readonly after?: number }) => Promise<DeploymentStatus>;
@@ -67,14 +67,14 @@ export function reportOperation(
   status: DeploymentStatus,
   flags: OutputFlags = {},
 ): void {
-  const { State, Notes, Failure } = status.Revision;
+  const { State, Notes } = status.Revision;
   const hasSucceeded = State === 'succeeded';
   const lines = [
     ...(hasSucceeded
       ? [paint('green', `The ${kind} has succeeded.`)]
       : [paint('red', printable(`The ${kind} failed: ${describeFailure(status.Revision)}`)), ...describeLog(status)]),
     ...Notes.map(printable),
-    ...(Failure?.Service === undefined ? [] : [printable(`To investigate, run: ruche explain ${Failure.Service}`)]),
+    ...adviseInvestigation(status.Revision),
   ];
   screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   if (!hasSucceeded) process.exitCode = 1;

@@ -1,5 +1,5 @@
 /** Shows the progress of a deployment: as a table that is redrawn in a terminal, and as lines that are appended in a log. */
-import { type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../contract/index.ts';
+import { commandOf, type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../contract/index.ts';
 import { isInProgress } from '../../model/index.ts';
 import { paint, printable, type Style, terminalText } from '../output.ts';
 
@@ -147,8 +147,8 @@ function stallNotice(stack: string, first: Entry | undefined): string[] {
   const service = printable(first.Name);
   return [
     `${service} is not ready yet. The deployment waits for it until its --timeout (10 minutes by default).`,
-    `  To see its output:  ruche logs ${service}`,
-    `  To stop waiting:    ruche stack cancel ${stack}`,
+    `  To see its output:  ${commandOf({ Kind: 'read-logs', Service: service })}`,
+    `  To stop waiting:    ${commandOf({ Kind: 'cancel-deployment', Stack: stack })}`,
   ];
 }
 
@@ -161,8 +161,8 @@ function canaryNotice(entries: readonly Entry[]): string[] {
   const names = entries.filter(({ AwaitsPromotion }) => AwaitsPromotion).map(({ Name }) => printable(Name));
   return names.flatMap((name) => [
     `The canary of ${name} is running, and the deployment waits for its promotion.`,
-    `  To continue:   ruche rollout promote ${name}`,
-    `  To roll back:  ruche rollout cancel ${name}`,
+    `  To continue:   ${commandOf({ Kind: 'promote-canary', Service: name })}`,
+    `  To roll back:  ${commandOf({ Kind: 'cancel-canary', Service: name })}`,
   ]);
 }
 
@@ -173,8 +173,10 @@ function errorNotice(stack: string, { Services, Revision: { RollbackTo } }: Depl
   const service = printable(failing.Name);
   return [
     `${service} has the traffic, and responds with errors. It may only be starting, so the deployment waits.`,
-    `  To see its output:  ruche logs ${service}`,
-    ...(RollbackTo === undefined ? [] : [`  To roll back now:   ruche rollback ${stack} ${RollbackTo}`]),
+    `  To see its output:  ${commandOf({ Kind: 'read-logs', Service: service })}`,
+    ...(RollbackTo === undefined
+      ? []
+      : [`  To roll back now:   ${commandOf({ Kind: 'roll-back-stack', Stack: stack, Revision: RollbackTo })}`]),
   ];
 }
 
@@ -287,7 +289,10 @@ class LiveTable implements Renderer {
 
   close(): void {
     clearInterval(this.#timer);
-    this.#replace([...this.#formatRows(this.#rows, '-'), ...this.#formatNotice()]);
+    const hasSucceeded = this.#rows.every(({ kind, message }) => kind === 'done' && message === '');
+    this.#replace(hasSucceeded ? [] : [...this.#formatRows(this.#rows, '-'), ...this.#formatNotice()]);
+    // The lines of a frame do not wrap, but this one must.
+    if (hasSucceeded) for (const line of summarize(this.#rows)) this.#screen.write(terminalText(`${line}\n`));
     this.#height = 0;
   }
 
@@ -334,6 +339,16 @@ class LiveTable implements Renderer {
     );
     this.#height = lines.length;
   }
+}
+
+/** Returns a line such as `✓ completed: shop_migrate; ready: shop_web, shop_worker`, unless all services are unchanged. */
+function summarize(rows: readonly Row[]): string[] {
+  const changed = rows.filter(({ state }) => state !== 'unchanged');
+  const parts = Array.from(
+    Map.groupBy(changed, ({ state }) => state),
+    ([state, group]) => `${state}: ${group.map(({ name }) => name).join(', ')}`,
+  );
+  return parts.length === 0 ? [] : [`${paint('green', '✓')} ${parts.join('; ')}`];
 }
 
 /** Keeps the order of the rows, and leaves out first those that need no attention. */

@@ -2,10 +2,12 @@ import type { Command } from 'commander';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
 import {
+  commandOf,
   type Plan,
   type PlanQuery,
   planObstacle,
   planRisks,
+  quoteCommand,
   type StackChange,
   stackChangeRequest,
   type VolumeOperationInfo,
@@ -17,7 +19,7 @@ import { waitForProxies } from '../ingress.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
 import { parseSeconds } from '../options.ts';
 import { printable, printJson, terminalText, writeError } from '../output.ts';
-import { confirm } from '../prompt.ts';
+import { commandDurationMs, confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
 import { deploymentReader, followVolumeSteps } from './operation.ts';
@@ -127,9 +129,9 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
     print(`The labels are updated. Revision ${plan.Revision} is still running.`);
     return finish(plan);
   }
-  print('', `Deploying revision ${plan.Revision} of ${name}.`);
+  print(`Deploying revision ${plan.Revision} of ${name}.`);
   if (flags.detach) {
-    print(`To follow it, run: ruche stack wait ${name}`);
+    print(`To follow it, run: ${commandOf({ Kind: 'follow-deployment', Stack: name })}`);
     return finish(plan);
   }
   const isRestoring = request.action === 'deploy' && request.body.WithData === true;
@@ -140,7 +142,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
     await followVolumeSteps(daemon, read, isRestoring ? 'restore' : 'move', report, print);
   }
   const status = await watchDeployment(daemon, name, plan.Revision, flags);
-  reportResult(name, status, flags);
+  reportResult(name, status, flags, commandDurationMs());
   finish({ ...plan, Deployment: status });
 }
 
@@ -156,16 +158,13 @@ function withRisks(plan: Plan, risks: readonly string[]): Plan {
 
 /** A script needs no `--yes` for a routine release, but it does for a plan that a person should have seen. */
 async function confirmPlan(risks: readonly string[]): Promise<void> {
-  if (process.stdin.isTTY) {
-    writeError('\n');
-    return confirm('Apply this plan?');
-  }
+  if (process.stdin.isTTY) return confirm('Apply this plan?');
   if (risks.length > 0) throw cliError('stack-plan-unconfirmed', { risks: printable(risks.join(' and ')) });
 }
 
 async function apply(daemon: DaemonAddress, request: Request, plan: Plan): Promise<void> {
   const { name } = request;
-  const advice = `The deployment may have started. To find out, run "ruche stack history ${name}".`;
+  const advice = `The deployment may have started. To find out, run ${quoteCommand({ Kind: 'list-revisions', Stack: name })}.`;
   const stopListening = detachOnInterrupt(() => advice);
   try {
     await send(daemon, request, { plan: plan.Fingerprint }, enablesIngress(plan) || undefined);

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { formatList, formatMs, RucheError } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import {
+  commandOf,
   type DeploymentStatus,
   describeFailure,
   formatCopyAge,
@@ -47,10 +48,16 @@ export async function watchDeployment(...args: Parameters<typeof followDeploymen
   return status;
 }
 
-/** Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded and its jobs have not been undone. */
-export function reportResult(name: string, status: DeploymentStatus, flags: OutputFlags): void {
-  screenOf(flags).write(terminalText(`\n${describeResult(name, status).join('\n')}\n`));
-  if (status.Revision.State !== 'succeeded' || status.UndoneJobs !== undefined) process.exitCode = 1;
+/**
+ * Prints how a deployment has ended, and sets the exit status to 1 unless it has succeeded and its jobs have not been undone.
+ *
+ * @param durationMs The default is the time that the cluster has needed, which leaves out builds and uploads.
+ */
+export function reportResult(name: string, status: DeploymentStatus, flags: OutputFlags, durationMs?: number): void {
+  const hasSucceeded = status.Revision.State === 'succeeded';
+  const lines = [...(hasSucceeded ? [] : ['']), ...describeResult(name, status, durationMs)];
+  screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
+  if (!hasSucceeded || status.UndoneJobs !== undefined) process.exitCode = 1;
 }
 
 /** Names the jobs of the running revision that a restore or a failover has undone, and then sets the exit status to 1. */
@@ -79,8 +86,8 @@ export async function followDeployment(
 ): Promise<DeploymentStatus | undefined> {
   const onDetach = [
     'Detached. The cluster continues the deployment.',
-    `  To follow it:  ruche stack wait ${name}`,
-    `  To cancel it:  ruche stack cancel ${name}`,
+    `  To follow it:  ${commandOf({ Kind: 'follow-deployment', Stack: name })}`,
+    `  To cancel it:  ${commandOf({ Kind: 'cancel-deployment', Stack: name })}`,
   ];
   return await withProgress(progressDisplay(name, screenOf(flags)), onDetach.join('\n'), async (display) => {
     const query: Position = { revision };
@@ -173,27 +180,31 @@ async function fetchStatus(daemon: DaemonAddress, name: string, query: Position,
   }
 }
 
-export function describeResult(name: string, status: DeploymentStatus): string[] {
+export function describeResult(name: string, status: DeploymentStatus, durationMs?: number): string[] {
   const { Revision: revision } = status;
-  const { Number: number, Origin, State, RollbackTo, Notes, Failure, CreatedAt, EndedAt = CreatedAt } = revision;
+  const { Number: number, Origin, State, RollbackTo, Notes, CreatedAt, EndedAt = CreatedAt } = revision;
   const notes = Notes.map(printable);
   if (State === 'succeeded' && Origin === 'removal') return [paint('green', `The stack ${name} is removed.`), ...notes];
   if (State === 'succeeded') {
-    const duration = formatMs(Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
+    const duration = formatMs(durationMs ?? Math.max(0, Date.parse(EndedAt) - Date.parse(CreatedAt)));
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
     const copies = (status.Standbys ?? []).map((summary) => describeCopy(summary, status));
     const warnings = (status.Warnings ?? []).map((message) => paint('yellow', printable(`Warning: ${message}.`)));
     return [result, ...describeUrls(status), ...copies, ...notes, ...warnings, ...describeUndoneJobs(status)];
   }
-  const remains = State !== 'rolled-back' && Failure?.Service !== undefined;
   return [
     paint('red', printable(`Revision ${number} of ${name} failed: ${describeFailure(revision)}`)),
     ...describeLog(status),
     ...(status.FailureHint === undefined ? [] : [printable(status.FailureHint)]),
     ...(State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`] : []),
     ...notes,
-    ...(remains ? [printable(`To investigate, run: ruche explain ${Failure.Service}`)] : []),
+    ...(State === 'rolled-back' ? [] : adviseInvestigation(revision)),
   ];
+}
+
+export function adviseInvestigation({ Failure }: DeploymentStatus['Revision']): string[] {
+  if (Failure?.Service === undefined) return [];
+  return [printable(`To investigate, run: ${commandOf({ Kind: 'explain', Service: Failure.Service })}`)];
 }
 
 function describeCopy({ Services, Standby }: StandbySummary, status: DeploymentStatus): string {
@@ -202,7 +213,9 @@ function describeCopy({ Services, Standby }: StandbySummary, status: DeploymentS
   const warning = (text: string) => paint('yellow', printable(text));
   if (Problem !== undefined) return warning(`There is no working standby for ${names}: ${Problem}`);
   if (State !== 'current')
-    return warning(`The standby of ${names} is not ready: ${FailoverObstacle}. To follow it, run: ruche status`);
+    return warning(
+      `The standby of ${names} is not ready: ${FailoverObstacle}. To follow it, run: ${commandOf({ Kind: 'show-status' })}`,
+    );
   const complete = `The standby of ${names} on ${Hostname} has a complete copy (${formatCopyAge(AgeMs)} old).`;
   if (FailoverObstacle !== undefined)
     return warning(`${complete} It would not take over by itself: ${FailoverObstacle}`);
@@ -227,6 +240,9 @@ export function describeLog({ Revision, FailureLog, FailureLogError }: Deploymen
   const lines = FailureLog.map((line) => `  ${paint('dim', '|')} ${printable(line)}`);
   const service = Revision.Failure?.Service;
   // A stack trace often pushes the cause out of the last lines.
-  const more = lines.length < LONG_LOG_LINES ? [] : [printable(`For all lines, run: ruche logs --previous ${service}`)];
+  const isCut = lines.length >= LONG_LOG_LINES && service !== undefined;
+  const more = isCut
+    ? [printable(`For all lines, run: ${commandOf({ Kind: 'read-previous-logs', Service: service })}`)]
+    : [];
   return ['', printable(`Last log lines of ${service}:`), ...lines, ...more, ''];
 }

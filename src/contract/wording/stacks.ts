@@ -66,7 +66,12 @@ export const questionPhrases: ReadonlyMap<string, string> = new Map([
 export function withoutRepeatedNotes(plan: Plan): Plan {
   const repeated = new Set(plan.RepeatedNotes);
   const onlyNew = (messages: readonly string[] = []) => messages.filter((message) => !repeated.has(message));
-  return { ...plan, Data: onlyNew(plan.Data), Placement: onlyNew(plan.Placement), Warnings: onlyNew(plan.Warnings) };
+  const Changes = plan.Changes.map((change) => {
+    const { Check, ...unchecked } = change;
+    return repeated.has(`${change.Name}: ${Check}`) ? unchecked : change;
+  });
+  const { Data, Placement, Warnings } = plan;
+  return { ...plan, Changes, Data: onlyNew(Data), Placement: onlyNew(Placement), Warnings: onlyNew(Warnings) };
 }
 
 /** Returns what a person should have seen before a plan is applied, as phrases such as `leaves data behind`. */

@@ -42,6 +42,7 @@ export interface Finding {
     | 'budget-exhausted'
     | 'certificate'
     | 'data'
+    | 'check'
     | 'data-at-risk'
     | 'data-left-behind'
     | 'data-not-restored'

@@ -100,11 +100,12 @@ export class MemberReconciler {
 
   /** Runs one reconcile pass and returns whether membership changes are pending. */
   async #reconcile(): Promise<boolean> {
-    const { members, proposer } = this.#options;
+    const { members, proposer, view } = this.#options;
     const membership = members.membership();
     const { writes, changes, transferLeadership } = planMembers(
       this.#nodes([...membership.voters, ...membership.learners]),
       membership,
+      view.storeTime,
     );
     // The next pass recomputes any writes that fail.
     if (writes.length > 0) await proposer.submitAll(writes, 'control');

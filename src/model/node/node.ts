@@ -145,10 +145,22 @@ export interface UnreachablePeers {
   readonly ReachesNone: boolean;
 }
 
-/** The directory whose file system is nearly full. The amount is omitted, because every change is a Raft write. */
+/** The directory whose file system is nearly full. The free amount is omitted, because every change is a Raft write. */
 export interface DiskPressure {
   readonly Path: string;
   readonly Resource: 'space' | 'inodes';
+  /** The services that use most of that resource, largest first. The node measures them once the pressure has begun. */
+  readonly Users?: readonly DiskUser[];
+}
+
+export const MAX_DISK_USERS = 5;
+
+export interface DiskUser {
+  readonly ServiceID: string;
+  /** `containers` stands for their logs, and for the files that they have written outside volumes. */
+  readonly Place: 'containers' | 'volumes';
+  /** In bytes or in inodes, rounded to two significant digits. */
+  readonly Amount: number;
 }
 
 /** The path that a node's overlay traffic takes to other nodes. */
@@ -201,6 +213,8 @@ export interface NodeInternal extends InternalMeta {
   readonly RevokedLeases?: ReadonlyArray<{ readonly TaskID: TaskId; readonly At: Instant }>;
   /** The store time at which the node last reconnected after it was down or disconnected. */
   readonly ReturnedAt?: number;
+  /** The address that a manager had before its present one, and the store time of the change. */
+  readonly FormerManagerAddr?: { readonly Addr: string; readonly Until: Instant };
   /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */
   readonly MarkedDown?: {
     readonly By: NodeId;

@@ -1,11 +1,14 @@
 import { type Clock, type Log, messageOf, sleep } from '../../base/index.ts';
-import type { DiskPressure } from '../../model/index.ts';
+import { type DiskPressure, type DiskUser, equalCanonical } from '../../model/index.ts';
 import { type DiskThresholds, type DiskUsage, findShortage, measureDisk } from '../../os/index.ts';
 
 export const CHECK_INTERVAL_MS = 2_000;
 
 /** While the pressure lasts, space is reclaimed this often, because tasks stop and images become unused over time. */
 const RECLAIM_INTERVAL_MS = 10_000;
+
+/** A measurement of the services visits all their files, and a new result is a Raft write. */
+const FIND_USERS_INTERVAL_MS = 60_000;
 
 export interface DiskMonitorOptions {
   /** The directories whose file systems are checked. */
@@ -16,6 +19,7 @@ export interface DiskMonitorOptions {
   readonly onChange: () => void;
   /** Frees space for as long as `isNeeded` resolves to true. */
   readonly reclaim: (isNeeded: () => Promise<boolean>, signal: AbortSignal) => Promise<void>;
+  readonly findUsers: (pressure: DiskPressure, usage: DiskUsage, signal: AbortSignal) => Promise<readonly DiskUser[]>;
   readonly measure?: (path: string) => Promise<DiskUsage>;
 }
 
@@ -36,6 +40,8 @@ export class DiskMonitor {
   #polling: Promise<void> | undefined;
   #reclaiming: Promise<void> | undefined;
   #nextReclaimAt = 0;
+  #findingUsers: Promise<void> | undefined;
+  #nextUsersAt = 0;
 
   constructor(options: DiskMonitorOptions) {
     this.#options = options;
@@ -55,6 +61,7 @@ export class DiskMonitor {
     this.#stopping.abort();
     await this.#polling;
     await this.#reclaiming;
+    await this.#findingUsers;
   }
 
   async #poll(): Promise<void> {
@@ -65,7 +72,23 @@ export class DiskMonitor {
       if (signal.aborted) return;
       if (!(await this.#check())) this.#nextReclaimAt = 0;
       else if (clock.now() >= this.#nextReclaimAt) this.#reclaiming ??= this.#reclaim(signal);
+      const pressure = this.#pressure;
+      const usage = pressure && this.#usage.get(pressure.Path);
+      if (pressure && usage && clock.now() >= this.#nextUsersAt)
+        this.#findingUsers ??= this.#findUsers(pressure, usage, signal);
     }
+  }
+
+  async #findUsers(pressure: DiskPressure, usage: DiskUsage, signal: AbortSignal): Promise<void> {
+    const { clock, log, findUsers, onChange } = this.#options;
+    this.#nextUsersAt = clock.now() + FIND_USERS_INTERVAL_MS;
+    const Users = await findUsers(pressure, usage, signal).catch((error: unknown) => {
+      if (!signal.aborted) log.warn({ reason: messageOf(error) }, 'failed to measure the disk space of the services');
+    });
+    this.#findingUsers = undefined;
+    if (Users === undefined || this.#pressure !== pressure || equalCanonical(Users, pressure.Users ?? [])) return;
+    this.#pressure = { ...pressure, Users };
+    onChange();
   }
 
   async #reclaim(signal: AbortSignal): Promise<void> {
@@ -89,6 +112,7 @@ export class DiskMonitor {
     });
     if (pressure?.Path !== before?.Path || pressure?.Resource !== before?.Resource) {
       this.#pressure = pressure;
+      this.#nextUsersAt = 0;
       if (pressure === undefined) log.info({ path: before?.Path }, 'disk pressure has ended');
       else {
         const fields = { path: pressure.Path, resource: pressure.Resource, ...this.#usage.get(pressure.Path) };

@@ -3,6 +3,7 @@ import { measureDisk } from '../../os/index.ts';
 import type { MemberContext } from '../member-context.ts';
 import { BuiltImages } from './built-images.ts';
 import { DiskMonitor } from './disk-monitor.ts';
+import { findDiskUsers } from './disk-users.ts';
 import type { PreviewCalls } from './preview-calls.ts';
 import { PreviewDisk } from './preview-disk.ts';
 import { previewFiles } from './preview-files.ts';
@@ -54,6 +55,8 @@ export async function startNodeDisk(
     clock,
     log,
     onChange,
+    findUsers: async (pressure, usage, signal) =>
+      node.volumes === undefined ? [] : await findDiskUsers(engine, node.volumes, { pressure, usage }, signal),
     reclaim: (isUnderPressure, signal) =>
       reclaimer.relieve(async () => ((await isUnderPressure()) ? monitor.report.pressure?.Path : undefined), signal),
   });

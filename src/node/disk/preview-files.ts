@@ -1,15 +1,11 @@
 /** Finds, measures and deletes what previews have stored on this node. */
+
 import { basename, dirname } from 'node:path';
 import type { Engine } from '../../engine/index.ts';
-import {
-  type ContainerId,
-  parentStackOf,
-  previewOfObjectName,
-  SERVICE_NAME_LABEL,
-  STACK_LABEL,
-} from '../../model/index.ts';
+import { parentStackOf, previewOfObjectName, SERVICE_NAME_LABEL, STACK_LABEL } from '../../model/index.ts';
 import { ExecError, exec, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { CONTENT_VOLUME, type NodeCopies, type VolumeEngine } from '../../volumes/index.ts';
+import { containerDirectories } from './disk-users.ts';
 
 export interface PreviewFiles {
   /** Returns the stacks with a container, a volume or trash here whose names are those of previews. */
@@ -49,7 +45,7 @@ export function previewFiles(
         stack,
         async measure(timeoutMs, inner) {
           const ofVolumes = volumes.filter(({ Name }) => names.has(Name)).map(({ Mountpoint }) => Mountpoint);
-          const ofContainers = await Array.fromAsync(containers, ({ Id }) => directoriesOf(Id, inner));
+          const ofContainers = await Array.fromAsync(containers, ({ Id }) => containerDirectories(engine, Id, inner));
           return await measureTrees([...ofVolumes, ...ofContainers.flat()].filter(Boolean), timeoutMs, inner);
         },
         async delete(inner) {
@@ -59,13 +55,6 @@ export function previewFiles(
         },
       };
     });
-  }
-
-  async function directoriesOf(id: ContainerId, signal: AbortSignal): Promise<string[]> {
-    const { GraphDriver, LogPath, HostnamePath } = (await engine.inspectContainer(id, signal)) ?? {};
-    // A container can also write to its /etc/hostname, /etc/hosts and /etc/resolv.conf, which share a directory.
-    const directories = [LogPath, HostnamePath].map((path) => (path ? dirname(path) : ''));
-    return [GraphDriver?.Data?.UpperDir ?? '', ...directories];
   }
 
   return { list };

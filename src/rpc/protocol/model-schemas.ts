@@ -15,6 +15,7 @@ import {
   MAX_CDI_NAMES,
   MAX_COMPARED_PORTS,
   MAX_CONDITION_MESSAGE,
+  MAX_DISK_USERS,
   MAX_FAILING,
   MAX_LEASE_GRANTS,
   MAX_OMISSIONS,
@@ -217,6 +218,8 @@ const conditionMessage = { ...displayLine, maxLength: MAX_CONDITION_MESSAGE };
 const proxyMessage = { ...displayLine, maxLength: MAX_PROXY_MESSAGE };
 const zoneAddresses = list(ipAddress, MAX_ZONE_ADDRESSES);
 
+const diskUser = object({ ServiceID: identifier(), Place: oneOf('containers', 'volumes'), Amount: count });
+
 const routeReference = object({
   ServiceID: identifier<ServiceId>(),
   Name: matching('the name of a route', /^[a-z0-9-]{0,63}$/),
@@ -261,7 +264,10 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       ConflictingPorts: list(matching('a protocol and a port', /^(tcp|udp|sctp)\/\d{1,5}$/), MAX_PORT_CONFLICTS),
       OverlayUnsupported: oneOf(true),
       BridgeUnfiltered: oneOf(true),
-      DiskPressure: object({ Path: displayLine, Resource: oneOf('space', 'inodes') }),
+      DiskPressure: object(
+        { Path: displayLine, Resource: oneOf('space', 'inodes') },
+        { Users: list(diskUser, MAX_DISK_USERS) },
+      ),
       Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
       Proxy: proxyReport,

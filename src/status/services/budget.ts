@@ -1,4 +1,4 @@
-import type { Problem, ServiceSummary } from '../../contract/index.ts';
+import { type Problem, quoteCommand, type ServiceSummary } from '../../contract/index.ts';
 import { AvailabilityBudget, drainObstacle, isOnDrained, updateObstacle } from '../../control/index.ts';
 import { nameOf, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -29,7 +29,7 @@ export function summarizeBudget(view: View, service: Service): BudgetStatus | un
 
 /** Returns a problem for each operation that waits for the service's availability budget. */
 export function budgetProblems({ Name, Budget }: ServiceSummary): Problem[] {
-  const Hint = `It continues when the members are ready. To accept an outage instead, run "ruche rollout force ${Name}".`;
+  const Hint = `It continues when the members are ready. To accept an outage instead, run ${quoteCommand({ Kind: 'force-rollout', Service: Name })}.`;
   return (Budget?.Blocked ?? []).map(({ Message }) => ({
     Reason: 'budget',
     Message,

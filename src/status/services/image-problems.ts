@@ -1,5 +1,5 @@
 import { formatList, unreachable } from '../../base/index.ts';
-import type { Problem } from '../../contract/index.ts';
+import { type Problem, quoteCommand } from '../../contract/index.ts';
 import { isDirty, isKnownToRun } from '../../control/replicas/tasks/index.ts';
 import {
   imageReferenceOf,
@@ -36,7 +36,7 @@ export function describeImage({ Spec }: Service, image: ServiceImage): string {
 export function imageProblems(view: View, service: Service): Problem[] {
   const { Image, ImageWatchError } = service.Internal;
   const reference = imageReferenceOf(service.Spec);
-  const force = `"docker service update --force ${service.Spec.Name}"`;
+  const force = quoteCommand({ Kind: 'resolve-image', Service: nameOf('service', service) });
   const problems: Problem[] = [];
   const add = (Message: string, Hint: string, Count: number) =>
     problems.push({ Reason: 'image', Message, Hint, Current: true, Count });

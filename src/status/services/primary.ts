@@ -1,12 +1,12 @@
 import { formatList } from '../../base/index.ts';
-import type { Problem } from '../../contract/index.ts';
+import { type Problem, quoteCommand } from '../../contract/index.ts';
 import {
   claimsPrimary,
   describeMissingPrimary,
   isKnownToRun,
   needsPrimary,
 } from '../../control/replicas/tasks/index.ts';
-import type { Service } from '../../model/index.ts';
+import { nameOf, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 /** Returns a problem if a service has no primary, or if several tasks claim that role. */
@@ -17,7 +17,7 @@ export function primaryProblems(view: View, service: Service): Problem[] {
   if (running.length === 0) return [];
   const missing = describeMissingPrimary(view, service);
   if (missing !== undefined) {
-    const Hint = `The application elects its primary. Check ruche.probe.primary, and run "ruche logs ${service.Spec.Name}".`;
+    const Hint = `The application elects its primary. Check ruche.probe.primary, and run ${quoteCommand({ Kind: 'read-logs', Service: nameOf('service', service) })}.`;
     return [{ Reason: 'probe', Message: missing, Hint, Current: true, Count: 0 }];
   }
   const claimants = running.filter((task) => claimsPrimary(view, task));

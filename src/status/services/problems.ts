@@ -1,5 +1,5 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
-import type { Problem } from '../../contract/index.ts';
+import { type Problem, quoteCommand } from '../../contract/index.ts';
 import { affinityViolations, conditionsAgainst, isSoleWriter, isTiedToData } from '../../control/index.ts';
 import { crashesAmong } from '../../control/replicas/state/index.ts';
 import { findUnfencedTasks, isKnownToRun, isLive, newestOf } from '../../control/replicas/tasks/index.ts';
@@ -159,13 +159,14 @@ function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding 
   const task = newestOf(slot);
   const cause = task && causeOf(view, task, now);
   if (task === undefined || cause === undefined || (cause.Reason === 'stopped' && task.Slot === 0)) return undefined;
-  const command = retryCommand(view.get('service', task.ServiceID));
-  const hint = `The restart policy allows no further attempt. To retry, run "${command}".`;
+  const hint = `The restart policy allows no further attempt.${describeRetry(view.get('service', task.ServiceID))}`;
   return { task, cause: withHint(cause, hint), isCurrent: true };
 }
 
-function retryCommand(service: Service | undefined): string {
-  return service?.Internal.Cron === undefined ? 'ruche restart' : 'ruche cron run';
+function describeRetry(service: Service | undefined): string {
+  if (service === undefined) return '';
+  const Kind = service.Internal.Cron === undefined ? 'restart' : 'run-job';
+  return ` To retry, run ${quoteCommand({ Kind, Service: nameOf('service', service) })}.`;
 }
 
 function withHint(cause: Cause, hint: string): Cause {
@@ -202,7 +203,7 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
   if (isSoleWriter(view, service))
     return withHint(
       cause,
-      'The task may still write to its network volume, so it waits for that node. If the machine is off, run "ruche node rm --force".',
+      `The task may still write to its network volume, so it waits for that node. If the machine is off, run ${quoteCommand({ Kind: 'remove-node', Node: nameOf('node', node), IsForced: true })}.`,
     );
   if (!isTiedToData(view, service)) return cause;
   return withHint(cause, 'The task waits for that node, which has its data, even if other nodes have capacity.');
@@ -280,7 +281,7 @@ function describeFencingWait(view: View, task: Task, now: Instant): Cause | unde
       return {
         Reason: 'node',
         Message: `the previous task may still run on ${name}, where nothing stops it`,
-        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run "ruche node rm --force ${name}".`,
+        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run ${quoteCommand({ Kind: 'remove-node', Node: name, IsForced: true })}.`,
       };
     if (now < stoppedBy)
       return {
@@ -314,11 +315,11 @@ function causeOfError(reason: TaskErrorReason | undefined, Message: string, pin:
 
 /** A pin proves that the name was right when the service was deployed. */
 function imageHint(pin: ImagePin | undefined): string {
-  const login = 'A private image needs "ruche registry login" or --with-registry-auth.';
+  const login = `A private image needs ${quoteCommand({ Kind: 'log-in-to-registry' })} or --with-registry-auth.`;
   if (pin === undefined) return `Check the image name. ${login}`;
   if (pin.Source === 'cluster')
-    return 'The image was built or loaded in the cluster, and this node cannot get it. Check its copies with "ruche image ls".';
-  return `The registry may have deleted the pinned digest. To use the tag's current one, run "ruche deploy --pull always" or "docker service update --force". ${login}`;
+    return `The image was built or loaded in the cluster, and this node cannot get it. Check its copies with ${quoteCommand({ Kind: 'list-images' })}.`;
+  return `The registry may have deleted the pinned digest. To use the tag's current one, run ${quoteCommand({ Kind: 'deploy-newest-images' })}, or force an update of the service. ${login}`;
 }
 
 function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): string {

@@ -5,16 +5,18 @@
 
 import { parseArgs } from 'node:util';
 import { type Random, RucheError, sleep } from '../../../src/base/index.ts';
+import { commandOf } from '../../../src/contract/index.ts';
 import {
   activeOperations,
   controlError,
-  describeRecordProblem,
   findOperation,
   isLeftBehind,
   listOperations,
   trashedStacks,
+  volumeRecordProblems,
 } from '../../../src/control/index.ts';
 import { clockOffsetMs, previewStackName, stackId } from '../../../src/model/index.ts';
+import { acceptedRemedies, failoverFindings } from '../../../src/status/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { applyFault } from '../faults/apply.ts';
 import type { StackMember } from '../plan/request.ts';
@@ -33,7 +35,17 @@ const LOST_REQUEST_MS = 30_000;
 /** The old tasks of a volume are told to stop within this time after the command that discards its data. */
 const STOP_DELAY_MS = 3_000;
 
+/** The errors with which a planner refuses a command. Any other is the result of a fault or of a race. */
+const REFUSALS = [
+  'volume-refused',
+  'volume-operation-impossible',
+  'volume-operation-conflict',
+  'stack-conflict',
+  'stack-busy',
+];
+
 const FLAGS = {
+  at: { type: 'string' },
   node: { type: 'string' },
   to: { type: 'string' },
   purge: { type: 'boolean' },
@@ -75,8 +87,10 @@ const commands: Readonly<Record<string, (session: Session, args: Arguments) => P
  * Runs a command line, such as `volume reset bank_ledger1 --to standby`. The cluster may refuse it.
  *
  * The words `primary` and `standby` stand for the hosts that have these roles now.
+ *
+ * @returns The error with which the command has failed.
  */
-export async function runCommand(world: World, template: string): Promise<void> {
+export async function runCommand(world: World, template: string): Promise<RucheError | undefined> {
   const line = template.replaceAll(/\b(primary|standby)\b/g, (role) => findDataHost(world, role)?.name ?? 'worker1');
   const name = Object.keys(commands).find((each) => line.startsWith(each)) ?? '';
   const command = commands[name];
@@ -88,7 +102,7 @@ export async function runCommand(world: World, template: string): Promise<void> 
   });
 
   const server = world.client.server();
-  if (server === undefined) return;
+  if (server === undefined) return undefined;
   world.trace.record('client', `ruche ${line}`);
   const random = randomStream(world.scenario.seed, `command ${line} ${world.timeline.now}`);
   const label = args.values.purge ? `${name} --purge` : name;
@@ -97,10 +111,12 @@ export async function runCommand(world: World, template: string): Promise<void> 
   try {
     await command({ world, server, random, api: openVolumeApi(world, server, random) }, args);
     world.count(`branch ruche ${label} succeeded`);
+    return undefined;
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
     world.trace.record('client', `ruche ${line}: ${error.message}`);
     world.count(`response to ruche ${label}: ${error.code}`);
+    return error;
   }
 }
 
@@ -184,14 +200,24 @@ async function restoreInSteps({ api, server }: Session): Promise<void> {
   await api.handlers['POST /operations/restore'](api.request(), { Steps, Confirmed: true });
 }
 
-/** Runs one of the commands that the status recommends for a volume, if there is any. */
+/** Returns the commands that the status offers for volumes and failovers, as far as the simulator has them. */
+function offeredCommands({ manager }: Server): string[] {
+  const view = manager.view();
+  const source = { view, now: manager.storeNow(), responses: new Map() };
+  const findings = [...volumeRecordProblems(view, undefined), ...failoverFindings(source)];
+  const remedies = findings.flatMap(({ Remedies = [] }) => acceptedRemedies(view, Remedies));
+  const lines = remedies.map((remedy) => commandOf(remedy).replace(/^ruche /, ''));
+  return lines.filter((line) => Object.keys(commands).some((name) => line.startsWith(`${name} `)));
+}
+
+/** Follows one of the remedies of the status. The cluster may refuse it only if the status has stopped offering it. */
 async function followAdvice({ world, server, random }: Session): Promise<void> {
-  const view = server.manager.view();
-  const problems = [...view.list('volumeRecord')].map((record) => describeRecordProblem(view, record) ?? '');
-  const advice = pick(random, problems.join('\n').match(/(?<=ruche )volume [^"\n]+/g) ?? []);
+  const advice = pick(random, offeredCommands(server));
   if (advice === undefined) return;
   world.count('branch advice followed');
-  await runCommand(world, advice);
+  const error = await runCommand(world, advice);
+  if (error !== undefined && REFUSALS.includes(error.code) && offeredCommands(server).includes(advice))
+    world.fail('remedies-are-accepted', `the status offers "ruche ${advice}", but ${error.message}`);
 }
 
 async function removeVolume(session: Session, { positionals: [Name = ''], values }: Arguments): Promise<void> {

@@ -56,7 +56,10 @@ test('reports an overloaded manager as a problem', async () => {
   };
   const { Warnings, Health } = await clusterStatus(port as ManagerPort, true, new AbortController().signal, inputs);
   const Message = expect.stringContaining(`manager ${node.Description?.Hostname} is overloaded`);
-  const Remedies = [{ Kind: 'inspect-node', NodeID: node.ID }, expect.objectContaining({ Command: 'ruche doctor' })];
+  const Remedies = [
+    { Kind: 'inspect-node', NodeID: node.ID },
+    { Kind: 'check-host', RunsOn: 'node1' },
+  ];
   expect(Warnings).toContainEqual({ Code: 'overload', Subject: 'cluster', Key: 'overload', Message, Remedies });
   expect(Health).toBe('degraded');
 });

@@ -1,5 +1,5 @@
 import { compareText } from '../../../base/index.ts';
-import type { DnsZoneStatus, DomainForecast, Risk } from '../../../contract/index.ts';
+import { commandOf, type DnsZoneStatus, type DomainForecast, type Risk } from '../../../contract/index.ts';
 import type { Prediction } from '../../../control/index.ts';
 import {
   candidateNodes,
@@ -12,7 +12,7 @@ import {
   type Service,
   servedRoutes,
 } from '../../../model/index.ts';
-import { dnsZoneStatus, ENABLE_ZONE, floatingReportOf, serviceStatus } from '../../../status/index.ts';
+import { dnsZoneStatus, floatingReportOf, serviceStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 
 type Verdict = Omit<DomainForecast, 'Host'>;
@@ -95,7 +95,7 @@ export class DomainAnalysis {
     if (remaining === this.#entries.length) return { Outcome: 'reachable', Reason: 'no ingress node is lost' };
     return {
       Outcome: 'depends',
-      Reason: `a load balancer must lead clients to another node; without one, run: ${ENABLE_ZONE}`,
+      Reason: `a load balancer must lead clients to another node; without one, run: ${commandOf({ Kind: 'enable-zone' })}`,
     };
   }
 }

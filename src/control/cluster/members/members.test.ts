@@ -34,7 +34,7 @@ const raftMembers = (voters: string, { learners = '', unreachable = '' } = {}): 
 });
 
 function planOf({ nodes }: ReturnType<typeof view>, members: MembershipView): string[] {
-  const { writes, changes, transferLeadership } = planMembers(nodes, members);
+  const { writes, changes, transferLeadership } = planMembers(nodes, members, 0);
   const written = writes.map(({ changes: [change] }) => {
     if (change?.kind !== 'put' || change.table !== 'node') return 'no node';
     const { ID, Internal, ManagerStatus } = change.object;
@@ -77,11 +77,12 @@ test('marks unreachable managers, and removes unreachable and deleted members be
   ]);
 });
 
-test('uses the address that a manager reports', () => {
+test('uses the address that a manager reports, and remembers the former one', () => {
   const { nodes } = view(['reachable']);
   const moved = nodes.map((node) => ({ ...node, Description: { Internal: { ManagerAddr: '[2001:db8::1]:4789' } } }));
-  const [write] = planMembers(moved, raftMembers('a')).writes;
-  expect(write?.changes[0]).toMatchObject({ object: { ManagerStatus: { Addr: '[2001:db8::1]:4789' } } });
+  const [write] = planMembers(moved, raftMembers('a'), 7).writes;
+  const Internal = { FormerManagerAddr: { Addr: nodes[0]?.ManagerStatus?.Addr, Until: 7 } };
+  expect(write?.changes[0]).toMatchObject({ object: { ManagerStatus: { Addr: '[2001:db8::1]:4789' }, Internal } });
 });
 
 test.each<[string, readonly Reachability[], string, string | undefined]>([

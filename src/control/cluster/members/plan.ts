@@ -1,3 +1,4 @@
+import type { Instant } from '../../../base/index.ts';
 import { equalCanonical, type Node } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
@@ -36,7 +37,7 @@ export interface MemberPlan {
  * A node has the manager role from before it joins Raft until after it leaves, so that its peers accept its messages
  * throughout.
  */
-export function planMembers(nodes: Iterable<Node>, members: MembershipView): MemberPlan {
+export function planMembers(nodes: Iterable<Node>, members: MembershipView, now: Instant): MemberPlan {
   const writes: Transaction[] = [];
   const ids = new Set<string>();
   const changes: MemberChange[] = [];
@@ -45,7 +46,7 @@ export function planMembers(nodes: Iterable<Node>, members: MembershipView): Mem
     const { ID, Spec } = node;
     ids.add(ID);
     const isMember = members.voters.includes(ID) || members.learners.includes(ID);
-    const desired = Spec.Role === 'manager' || isMember ? asManager(node, members) : asWorker(node);
+    const desired = Spec.Role === 'manager' || isMember ? asManager(node, members, now) : asWorker(node);
     if (!equalCanonical(desired, node)) writes.push(putIfUnchanged('node', desired));
     if (Spec.Role === 'manager' && !members.voters.includes(ID))
       changes.push({ member: ID, membership: isMember ? 'voter' : 'learner' });
@@ -63,16 +64,23 @@ function rank({ member, membership }: MemberChange, { reachable }: MembershipVie
   return reachable.has(member) ? 2 : 0;
 }
 
-function asManager(node: Node, { leader, voters, reachable }: MembershipView): Node {
+function asManager(node: Node, { leader, voters, reachable }: MembershipView, now: Instant): Node {
   const { ID, Description, Status, ManagerStatus, Internal } = node;
   const isVoter = voters.includes(ID);
   const Reachability = !isVoter ? 'unknown' : reachable.has(ID) ? 'reachable' : 'unreachable';
   const reported = Description?.Internal?.ManagerAddr ?? ManagerStatus?.Addr;
   const Addr = reported ?? withPort(Status.Addr ?? '');
+  // Until a new manager can vote, its address is only a guess.
+  const hasMoved =
+    ManagerStatus !== undefined && ManagerStatus.Reachability !== 'unknown' && ManagerStatus.Addr !== Addr;
   return {
     ...node,
     ManagerStatus: { ...(ID === leader ? { Leader: true } : {}), Reachability, Addr },
-    Internal: { ...Internal, Role: 'manager' },
+    Internal: {
+      ...Internal,
+      Role: 'manager',
+      ...(hasMoved && { FormerManagerAddr: { Addr: ManagerStatus.Addr, Until: now } }),
+    },
   };
 }
 

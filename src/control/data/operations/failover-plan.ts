@@ -8,7 +8,8 @@
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 
-import { assert, formatShellArgument, type Instant } from '../../../base/index.ts';
+import { assert, type Instant } from '../../../base/index.ts';
+import { commandOf, quoteCommand, type Remedy } from '../../../contract/index.ts';
 import {
   copyHolderOf,
   formerPrimariesOf,
@@ -46,16 +47,14 @@ import type { OperationPlan } from './steps.ts';
 export function describeReturn(
   view: View,
   { records }: FailoverGroup,
-): { readonly advice: string; readonly command: string } | undefined {
+): { readonly advice: string; readonly reset: Remedy } | undefined {
   const hasCopy = records.some((record) => copyHolderOf(record) !== undefined);
   const [nodeId = '', ...others] = new Set(records.map((record) => formerPrimariesOf(record).at(-1)));
   const former = view.get('node', nodeId);
   if (hasCopy || former === undefined || others.length > 0) return undefined;
   const host = nameOf('node', former);
-  const command = records
-    .map(({ Name }) => `ruche volume reset ${formatShellArgument(Name)} --to ${host}`)
-    .join(' && ');
-  return { advice: `go back to the older data on ${host}: ${command}`, command };
+  const reset: Remedy = { Kind: 'use-copy', Volumes: records.map(({ Name }) => Name), Node: host };
+  return { advice: `go back to the older data on ${host}: ${commandOf(reset)}`, reset };
 }
 
 /** Reports whether the primary cannot hand over its data, so that an ordinary move is impossible. */
@@ -133,7 +132,9 @@ export function planManualFailover(
   const group = record && findFailoverGroup(view, record);
   const holders = group?.records.flatMap(standbysOf) ?? [];
   if (group === undefined || !holders.includes(target.ID))
-    throw impossible(`${nameOf('node', target)} is not the standby of ${name}; see: ruche status`);
+    throw impossible(
+      `${nameOf('node', target)} is not the standby of ${name}; see: ${commandOf({ Kind: 'show-status' })}`,
+    );
   const plan = planFailover(view, group, target);
   if (!isPrimaryLost(view, group))
     return { ...plan, rejection: `the node with the data of ${name} is not down; move it without --accept-data-loss` };
@@ -165,5 +166,5 @@ function describeUnstoppedTask(view: View, { nodeId }: FailoverGroup, now: Insta
   const writer = findUnstoppedWriter(view, primary, now, ({ Spec }) => isExclusive(Spec.Labels));
   if (writer === undefined || writer.stoppedBy !== undefined) return undefined;
   const host = nameOf('node', primary);
-  return `tasks may still run on ${host}, so their successors wait until its daemon is back, or until you switch it off and run "ruche node rm --force ${host}"`;
+  return `tasks may still run on ${host}, so their successors wait until its daemon is back, or until you switch it off and run ${quoteCommand({ Kind: 'remove-node', Node: host, IsForced: true })}`;
 }

@@ -12,7 +12,7 @@ import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
 import {
   activeOperations,
-  describeNewerData,
+  adviseOnNewerData,
   findOperation,
   nodesWithNewerData,
   requireUnlocked,
@@ -73,7 +73,7 @@ export function operationCreation(
 function requireNoNewerData(view: View, { Volumes, Target }: VolumeOperation['Spec']): void {
   for (const record of Volumes.flatMap(({ Volume }) => [...view.find('volumeRecord', 'volume', Volume.Name)])) {
     const node = nodesWithNewerData(view, record).find(({ ID }) => ID === Target.NodeID);
-    if (node !== undefined) throw impossible(describeNewerData(view, record, node));
+    if (node !== undefined) throw impossible(adviseOnNewerData(view, record, node).Message);
   }
 }
 

@@ -134,7 +134,7 @@ export function recordHandover(view: View, record: VolumeRecord, target: Node, c
 }
 
 /** @throws {RucheError} `volume-refused` or `volume-operation-conflict` if the users of a record cannot continue on `target`. */
-function checkReset(view: View, record: VolumeRecord, target: Node | undefined): void {
+export function checkReset(view: View, record: VolumeRecord, target: Node | undefined): void {
   const { Name, NodeID, Claims } = record;
   for (const nodeId of [NodeID, target?.ID ?? NodeID]) requireNoOperation(view, nodeId, Name);
   const isAbandoned = target === undefined && view.get('node', NodeID) === undefined;

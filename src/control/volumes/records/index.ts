@@ -11,7 +11,7 @@ export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.t
 export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
-export { recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
+export { checkReset, recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
 export {
   findBranches,
   findRemovalTime,
@@ -65,11 +65,12 @@ export {
   satisfiesConstraints,
 } from './placement.ts';
 export {
-  describeNewerData,
+  adviseOnNewerData,
   describeRecordProblem,
   findNewerData,
   mayBeRemovedWithStack,
   nodesWithNewerData,
+  remedyOfVolume,
   volumeRecordProblems,
 } from './problems.ts';
 export { canRebuild, emptyOtherCopies, hasOtherMember, replicatingService } from './rebuild.ts';

@@ -77,7 +77,11 @@ test('the advice keeps the data of a removed stack, also after the removal of th
   const id = join('second');
   const [record = expect.unreachable()] = records();
   const unused = { ...record, Claims: [], Standby: undefined };
-  expect(describeRejoinedData(world.view, [unused])?.command).toBe(`ruche volume reset shop_db --to ${id}`);
+  expect(describeRejoinedData(world.view, [unused])?.reset).toEqual({
+    Kind: 'use-copy',
+    Volumes: ['shop_db'],
+    Node: id,
+  });
   expect(describeRejoinedData(world.view, [{ ...unused, IsRequired: false }])).toBeUndefined();
   const onRemovedNode = { ...unused, NodeID: 'removed' as NodeId };
   expect(describeRecordProblem(world.view, onRemovedNode)).toContain(`reset shop_db --to ${record.Hostname}`);

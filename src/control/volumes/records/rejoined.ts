@@ -1,5 +1,6 @@
 /** Recognizes a host that has joined the cluster again. It gets a new node ID, but it normally keeps its volumes. */
-import { formatShellArgument } from '../../../base/index.ts';
+
+import { commandOf, type Remedy } from '../../../contract/index.ts';
 import { clockOffsetMs, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { isLeftBehind } from './records.ts';
@@ -52,7 +53,7 @@ export function isUnusedButRequired(record: VolumeRecord): boolean {
 }
 
 export interface RejoinedData {
-  readonly command: string;
+  readonly reset: Remedy;
   /** The command, and the conditions under which it loses nothing. */
   readonly remedy: string;
   /** What has happened, and the remedy. */
@@ -73,8 +74,8 @@ export function describeRejoinedData(view: View, records: readonly VolumeRecord[
   const names = records.filter(isMovable).map(({ Name }) => Name);
   if (former === undefined || rejoined === undefined || names.length === 0) return undefined;
 
-  const command = `ruche volume reset ${names.sort().map(formatShellArgument).join(' ')} --to ${rejoined.ID}`;
+  const reset: Remedy = { Kind: 'use-copy', Volumes: names.sort(), Node: rejoined.ID };
   const check = hasRejoinedWithoutTasks(view, former) ? '' : 'remove the containers of its old tasks there, and ';
-  const remedy = `if it still has the data, ${check}continue without a loss: ${command}`;
-  return { command, remedy, advice: `${nameOf('node', rejoined)} has joined again as a new node; ${remedy}` };
+  const remedy = `if it still has the data, ${check}continue without a loss: ${commandOf(reset)}`;
+  return { reset, remedy, advice: `${nameOf('node', rejoined)} has joined again as a new node; ${remedy}` };
 }

@@ -12,7 +12,7 @@ import { emptyRevision, type ProposedRevision, requestedRevision, withFindings }
 import { proposeRollback } from './rollback/propose-rollback.ts';
 import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
-import { repeatedNotes } from './submission/findings.ts';
+import { notesOfChecks, repeatedNotes } from './submission/findings.ts';
 import { decideSubmission, type Submission } from './submission/submit.ts';
 import { describeFailoverGaps } from './volumes/failover-gaps.ts';
 import { describeLostProtections } from './volumes/protection.ts';
@@ -46,7 +46,8 @@ export function planDeployment(
 ): DeploymentPlan {
   const proposed = withFindings(propose(view, request, inputs, steps), inputs.findings ?? []);
   const { submission, findings } = decideSubmission(proposed, request, inputs);
-  const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), findings);
+  const notes = [...findings, ...notesOfChecks(submission.checks)];
+  const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), notes);
   return {
     view,
     proposed,

@@ -1,10 +1,13 @@
 /** Determines how far the replicas of a service have come in starting, and whether any of them has failed. */
+
 import type { Instant } from '../../../../base/index.ts';
+import { quoteCommand } from '../../../../contract/index.ts';
 import {
   hasCompleted,
   hasGroupNode,
   hasHttpRoutes,
   isJob,
+  nameOf,
   type Service,
   type ServiceDependency,
   type Task,
@@ -99,7 +102,9 @@ function describeUpdatePause(
 ): Pick<Readiness, 'message' | 'taskId' | 'suspendsDeadline'> | undefined {
   const obstacle = updateObstacle(service);
   if (obstacle !== undefined)
-    return { message: `the update waits: ${obstacle} (see "ruche explain ${service.Spec.Name}")` };
+    return {
+      message: `the update waits: ${obstacle} (see ${quoteCommand({ Kind: 'explain', Service: nameOf('service', service) })})`,
+    };
   const { Canary } = service.Internal;
   if (Canary === undefined) return undefined;
   if (Canary.IsWaiting) return { message: service.UpdateStatus?.Message ?? '', suspendsDeadline: true };

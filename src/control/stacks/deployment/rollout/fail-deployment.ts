@@ -1,6 +1,7 @@
 /** Decides what follows when a deployment fails or is canceled: a rollback, or a stop with a note that explains why. */
 
 import { formatList, type Instant } from '../../../../base/index.ts';
+import { commandOf, quoteCommand, type Remedy } from '../../../../contract/index.ts';
 import {
   type DataRollback,
   type DeploymentFailure,
@@ -130,12 +131,17 @@ function failOperation(stack: StoredStack, operation: OperationSpec, Failure: De
   return withDeployment(withLatestRecord(stack, { State: 'rolling-back', Failure }), { Rollback, ProgressAt: now });
 }
 
+/** Returns the manual rollback that undoes the newest release. */
+function rollbackOf(stack: StoredStack): Extract<Remedy, { Kind: 'roll-back-stack' }> {
+  const { RollbackTo: Revision } = latestRecord(stack);
+  return { Kind: 'roll-back-stack', Stack: stack.Spec.Name, ...(Revision !== undefined && { Revision }) };
+}
+
 function describeLeftovers(stack: StoredStack): string[] {
   const { Leftovers } = stack.Deployment;
   if (Leftovers === undefined) return [];
-  const command = `ruche rollback ${stack.Spec.Name} ${latestRecord(stack).RollbackTo}`;
   return [
-    `Only the changes of this release are undone. An earlier failed release has changed ${formatList(Leftovers)}. To undo that too, run "${command}".`,
+    `Only the changes of this release are undone. An earlier failed release has changed ${formatList(Leftovers)}. To undo that too, run ${quoteCommand(rollbackOf(stack))}.`,
   ];
 }
 
@@ -168,17 +174,17 @@ function describeRemainingData(stack: StoredStack, restore: DataRollback | undef
 
 /** Names the one command that returns all volumes with snapshots to the start of the release, if that is possible. */
 export function describeDataRollback(stack: StoredStack): string | undefined {
-  const { RollbackTo, Snapshots = [] } = latestRecord(stack);
+  const { Snapshots = [] } = latestRecord(stack);
   const taken = Snapshots.filter((snapshot) => snapshot.State === 'taken');
   if (taken.length === 0 || taken.length < Snapshots.length) return undefined;
   const volumes = describeVolumes(taken.flatMap(volumesOfSnapshot));
-  const command = `ruche rollback ${stack.Spec.Name} ${RollbackTo} --data`;
-  return `If the release has damaged data, run "${command}". That discards all writes to ${volumes} since the release started.`;
+  const command = quoteCommand({ ...rollbackOf(stack), WithData: true });
+  return `If the release has damaged data, run ${command}. That discards all writes to ${volumes} since the release started.`;
 }
 
 /** Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. */
 export function describeManualRollback(stack: StoredStack): string {
-  const advice = `Deploy a fix, or roll back anyway with "ruche rollback ${stack.Spec.Name} ${latestRecord(stack).RollbackTo}".`;
+  const advice = `Deploy a fix, or roll back anyway with ${quoteCommand(rollbackOf(stack))}.`;
   const withData = describeDataRollback(stack);
   return withData === undefined ? advice : `${advice} ${withData}`;
 }
@@ -251,14 +257,18 @@ export function cancelDeployment(view: View, stack: StoredStack, user: string | 
     throw controlError('stack-conflict', { reason });
   }
   const [step] = VolumeSteps?.IsRunning ? VolumeSteps.Remaining : [];
-  if (step !== undefined) {
-    const command = `ruche volume ${step.Kind} --cancel ${VolumeSteps?.Started.at(-1)}`;
+  const OperationID = VolumeSteps?.Started.at(-1);
+  if (step !== undefined && OperationID !== undefined) {
+    const command = commandOf({ Kind: `cancel-${step.Kind}`, OperationID });
     throw controlError('stack-conflict', {
       reason: `a ${step.Kind} of data is running; to end it and the steps after it, run: ${command}`,
     });
   }
   if (Data?.Phase === 'restoring') {
-    const advice = Data.OperationID === undefined ? '' : `, or run: ruche volume restore --cancel ${Data.OperationID}`;
+    const advice =
+      Data.OperationID === undefined
+        ? ''
+        : `, or run: ${commandOf({ Kind: 'cancel-restore', OperationID: Data.OperationID })}`;
     throw controlError('stack-conflict', {
       reason: `stack ${stack.Spec.Name} is restoring its data; wait for that${advice}`,
     });

@@ -3,7 +3,9 @@
  *
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
+
 import type { Instant } from '../../../../base/index.ts';
+import { commandOf } from '../../../../contract/index.ts';
 import {
   clockOffsetMs,
   creationTime,
@@ -78,7 +80,11 @@ export function crashWarnings(view: View, changes: readonly ServiceChange[], now
   return changes.flatMap(({ name, live }) => {
     const message = live && findFaults(view, live, now).message;
     if (message === undefined) return [];
-    return warning('already-failing', name, `${name} keeps failing: ${message}; see: ruche explain ${name}`);
+    return warning(
+      'already-failing',
+      name,
+      `${name} keeps failing: ${message}; see: ${commandOf({ Kind: 'explain', Service: name })}`,
+    );
   });
 }
 

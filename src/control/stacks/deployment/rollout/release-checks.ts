@@ -4,6 +4,7 @@
  */
 
 import { formatList, type Instant } from '../../../../base/index.ts';
+import { quoteCommand } from '../../../../contract/index.ts';
 import {
   equalCanonical,
   type ReleaseCheck,
@@ -95,7 +96,7 @@ function explainNextSteps(stack: StoredStack, failing: string): string {
   const advice =
     Current === undefined || Current === CopyOf
       ? 'Deploy a fix.'
-      : `Deploy a fix, or return to revision ${Current} with "ruche rollback ${Spec.Name} ${Current}".`;
+      : `Deploy a fix, or return to revision ${Current} with ${quoteCommand({ Kind: 'roll-back-stack', Stack: Spec.Name, Revision: Current })}.`;
   return `A manual rollback is not undone, so the services stay as they are. The older release may be unable to read data that the newer one has changed. ${advice}`;
 }
 

@@ -4,7 +4,7 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
-import { formatList, formatShellArgument } from '../../../../../base/index.ts';
+import { compareText, formatList, formatShellArgument, trueFirst } from '../../../../../base/index.ts';
 import {
   archivedMounts,
   dataMounts,
@@ -14,6 +14,8 @@ import {
   equalCanonical,
   hasBackupSchedule,
   hasRequiredData,
+  hasSnapshots,
+  hasStandby,
   imageReferenceOf,
   isAutoscaled,
   isJob,
@@ -31,6 +33,7 @@ import {
   type StackVolumeLocation,
   type StoredStack,
   serviceModeKind,
+  snapshotMounts,
   type Task,
   VOLUME_NAME,
   type VolumeRecord,
@@ -315,7 +318,24 @@ export function describePlannedData(view: View, changes: readonly ServiceChange[
   });
 }
 
-/** Returns one line for each kind of backup that the mounts of a service have. */
+/**
+ * Reports whether another service speaks for the data of a mount. A job often shares a volume with the service whose
+ * backups save it, and a line for each would contradict the other.
+ */
+function isDescribedByOther(spec: ServiceSpec, mount: Mount, others: readonly ServiceSpec[]): boolean {
+  if (isNamedAfterService(mount)) return false;
+  const isSameData = (other: Mount) => dataNameOf(other) === dataNameOf(mount);
+  const sharers = [spec, ...others].filter((each) => hasRequiredData(each) && dataMounts(each).some(isSameData));
+  const [first] = sharers.toSorted(
+    (a, b) =>
+      trueFirst(hasBackupSchedule(a), hasBackupSchedule(b)) ||
+      trueFirst(!isJob(a), !isJob(b)) ||
+      compareText(nameOfSpec(a), nameOfSpec(b)),
+  );
+  return first !== spec;
+}
+
+/** Returns one line for each kind of protection that the mounts of a service have. */
 function describeData(
   view: View,
   spec: ServiceSpec,
@@ -342,8 +362,17 @@ function describeData(
     if (isScheduled && archived.includes(mount)) return 'with scheduled backups';
     return isScheduled && hasDump ? 'with scheduled backups of only its dump' : `without scheduled backups${cause}`;
   };
-  return Array.from(Map.groupBy(dataMounts(spec), describeBackups), ([backups, mounts]) => {
-    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${backups}`;
+  const pooled = snapshotMounts(spec);
+  const describeProtection = (mount: Mount) => {
+    if (!pooled.includes(mount)) return describeBackups(mount);
+    const copies = [hasStandby(spec) && 'a standby', hasSnapshots(spec) && 'snapshots'].filter(
+      (copy) => copy !== false,
+    );
+    return copies.length === 0 ? describeBackups(mount) : `with ${copies.join(' and ')}, and ${describeBackups(mount)}`;
+  };
+  const own = dataMounts(spec).filter((mount) => !isDescribedByOther(spec, mount, others));
+  return Array.from(Map.groupBy(own, describeProtection), ([protection, mounts]) => {
+    const line = `${spec.Name}: ${mounts.map(describeMount).join(', ')}, ${protection}`;
     if (mounts.every(isDeclaredVolume)) return line;
     return `${line}; a mount ties the task to its node and makes updates stop-first, unless it is read-only or listed in the label ruche.volume.ignore`;
   });

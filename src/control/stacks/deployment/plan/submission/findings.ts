@@ -2,7 +2,7 @@
 import { fnv1a64 } from '../../../../../base/index.ts';
 import type { StoredStack } from '../../../../../model/index.ts';
 import { controlError } from '../../../../errors.ts';
-import type { Finding } from '../../../../runtime/write-context.ts';
+import { type Finding, findingsAbout } from '../../../../runtime/write-context.ts';
 import { latestRecord } from '../../revisions/lookup.ts';
 
 /** Further notes are repeated in every plan, because a deployment rewrites its stack at every step. */
@@ -33,6 +33,11 @@ export function enforceRefusals(findings: readonly Finding[]): void {
 
 function isLastingNote({ severity, code }: Finding): boolean {
   return severity === 'note' && !INCIDENT_CODES.has(code);
+}
+
+/** Returns the checks of a release as notes. A plan lists them with their services, but they are remembered like other notes. */
+export function notesOfChecks(checks: ReadonlyMap<string, string> = new Map()): Finding[] {
+  return [...checks].flatMap(([name, check]) => findingsAbout('note', name, { check: [`${name}: ${check}`] }));
 }
 
 /** Returns the value of `Deployment.Notes`. */

@@ -47,7 +47,7 @@ import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } fro
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
-import { enforceRefusals, noteDigests } from './findings.ts';
+import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
 import { previewFields } from './previews.ts';
 import { planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
@@ -170,7 +170,7 @@ export function decideSubmission(
       })),
       TimeoutMs: inputs.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       ProgressAt: now,
-      Notes: noteDigests(findings),
+      Notes: noteDigests([...findings, ...notesOfChecks(checks)]),
       ...data.deployment,
       ...(Leftovers.length > 0 && { Leftovers }),
       ...volumeFields(request, volumeSteps),

@@ -54,7 +54,7 @@ test('the label extends to the services with data that must run on the same node
     unrelated: service(['other:/other']),
   });
   expect(labeled).toEqual(['shop_app', 'shop_db', 'shop_worker']);
-  expect(notes).toEqual([expect.stringContaining(`also given ${LABEL}, to stay beside shop_app`)]);
+  expect(notes).toEqual([expect.stringContaining('The standby of shop_app also gets the data of')]);
 });
 
 test('a deployment is refused if such a service has data that no standby can have', () => {
@@ -68,7 +68,7 @@ test('with three managers, all members get leases, unless one prefers a manual f
   const { leased, notes } = plan(services, 3);
   expect(leased.map(({ Name }) => Name)).toEqual(['shop_app', 'shop_reader']);
   expect(leased.map(({ UpdateConfig }) => UpdateConfig?.Order)).not.toContain('start-first');
-  expect(notes).toEqual([expect.stringContaining('without a quorum of managers')]);
+  expect(notes).toEqual([expect.stringContaining('They stop while most managers are down')]);
   expect(plan(services, 2).leased).toEqual([]);
   const reader = service(['files:/files:ro'], { 'ruche.unreachable.action': 'keep' });
   expect(plan({ ...services, reader }, 3).leased).toEqual([]);

@@ -4,7 +4,7 @@
  * A group is a set of services that must run on one node, with their volumes there.
  */
 
-import { formatList, formatMs, messageOf } from '../../../../../base/index.ts';
+import { formatList, messageOf } from '../../../../../base/index.ts';
 import {
   COPIED_VOLUME_LABEL,
   checkExclusiveSpec,
@@ -30,7 +30,6 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   standbyObstacle,
-  TASK_LEASE_MS,
 } from '../../../../../model/index.ts';
 import { SpecRules } from '../../../../placement/groups/index.ts';
 import { finding, findingsAbout, warning } from '../../../../runtime/write-context.ts';
@@ -79,7 +78,10 @@ export function withStandbyGroups(proposed: ProposedRevision): ProposedRevision 
       (spec) => hasVolumeData(spec) && !hasStandby(spec) && !intervals.has(spec) && !isKept(spec),
     );
     for (const spec of added) intervals.set(spec, origin.Labels?.[LABEL] ?? '');
-    if (added.length > 0) notes.push(`${listNames(added)}: also given ${LABEL}, to stay beside ${origin.Name}`);
+    if (added.length > 0)
+      notes.push(
+        `The standby of ${origin.Name} also gets the data of ${listNames(added)}, so that they fail over together.`,
+      );
 
     for (const [name, spec] of chooseClaimants(proposed, [origin, ...companions])) claimants.set(name, spec);
 
@@ -256,8 +258,10 @@ function withLease(spec: ServiceSpec): ServiceSpec {
 }
 
 function describeLeases(specs: readonly ServiceSpec[]): string {
-  const effects = `tasks stop after ${formatMs(TASK_LEASE_MS)} without a quorum of managers, and updates stop the old task first by default`;
-  return `${listNames(specs)}: given ${ACTION_LABEL}=stop for the failover, so ${effects}; ${MANUAL_ADVICE}`;
+  const names = listNames(specs);
+  return specs.length === 1
+    ? `If its server fails, ${names} continues on another one. It stops while most managers are down.`
+    : `If their server fails, ${names} continue on another one. They stop while most managers are down.`;
 }
 
 function hasVolumeData(spec: ServiceSpec): boolean {
