@@ -44,6 +44,11 @@ export interface NodeVolumes {
   readonly isDown: boolean;
   /** The names of the volumes that the cluster has recorded there. */
   readonly recorded: readonly string[];
+  /**
+   * Whether the node has a volume from before a failover or a restore, and does not know yet that it is outdated. Only the
+   * record can tell it. Without that, a later deployment would take the volume for current data.
+   */
+  readonly hasOutdatedCopy: boolean;
 }
 
 interface Removal {
@@ -53,14 +58,15 @@ interface Removal {
 
 /**
  * Returns the nodes on which to remove a stack's volumes. Some volumes have no record, so all nodes are included. A
- * node that is down is included only if it has recorded data.
+ * node that is down is included only if it has recorded data or an outdated copy.
  */
 export function nodesWithVolumes(view: View, stack: string): NodeVolumes[] {
   const records = [...view.find('volumeRecord', 'stack', stack)];
   return [...view.list('node')].filter(hasVolumeHost).flatMap((node) => {
     const recorded = records.filter(({ NodeID }) => NodeID === node.ID).map(({ Name }) => Name);
     const { State } = node.Status;
-    if (State === 'down' && recorded.length === 0) return [];
+    const hasOutdatedCopy = records.some(({ Name, OldCopies }) => !isHostPath(Name) && OldCopies?.includes(node.ID));
+    if (State === 'down' && recorded.length === 0 && !hasOutdatedCopy) return [];
     const hostname = nameOf('node', node);
     return {
       nodeId: node.ID,
@@ -68,6 +74,7 @@ export function nodesWithVolumes(view: View, stack: string): NodeVolumes[] {
       isReady: State === 'ready',
       isDown: State === 'down',
       recorded: recorded.sort(),
+      hasOutdatedCopy,
     };
   });
 }
@@ -119,7 +126,7 @@ export function volumeRemovalJob(io: StackVolumeIo): LeaderJob<Removal, string[]
       // The directories of the host are not Ruche's to remove, so they keep their records.
       const nodes = nodesWithVolumes(view, stack.Spec.Name)
         .map((node) => ({ ...node, recorded: node.recorded.filter((name) => !isHostPath(name)) }))
-        .filter(({ isDown, recorded }) => !isDown || recorded.length > 0);
+        .filter(({ isDown, recorded, hasOutdatedCopy }) => !isDown || recorded.length > 0 || hasOutdatedCopy);
       return { stack: stack.Spec.Name, nodes };
     },
     dueAt: () => 0,
