@@ -106,6 +106,16 @@ test.each([1, KEPT_REVISIONS])('a removed stack returns without the %i releases 
   expect(world.images).toMatchObject({ db: 'db:1', web: 'web:1' });
 });
 
+test('the return of a removed stack does not claim that it leaves the work of a job in place', () => {
+  const world = new TrashWorld();
+  world.agents.setBehavior('job:1', { exitsAfterMs: 1_000, exitCode: 0 });
+  world.deployWith('first');
+  world.removeWithVolumes();
+  world.restore();
+  const { State, Notes = [] } = world.finishRestore();
+  expect([State, Notes]).toEqual(['succeeded', []]);
+});
+
 test('a removed stack returns with a failed release that had stayed, because its image may have converted the data', () => {
   const world = new TrashWorld();
   world.deployWith('first');

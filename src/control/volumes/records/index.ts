@@ -11,7 +11,14 @@ export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.t
 export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
-export { checkReset, recordHandover, recordRemoval, requireNoOperation, servicesOfRecord, volumeReset } from './discard.ts';
+export {
+  checkReset,
+  recordHandover,
+  recordRemoval,
+  requireNoOperation,
+  servicesOfRecord,
+  volumeReset,
+} from './discard.ts';
 export {
   findBranches,
   findRemovalTime,

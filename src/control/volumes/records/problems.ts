@@ -38,8 +38,8 @@ export function volumeRecordProblems(view: View, permissions: Permissions | unde
     const undecided = nodesWithCopy(record, 'undecided').flatMap((id) => view.get('node', id) ?? []);
     const problems = [
       { Key: `volume/${ID}`, advice: adviseOnRecord(view, record) },
-{ Key: `volume-copies/${ID}`, advice: adviseOnViolation(record) },
-...undecided.map((node) => ({ Key: `old-copy/${ID}/${node.ID}`, advice: adviseOnUndecidedCopy(record, node) })),
+      { Key: `volume-copies/${ID}`, advice: adviseOnViolation(record) },
+      ...undecided.map((node) => ({ Key: `old-copy/${ID}/${node.ID}`, advice: adviseOnUndecidedCopy(record, node) })),
       ...nodesWithNewerData(view, record).map((node) => ({
         Key: `newer-data/${ID}/${node.ID}`,
         advice: adviseOnNewerData(view, record, node),

@@ -6,6 +6,7 @@ import {
   nameOf,
   STACK_LABEL,
   type StoredStack,
+  unmarkedNodesOf,
   VOLUME_CLAIM_LABEL,
   type VolumeReference,
 } from '../../../../model/index.ts';
@@ -65,7 +66,9 @@ export function nodesWithVolumes(view: View, stack: string): NodeVolumes[] {
   return [...view.list('node')].filter(hasVolumeHost).flatMap((node) => {
     const recorded = records.filter(({ NodeID }) => NodeID === node.ID).map(({ Name }) => Name);
     const { State } = node.Status;
-    const hasOutdatedCopy = records.some(({ Name, OldCopies }) => !isHostPath(Name) && OldCopies?.includes(node.ID));
+    const hasOutdatedCopy = records.some(
+      (record) => !isHostPath(record.Name) && unmarkedNodesOf(record).includes(node.ID),
+    );
     if (State === 'down' && recorded.length === 0 && !hasOutdatedCopy) return [];
     const hostname = nameOf('node', node);
     return {

@@ -51,8 +51,9 @@ export function newRevisions(
   const revision = (adopted ?? latest) + 1;
   const jobs = changes.filter((change) => isSkippedByRollback(view, change)).map(({ name }) => name);
   // A rollback does not undo what jobs have done, such as a migration. One that restores the data does, and its plan
-  // names the volumes that it leaves out.
-  const leavesWorkOfJobs = origin === 'rollback' && restores === undefined && jobs.length > 0;
+  // names the volumes that it leaves out. The return of a removed stack undoes no release at all.
+  const undoesRelease = origin === 'rollback' && changes.some(({ live }) => live !== undefined);
+  const leavesWorkOfJobs = undoesRelease && restores === undefined && jobs.length > 0;
   const record: RevisionRecord = {
     Number: revision,
     Origin: origin,
