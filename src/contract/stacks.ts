@@ -238,6 +238,9 @@ const serviceChange = named('ServiceChange', {
       NeedsListener: optional(flag('Whether the old task stops first after all, unless it listens on a port.')),
       Canary: optional(integer('The number of tasks after which the update waits for its promotion.')),
       Parallelism: integer('0 means all at once.'),
+      IsOneThenAll: optional(
+        flag('Whether the other tasks are replaced together once the first one has passed its check.'),
+      ),
     }),
   ),
   Check: optional(text('How the new version of the service will be judged.')),

@@ -781,7 +781,14 @@ export {
   METADATA_LABEL,
   portsOnAllAddresses,
 } from './service/network-limits.ts';
-export { mayHaveOverriddenOrder, ROLLOUT_BLOCKS, type RolloutBlock, sharedWritableMount } from './service/overlap.ts';
+export {
+  mayHaveOverriddenOrder,
+  mayReplaceTogether,
+  PACE_LABEL,
+  ROLLOUT_BLOCKS,
+  type RolloutBlock,
+  sharedWritableMount,
+} from './service/overlap.ts';
 export { cleanPath, type PayloadFile, payloadFiles, payloadPath } from './service/payload-files.ts';
 export { isPlaceholder, placeholderOf } from './service/placeholder.ts';
 export {

@@ -15,19 +15,22 @@ export function stackRequestOf(
 ): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
-    Services: services.map(({ spec, dependsOn, pullPolicy, build, variableFields = {}, writtenOrders }) => ({
-      Spec: spec,
-      PullPolicy: pull ?? policyOf(pullPolicy),
-      ...(build !== undefined && { IsBuilt: true }),
-      VariableFields: variableFields,
-      DefaultOrders: ROLLOUT_BLOCKS.filter((block) => !writtenOrders?.includes(block)),
-      DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
-        Service: names.get(service) ?? service,
-        Condition: condition,
-        Optional: !isRequired,
-        Restart: restartsDependent,
-      })),
-    })),
+    Services: services.map(
+      ({ spec, dependsOn, pullPolicy, build, variableFields = {}, writtenOrders, setsParallelism }) => ({
+        Spec: spec,
+        PullPolicy: pull ?? policyOf(pullPolicy),
+        ...(build !== undefined && { IsBuilt: true }),
+        VariableFields: variableFields,
+        DefaultOrders: ROLLOUT_BLOCKS.filter((block) => !writtenOrders?.includes(block)),
+        HasDefaultParallelism: !setsParallelism,
+        DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
+          Service: names.get(service) ?? service,
+          Condition: condition,
+          Optional: !isRequired,
+          Restart: restartsDependent,
+        })),
+      }),
+    ),
     Networks: networks.flatMap((network) => (network.kind === 'managed' ? network.spec : [])),
     Secrets: secrets.flatMap(withData),
     Configs: configs.flatMap(withData),

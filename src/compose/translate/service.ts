@@ -165,6 +165,7 @@ export function translateService(
       hasImageKey: build && service.image !== undefined,
       pullPolicy: service.pull_policy,
       writtenOrders: unlessEmpty(writtenOrders(service)),
+      setsParallelism: service.deploy?.update_config?.parallelism === undefined ? undefined : true,
       variableFields: unlessEmpty(variableFields(service, spec, place)),
     }),
   };

@@ -44,6 +44,8 @@ export interface StackService {
   readonly pullPolicy?: string;
   /** The blocks of the spec whose order is in the file. */
   readonly writtenOrders?: ReadonlyArray<'UpdateConfig' | 'RollbackConfig'>;
+  /** Whether the file has `update_config.parallelism`. */
+  readonly setsParallelism?: true;
   /** It is absent if no command or label has the value of a variable. */
   readonly variableFields?: VariableFields;
 }

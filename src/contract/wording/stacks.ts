@@ -41,10 +41,11 @@ export function describeEffects(change: ServiceChange): string {
 
 function describeRollout(count: number, rollout: ServiceChange['Rollout']): string {
   if (rollout === undefined) return '';
-  const { Order, Parallelism, Canary, NeedsListener } = rollout;
+  const { Order, Parallelism, Canary, NeedsListener, IsOneThenAll } = rollout;
   if (NeedsListener) return ' (stop-first, unless it listens on a port)';
   if (count === 1 && Canary === undefined) return ` (${Order})`;
   const canary = Canary === undefined ? '' : `a canary of ${Canary}, then `;
+  if (IsOneThenAll && count > 2) return ` (${canary || 'one, then '}the others together, ${Order})`;
   const pace = Parallelism === 0 || Parallelism >= count ? 'all at once' : `${Parallelism} at a time`;
   return ` (${canary}${pace}, ${Order})`;
 }

@@ -1,8 +1,10 @@
 /** What matters when the old and the new task of a service run at once. */
 
+import { labelValue } from '../labels/lookup.ts';
 import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
 import type { Mount } from './container-spec.ts';
 import { isExclusive } from './exclusive.ts';
+import { updatePolicy } from './policies.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 export const ROLLOUT_BLOCKS = ['UpdateConfig', 'RollbackConfig'] as const;
@@ -19,4 +21,16 @@ export function mayHaveOverriddenOrder(spec: ServiceSpec, block: RolloutBlock): 
   const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
   const hasImplicitVolume = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[IMPLICIT_VOLUME_LABEL]);
   return spec[block]?.Order === 'stop-first' && (isExclusive(spec.Labels) || hasImplicitVolume);
+}
+
+export const PACE_LABEL = 'ruche.update.pace';
+
+/**
+ * Reports whether an update may replace all other tasks together once its first new task works. Tasks that share data are excluded,
+ * because they must stay on its node, where the scheduler stops the old task of each one that does not fit.
+ */
+export function mayReplaceTogether(spec: ServiceSpec): boolean {
+  if (labelValue(spec, PACE_LABEL) !== 'one-then-all') return false;
+  const { order, parallelism, delayMs } = updatePolicy(spec);
+  return order === 'start-first' && parallelism === 1 && delayMs === 0 && sharedWritableMount(spec) === undefined;
 }

@@ -1,10 +1,13 @@
+import { isOutdated } from '../../../src/control/replicas/tasks/index.ts';
 import {
   compareStates,
   creationTime,
   isTerminal,
+  mayReplaceTogether,
   type Node,
   type NodeId,
   rollbackPolicy,
+  runningSince,
   type Service,
   type Task,
   updateDeadlineMs,
@@ -57,6 +60,7 @@ function activePolicy(service: Service) {
 /**
  * Checks the number of the current update's tasks that are not running yet, one per slot. Tasks past their deadline no
  * longer count. Neither do tasks that could not be placed, up to the number of slots that had no place before.
+ * With the pace `one-then-all`, tasks that have a node do not count once a task of the new version has run.
  */
 function checkParallelism(
   world: World,
@@ -69,11 +73,14 @@ function checkParallelism(
   if (service === undefined || (state !== 'updating' && state !== 'rollback_started')) return;
   const { parallelism } = activePolicy(service);
   if (parallelism === 0) return;
+  const hasRun = (task: Task) =>
+    task.Internal.ByUpdate && !isOutdated(view, service, task) && runningSince(task) !== undefined;
+  const isTogether = mayReplaceTogether(service.Spec) && [...view.tasksOfService(ServiceID)].some(hasRun);
   let inProgress = 0;
   let surplus = service.Internal.Rollout?.Surplus ?? 0;
   for (const task of view.tasksOfService(ServiceID)) {
     if (!isFromCurrentUpdate(service, task) || !isDesired(task) || isPastDeadline(storeTime, service, task)) continue;
-    if (compareStates(task.Status.State, 'running') >= 0) continue;
+    if (compareStates(task.Status.State, isTogether ? 'assigned' : 'running') >= 0) continue;
     const changed = changes.find((other): other is TaskChange => other.table === 'task' && other.id === task.ID);
     const { State, Err } = (changed?.before ?? task).Status;
     if (surplus > 0 && compareStates(State, 'assigned') < 0 && Err !== undefined) surplus--;

@@ -85,6 +85,13 @@ export const budgetPlan: Plan = {
   workload: { ...clusterPlan(3).workload, hasBudgets: true },
 };
 
+/** Updates that replace one task and then the others together, under the faults of a cluster with three managers. */
+const pacePlan: Plan = {
+  ...clusterPlan(3),
+  name: 'pace',
+  workload: { ...clusterPlan(3).workload, hasPacedUpdates: true },
+};
+
 /** Scheduled jobs and autoscaled services under the faults of a cluster with three managers. */
 const automationPlan: Plan = {
   ...clusterPlan(3),
@@ -314,4 +321,5 @@ export const namedPlans: readonly Plan[] = [
   },
   brokenNodePlan,
   budgetPlan,
+  pacePlan,
 ];

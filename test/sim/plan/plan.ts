@@ -118,6 +118,8 @@ export const planSchema = Type.Object(
         hasNetworkVolumes: Type.Optional(Type.Boolean()),
         /** Whether replicated services have an availability budget, and some of them a primary. */
         hasBudgets: Type.Optional(Type.Boolean()),
+        /** Whether services replace one task, and then the others together. */
+        hasPacedUpdates: Type.Optional(Type.Boolean()),
       },
       { additionalProperties: false },
     ),

@@ -15,6 +15,7 @@ import {
   isFailureRecorded,
   toleratesAllFailures,
 } from './failure.ts';
+import { busySlots } from './pace.ts';
 import { finishSlot, nextReplacementStep, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { completeRollout, isSpecProcessed, skipRollout, startRollout } from './status.ts';
@@ -149,7 +150,8 @@ function replaceSlots(
   for (const key of keys) {
     if (key === undefined || changes >= MAX_CHANGES_PER_PASS) break;
     const available = budget !== undefined || rollout.hasBegun(key) ? allowed : allowed - rollout.preparing.size;
-    if (rollout.progress.active >= available && !mayPassSurplus(view, service, rollout, key, available)) break;
+    const isFull = busySlots(service, rollout, context) >= available;
+    if (isFull && !mayPassSurplus(view, service, rollout, key, available)) break;
     const writes = advanceSlot(view, service, rollout, key, context);
     if (writes === undefined) break;
     transactions.push(...writes);

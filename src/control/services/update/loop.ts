@@ -20,6 +20,7 @@ import { budgetShare, type Decision, earliest, settled, Worklist } from '../../r
 import { decideUpdate, resolveOverlaps } from './decide.ts';
 import { failedTaskIn } from './failure.ts';
 import { decideFallback } from './fallback.ts';
+import { expectsRoom } from './pace.ts';
 import { Rollout } from './rollout.ts';
 
 /**
@@ -129,6 +130,7 @@ export function updateLoop(): Loop {
 /** Advances an update. Blocked slots are handled only when there is no other change, which could conflict. */
 function advance(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
   const decision = decideUpdate(view, service, rollout, context);
+  if (expectsRoom(service, rollout)) return decision;
   const next = decision.transactions.length > 0 ? decision : decideFallback(view, service, rollout, context);
   return { ...decision, ...next, recheckAt: earliest(decision.recheckAt, rollout.blocked.next()) };
 }

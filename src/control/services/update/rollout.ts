@@ -1,5 +1,5 @@
 import { compareText, type Instant } from '../../../base/index.ts';
-import { isTerminal, type Service, type Task } from '../../../model/index.ts';
+import { isReady, isTerminal, type Service, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { mayUpdateGlobal } from '../../replicas/restart/index.ts';
 import {
@@ -12,6 +12,7 @@ import {
   isKnownToRun,
   isLive,
   isMigrating,
+  isOutdated,
   isRolling,
   newestOf,
   parseSlotKey,
@@ -71,6 +72,10 @@ export class Rollout {
   readonly unassigned = new Set<SlotKey>();
   /** Unassigned slots whose only task was created by the update and cannot be allocated or scheduled. */
   readonly unplaced = new Map<SlotKey, Task>();
+  /** Overlapping slots whose new task has a node. */
+  readonly placed = new Set<SlotKey>();
+  /** Slots whose new task is ready. */
+  readonly ready = new Set<SlotKey>();
   readonly progress: UpdateProgress;
   readonly releases = new Releases();
   /** Overlapping slots that changed since the last call to `takeChangedOverlaps`. */
@@ -157,7 +162,7 @@ export class Rollout {
     for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
       slots.delete(key);
     for (const slots of [this.blocked, this.unavailable, this.unassigned, this.unplaced]) slots.delete(key);
-    for (const slots of [this.preparing, this.prepared, this.unprepared]) slots.delete(key);
+    for (const slots of [this.preparing, this.prepared, this.unprepared, this.placed, this.ready]) slots.delete(key);
     // Ignore a task that is migrating off a drained node. It stops separately, and its replacement has the slot.
     const live = tasks.filter((task) => isLive(task) && !isMigrating(task));
     const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
@@ -189,6 +194,9 @@ export class Rollout {
           tasks.filter((task) => !isLive(task) && !isUpToDate(task)),
         );
     }
+    // The stable tasks beside a canary are up to date too, but they say nothing about the new version.
+    if (updateTask !== undefined && live.includes(updateTask) && !isOutdated(view, service, updateTask))
+      this.#recordNewTask(key, live, updateTask);
     this.#recordUnavailable(key, live, updateTask);
     if (live.length > 1) this.#recordOverlap(key, live, updateTask);
     else if (upToDate === 0 && occupants.length > 0) {
@@ -197,6 +205,11 @@ export class Rollout {
       (isReplaceable ? this.waiting : this.outdated).add(key);
       if (isReplaceable) this.#recordPreparation(view, service, key, live);
     }
+  }
+
+  #recordNewTask(key: SlotKey, live: readonly Task[], task: Task): void {
+    if (isReady(task.Status)) this.ready.add(key);
+    if (live.length > 1 && isAssigned(task)) this.placed.add(key);
   }
 
   #recordPreparation(view: View, service: Service, key: SlotKey, [task]: readonly Task[]): void {

@@ -7,6 +7,7 @@ import {
   drainPolicy,
   isExclusive,
   LEVEL_0_6,
+  mayReplaceTogether,
   OVERLAP_LABEL,
   type ServiceSpec,
   updatePolicy,
@@ -93,6 +94,34 @@ describe('a service without a written order', () => {
     world.deploy(...requestOf({ image: 'app:1' }));
     expect(world.named('app').Spec).toEqual(Spec);
     expect(mostTasksDuring(world, () => world.start(...requestOf({ image: 'app:2' })))).toBe(1);
+  });
+});
+
+describe('the pace of an update', () => {
+  test.each<[string, object, boolean]>([
+    ['three replicas', { replicas: 3 }, true],
+    ['a written order', { replicas: 3, ...startFirst }, true],
+    ['a global service', { mode: 'global' }, true],
+    ['two replicas', { replicas: 2 }, false],
+    ['a written parallelism', { replicas: 3, update_config: { parallelism: 1 } }, false],
+    ['a delay', { replicas: 3, update_config: { delay: '5s' } }, false],
+    ['stop-first', { replicas: 3, update_config: { order: 'stop-first' } }, false],
+  ])('with %s', (_name, deploy, isTogether) => {
+    const world = new StackWorld();
+    world.deploy(...requestOf({ image: 'app:1', deploy }));
+    expect(mayReplaceTogether(world.named('app').Spec)).toBe(isTogether);
+  });
+
+  test('a service of version 0.6 stays as it is until its next change', () => {
+    const world = new StackWorld(undefined, LEVEL_0_6);
+    const deploy = (image: string) => world.deploy(...requestOf({ image, scale: 3 }));
+    deploy('app:1');
+    world.setFeatureLevel(LEVEL_0_6 + 1);
+    const { Spec } = world.named('app');
+    deploy('app:1');
+    expect(world.named('app').Spec).toEqual(Spec);
+    deploy('app:2');
+    expect(mayReplaceTogether(world.named('app').Spec)).toBe(true);
   });
 });
 

@@ -2,16 +2,20 @@
 import {
   allowsOverlap,
   type DatabaseName,
+  desiredReplicas,
   hasFeatureLevel,
   hasNoEntryPoint,
   isExclusive,
   isJob,
   LEVEL_0_7,
   mayHaveOverriddenOrder,
+  mayReplaceTogether,
   OVERLAP_LABEL,
+  PACE_LABEL,
   ROLLOUT_BLOCKS,
   type RolloutBlock,
   type ServiceSpec,
+  serviceModeKind,
   sharedWritableMount,
 } from '../../../../../model/index.ts';
 import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
@@ -71,6 +75,28 @@ export function withDefaultOverlap(proposed: ProposedRevision, { sent }: DeployR
     const isDefault = startFirst.length > 0 && startFirst.every((key) => defaults.get(nameOfSpec(Spec))?.includes(key));
     if (!isDefault || !hasNoEntryPoint(Spec) || matches(liveServices.get(nameOfSpec(Spec)), service)) return service;
     return { ...service, Spec: { ...Spec, Labels: { [OVERLAP_LABEL]: 'if-listening', ...Spec.Labels } } };
+  });
+  return { ...proposed, content: { ...content, Services } };
+}
+
+/**
+ * Lets a service whose file sets no parallelism replace one task first, and then the others together. An unchanged service
+ * gets the label with its next change.
+ */
+export function withDefaultPace(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
+  const { view, stack, content } = proposed;
+  if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
+  const liveServices = servicesOfStack(view, stack);
+  const requests = new Map(sent.Services?.map((service) => [nameOfSpec(service.Spec ?? {}), service]));
+  const Services = content.Services.map((service) => {
+    const { Spec } = service;
+    const live = liveServices.get(nameOfSpec(Spec));
+    if (!requests.get(nameOfSpec(Spec))?.HasDefaultParallelism || matches(live, service)) return service;
+    const gainsTime = serviceModeKind(Spec) === 'global' || desiredReplicas(Spec) > 2;
+    // The label stays when an autoscaler has removed replicas, so that an unchanged file remains unchanged.
+    if (!gainsTime && live?.Spec.Labels?.[PACE_LABEL] === undefined) return service;
+    const paced = { ...Spec, Labels: { [PACE_LABEL]: 'one-then-all', ...Spec.Labels } };
+    return mayReplaceTogether(paced) ? { ...service, Spec: paced } : service;
   });
   return { ...proposed, content: { ...content, Services } };
 }

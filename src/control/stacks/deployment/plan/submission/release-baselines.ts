@@ -1,5 +1,6 @@
 /** Plans how each service of a release is compared with the release before it. See docs/design/release-checks.md. */
-import type { ReleaseBaseline, StoredStack } from '../../../../../model/index.ts';
+import { mayReplaceTogether, type ReleaseBaseline, type StoredStack } from '../../../../../model/index.ts';
+import { hasCheck } from '../../../../replicas/state/index.ts';
 import { type Warning, warning } from '../../../../runtime/write-context.ts';
 import {
   entryPointBaselines,
@@ -8,6 +9,7 @@ import {
   mustKeepListening,
   type Observation,
   observationsOf,
+  readinessCheckOf,
 } from '../../comparison/baseline.ts';
 import { type ComparedChange, describeChecks } from '../../comparison/describe-checks.ts';
 import { entryPointsOf, routesOfSpecs } from '../../comparison/entry-points.ts';
@@ -106,4 +108,17 @@ function lastGoodRelease(
   });
   const listeners = inherited.filter(({ Baseline }) => Baseline?.Listener !== undefined).map(({ Name }) => Name);
   return { observations, listeners: new Set(listeners) };
+}
+
+/** Returns the services that will replace their other tasks together, which needs a check for the first one. */
+export function pacedServices(
+  changes: readonly ServiceChange[],
+  baselines: ReadonlyMap<string, ReleaseBaseline>,
+): Set<string> {
+  const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
+  const isPaced = ({ name, desired }: ServiceChange) => {
+    if (desired === undefined || !mayReplaceTogether(desired.Spec)) return false;
+    return hasCheck(desired.Spec) || readinessCheckOf(baselines.get(name), desired.Spec, specs) !== undefined;
+  };
+  return new Set(changes.filter(isPaced).map(({ name }) => name));
 }

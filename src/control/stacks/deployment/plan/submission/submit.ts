@@ -49,7 +49,7 @@ import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/ex
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
 import { previewFields } from './previews.ts';
-import { planComparison } from './release-baselines.ts';
+import { pacedServices, planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 
@@ -64,6 +64,8 @@ export interface Submission {
   readonly canaries?: ReadonlyMap<string, number>;
   /** How each changed service will be judged, in one line. */
   readonly checks?: ReadonlyMap<string, string>;
+  /** The services that will replace one task, and then the others together. */
+  readonly paced?: ReadonlySet<string>;
   /** The services that each service will wait for. */
   readonly waits?: ReadonlyMap<string, string[]>;
   /** The number of the new revision, or that of the current one if there is nothing to do. */
@@ -199,7 +201,9 @@ export function decideSubmission(
   const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
   const dataStops = dataStopsOf(proposed, changes);
-  return { submission: { changes, dataStops, canaries, checks, waits, revision, adopted, transaction }, findings };
+  const paced = pacedServices(changes, baselines);
+  const submission = { changes, dataStops, canaries, checks, paced, waits, revision, adopted, transaction };
+  return { submission, findings };
 }
 
 function startsWithData({ restores, dataMoves = [] }: ProposedRevision, steps: readonly VolumeStep[]): boolean {
