@@ -25,7 +25,9 @@ export function describeReplica(view: View, replica: ReplicaState): Explanation 
   if (replica.state === 'ready') return { message: 'checking that the task keeps running', taskId };
   const isLost = replica.state === 'failed' && replica.reason === 'not-restarted' && !endedOnItsOwn(task);
   if (isLost && Status.Err === undefined) return { message: describeLostTask(view, task), taskId };
-  if (Status.State === 'ready' && DesiredState === 'ready' && Internal.StartAfter !== undefined)
+  // A replacement with volumes gets its node only when the old task has stopped.
+  const isUnstarted = Status.State === 'ready' || Status.State === 'pending';
+  if (isUnstarted && DesiredState === 'ready' && Internal.StartAfter !== undefined)
     return { message: Status.Err ?? 'waiting for the old task to stop', taskId };
   return describeTask(task);
 }

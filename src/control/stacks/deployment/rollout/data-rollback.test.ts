@@ -99,6 +99,23 @@ test('a release that was never ready returns to the data from after the stop, ea
   }
 });
 
+test('a release whose download fails does not suggest discarding the writes of the old task', () => {
+  const world = new DataWorld();
+  world.agents.setBehavior('db:2', { failsToFetch: true });
+  const { State, Notes = [] } = world.deploy([db('db:2')]);
+  expect(State).toBe('rolled-back');
+  expect(Notes.join()).not.toContain('--data');
+});
+
+test('says that a new task with a volume waits for the old one', () => {
+  const world = new DataWorld();
+  world.agents.setBehavior('db:1', { stopMs: 8_000 });
+  world.start([db('db:2')]);
+  const messages = new Set<string | undefined>();
+  world.finish(() => messages.add(world.stack.Deployment.Services[0]?.Message));
+  expect(messages).toContain('waiting for the old task to stop');
+});
+
 test.each([
   ['was ready', 'crash:1', 'failed'],
   ['never started', 'missing:1', 'rolled-back'],

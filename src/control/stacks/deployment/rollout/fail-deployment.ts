@@ -16,6 +16,7 @@ import {
   type OperationSpec,
   type PreReleaseSnapshot,
   type RevisionContent,
+  type Service,
   type ServiceProgress,
   type StoredStack,
   volumesOfSnapshot,
@@ -23,6 +24,7 @@ import {
 import type { Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { staysCompleted } from '../../../replicas/state/index.ts';
+import { isOutdated } from '../../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
 import { compareStack, matches, type ServiceChange } from '../revisions/compare.ts';
 import { putDeployment } from '../revisions/deployments.ts';
@@ -108,9 +110,16 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   );
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
-  const advice = [...describeRemainingData(stack, Data, Rollback.length > 0), ...describeLeftovers(stack)];
+  const mayHaveRun = changes.some(({ live }) => live === undefined || !hasOnlyRejectedTasks(view, live));
+  const advice = [...describeRemainingData(stack, Data, mayHaveRun), ...describeLeftovers(stack)];
   const advised = advice.reduce(withNote, noted);
   return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
+}
+
+/** Reports whether no container of a service's current version has started, as after a failed download. */
+function hasOnlyRejectedTasks(view: View, service: Service): boolean {
+  const tasks = [...view.tasksOfService(service.ID)].filter((task) => !isOutdated(view, service, task));
+  return tasks.length > 0 && tasks.every(({ Status }) => Status.State === 'rejected');
 }
 
 function adviseOnFiles(view: View, { Service: name = '' }: DeploymentFailure): string[] {
@@ -156,11 +165,11 @@ export function describeChangedData(stack: StoredStack, data: DataRollback, verb
  * Says which data an automatic rollback leaves as the failed release has left it. Only a person can decide to restore
  * that, because unchanged services may have written to it too.
  */
-function describeRemainingData(stack: StoredStack, restore: DataRollback | undefined, hasChanges: boolean): string[] {
+function describeRemainingData(stack: StoredStack, restore: DataRollback | undefined, mayHaveRun: boolean): string[] {
   const restored = new Set(restore?.Remaining.flatMap(volumesOfSnapshot));
   const { Snapshots = [] } = latestRecord(stack);
   const left = Snapshots.flatMap(volumesOfSnapshot).filter((volume) => !restored.has(volume));
-  const command = hasChanges && left.length > 0 ? describeDataRollback(stack) : undefined;
+  const command = mayHaveRun && left.length > 0 ? describeDataRollback(stack) : undefined;
   if (command !== undefined)
     return [
       `The rollback does not undo what the release has changed in ${describeVolumes(left)}, such as a migration.`,
