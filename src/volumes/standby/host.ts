@@ -21,7 +21,7 @@ import { newSnapshotId } from '../pool/snapshot-store.ts';
 import { sendSnapshot } from '../pool/streams.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import { requireSafeLayout, type SnapshotHost } from '../snapshot-host.ts';
-import { counted, watchWhile } from '../streams.ts';
+import { batched, counted, watchWhile } from '../streams.ts';
 import type { ComparisonRequest, OperationStream, StandbyRequest, StreamRequest } from '../transport/operations.ts';
 import { SnapshotComparer } from './comparison.ts';
 import { type LedgerState, StandbyLedger } from './ledger.ts';
@@ -195,7 +195,8 @@ export class StandbyHost {
     const parent = parentId === undefined ? undefined : held.use(await store.open(parentId));
     // Also release the hold on an abort, because a generator whose reader is gone never continues.
     using _listener = addAbortListener(signal, () => held.dispose());
-    yield* sendSnapshot(snapshot.path, parent?.path, signal);
+    // `btrfs send` writes each command separately, which is several for every file.
+    yield* batched(sendSnapshot(snapshot.path, parent?.path, signal), this.#options.clock);
   }
 
   async #receive(request: StreamRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
