@@ -32,8 +32,11 @@ interface ArchiveServer {
  */
 export function serveWholeArchives({ peers, clock, engine, archives, replicas, manager }: ArchiveServer): void {
   const sending = new Semaphore(MAX_CONCURRENT_SENDS);
-  const isInEngine = async (image: string, signal: AbortSignal) =>
-    (await engine.findImage(image, signal))?.repoDigests.length === 0;
+  // A name from a registry may have moved on, so such an image is served only by its ID.
+  const isInEngine = async (image: string, signal: AbortSignal) => {
+    const found = await engine.findImage(image, signal);
+    return found !== undefined && (found.repoDigests.length === 0 || parseImageId(image) !== undefined);
+  };
   const send = async (stream: Stream<Uint8Array, undefined>, image: string, signal: AbortSignal): Promise<void> => {
     const id = parseImageId(image);
     const isReplica = id !== undefined && (await replicas.has(id));

@@ -182,7 +182,9 @@ for (const engine of ['embedded', 'docker'] as const)
       await expectVersions('pulled', 'old old');
       behavior.held = [];
       await docker('service update -d --force --no-resolve-image pulled');
-      await expect.poll(() => errorsOf('pulled'), patiently).toContain(`waiting for the managers to resolve ${image}`);
+      await create('waiting', '--no-resolve-image', image);
+      await expect.poll(() => errorsOf('waiting'), patiently).toContain(`waiting for the managers to resolve ${image}`);
+      await expectVersions('pulled', 'old old');
       for (const resume of behavior.held) resume();
       behavior.held = undefined;
       await expectVersions('pulled', 'new new');
