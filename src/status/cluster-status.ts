@@ -288,7 +288,7 @@ function* serviceStatuses(
     Services.Total++;
     Services.RunningTasks += summary.RunningTasks;
     for (const entry of unconverged(view, service, summary, manager.storeNow()))
-      Services.Unconverged.push({ ...entry, Remedies: remediesOfService(view, ID) });
+      Services.Unconverged.push({ ...entry, Remedies: acceptedRemedies(view, remediesOfService(view, ID)) });
     if (summary.Rollout?.UpdatedTasks !== undefined) Rollouts.push(summary);
   }
   const isOrdinary = ({ Stack }: ServiceSummary) => !isPreview(manager.view(), Stack);

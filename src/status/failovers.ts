@@ -1,4 +1,5 @@
 /** What `ruche status` and the notifications say about failovers. See docs/design/standby.md. */
+
 import { formatList, formatMs, type Instant } from '../base/index.ts';
 import {
   type ClusterStatus,
@@ -56,6 +57,7 @@ import {
   volumeLock,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { acceptedRemedies } from './accepted-remedies.ts';
 import { describeProgress, type ExpectedFailover, expectedFailovers } from './failover-progress.ts';
 import type { ProtectionSource } from './protection-source.ts';
 import { locksAtStart } from './remedies.ts';
@@ -249,7 +251,7 @@ function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord):
   if (toFormerPrimary !== undefined) fallback = { advice: toFormerPrimary.advice, Remedies: [toFormerPrimary.reset] };
   else if (holder !== undefined) {
     const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
-    fallback = { advice: `run: ${commandOf(remedy)}`, Remedies: [remedy] };
+    fallback = adviseOnPromotion(view, remedy);
   }
 
   const rejoined = describeRejoinedData(view, group.records);
@@ -262,6 +264,12 @@ function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord):
   const canReturn = primary !== undefined && (primary.Status.State !== 'ready' || outageOf(primary) !== undefined);
   const lead = canReturn ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue,';
   return { ...fallback, advice: `${lead} ${fallback.advice}` };
+}
+
+function adviseOnPromotion(view: View, remedy: Remedy & { readonly Kind: 'switch-to-standby' }): Advice {
+  const Remedies = acceptedRemedies(view, [remedy]);
+  const advice = Remedies.length > 0 ? `run: ${commandOf(remedy)}` : `wait until ${remedy.Node} can take over`;
+  return { advice, Remedies };
 }
 
 /** Names the copy of lost volumes whose service or label was removed. Only a user promotes that copy. */
@@ -278,9 +286,10 @@ function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeR
   const isDown = primary?.Status.State === 'down';
   const advice = isDown ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue with it,';
   const isUsed = group.records.some((each) => servicesOfRecord(view, each).length > 0);
+  const promotion = adviseOnPromotion(view, remedy);
   const usage = isUsed ? '' : ', which no service uses,';
-  const Message = `the data of ${volumes} on ${host}${usage} is not available, and the standby ${remedy.Node} has a copy; ${advice} run: ${commandOf(remedy)}`;
-  return { Key: `failover/${ID}`, Message, Remedies: [remedy], ...(Stack && { Stack }) };
+  const Message = `the data of ${volumes} on ${host}${usage} is not available, and the standby ${remedy.Node} has a copy; ${advice} ${promotion.advice}`;
+  return { Key: `failover/${ID}`, Message, Remedies: promotion.Remedies, ...(Stack && { Stack }) };
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */

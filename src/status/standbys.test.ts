@@ -154,6 +154,16 @@ test.each([
   expect(outageOf(world)).toContain(phrase);
 });
 
+test('the status offers no promotion that would be refused', () => {
+  const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
+  world.setState(world.primary, 'down');
+  const finding = () => failoverFindings(world.withCopy(1_000))[0];
+  expect(finding()?.Remedies).toMatchObject([{ Kind: 'switch-to-standby' }]);
+  world.setState(world.standby, 'down');
+  expect(finding()?.Remedies).toBeUndefined();
+  expect(finding()?.Message).toMatch(/or else wait until \S+ can take over$/);
+});
+
 test('after a second failure without a copy, the status names the volume of the previous primary', () => {
   const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
   world.setState(world.primary, 'down');

@@ -78,6 +78,27 @@ test('every documented command exists, with its options', () => {
   expect(mistakes).toEqual([]);
 });
 
+/** Returns the commands that a source file still spells out in its messages, in quotation marks or after a colon. */
+function commandsInMessages(file: string): string[][] {
+  const text = readFileSync(file, 'utf8').replaceAll(/\$\{(?:[^{}]|\{[^{}]*\})*\}/g, 'VALUE');
+  const commands = text.matchAll(/(?<=(?:"|: +|&& )ruche )(?!\[)[^"'`;,&|()\n\\]+/g);
+  return Array.from(commands, ([line]) => line.trim().replace(/\.$/, '').split(/ +/));
+}
+
+test('every command in a message exists, with its options', () => {
+  const files = globSync('{src,web}/**/*.{ts,tsx}', { exclude: ['**/*.test.ts', '**/node_modules'] });
+  const commands = files.flatMap((file) => commandsInMessages(file).map((words) => ({ file, words })));
+  expect(commands.length).toBeGreaterThan(200);
+  const mistakes = commands.flatMap(({ file, words }) => {
+    const mistake = findMistake(words);
+    // An interpolated value can be a list of options.
+    return mistake === undefined || mistake === 'unexpected word VALUE'
+      ? []
+      : `${file}: ruche ${words.join(' ')}: ${mistake}`;
+  });
+  expect(mistakes).toEqual([]);
+});
+
 test('every label in a guide exists', () => {
   const names = Object.entries<LabelRule>(labelRegistry).flatMap(([name, { hasGroups }]) =>
     hasGroups ? [name, labelInGroup(name, 'admin')] : name,

@@ -71,7 +71,7 @@ test.each([...new Set(samples.map(commandOf))])('%s is a valid command', async (
   }
 });
 
-/** The code whose advice is data. Other messages still spell out their commands, and `advice.test.ts` checks those. */
+/** The code whose advice is data. Other messages still spell out their commands, and `documented-commands.test.ts` checks those. */
 const CONVERTED = [
   'src/status/**/*.ts',
   'src/cli/stack/{format-plan,operation,progress,submit,wait}.ts',
