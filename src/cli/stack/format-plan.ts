@@ -164,7 +164,10 @@ function formatServices(changes: readonly ServiceChange[]): string[] {
     const byEffects = Map.groupBy(group, (change) => `${describeEffects(change)} ${change.Check}`);
     const headings = [...byEffects.values()].flatMap((same) => [formatHeading(same), ...formatCheck(same[0])]);
     const fields = formatFields(group[0]?.Fields ?? []);
-    const scope = byEffects.size > 1 ? paint('dim', `  (all ${group.length} services)`) : '';
+    const scope =
+      byEffects.size > 1
+        ? paint('dim', group.length === 2 ? '  (both services)' : `  (all ${group.length} services)`)
+        : '';
     return [...headings, ...fields.map((line, at) => `    ${line}${at === 0 ? scope : ''}`)];
   });
 }

@@ -94,6 +94,31 @@ test('a plan shows where two long values differ, and no control characters', () 
   expect(text).toContain(String.raw`labels.a  "\u001b[2J\n"`);
 });
 
+test('services that are rebuilt from one image share its line, although each has its own name for it', () => {
+  const rebuilt = (Name: string, name = Name) => {
+    const [Before, After] = [
+      `${Name}:build-${'a'.repeat(12)}`,
+      `${name}:build-${'b'.repeat(12)}@sha256:${'c'.repeat(64)}`,
+    ];
+    return { ...web, Name, Fields: [{ Field: 'image', Action: 'change' as const, Before, After }] };
+  };
+  const Changes = [rebuilt('web'), rebuilt('worker'), rebuilt('cron', 'other')];
+  expect(formatPlan({ ...routine, Changes }, { cluster: 'test' }).slice(2, 6)).toEqual([
+    '~ update web, worker (each): replaces 3 tasks (1 at a time, start-first)',
+    '    ~ image  build-aaaaaaaaaaaa -> build-bbbbbbbbbbbb',
+    '~ update cron: replaces 3 tasks (1 at a time, start-first)',
+    expect.stringContaining('cron:build-aaaaaaaaaaaa'),
+  ]);
+});
+
+test('a check is shown only when it is new', () => {
+  const Changes = [{ ...web, Check: 'it must start' }];
+  const textWith = (RepeatedNotes: string[]) =>
+    formatPlan({ ...routine, Changes, RepeatedNotes }, { cluster: '' }).join();
+  expect(textWith(['shop_db: it must start'])).toContain('Check: it must start');
+  expect(textWith(['shop_web: it must start'])).not.toContain('Check');
+});
+
 test('a new service takes two lines, which still show its access to the host', () => {
   const values = {
     image: 'nginx:1',

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { serveJson } from '../../../test/support/json-server.ts';
 import type { DeploymentStatus } from '../../contract/index.ts';
-import { describeResult, followDeployment, pendingWork, reportResult } from './wait.ts';
+import { adviseInvestigation, describeResult, followDeployment, pendingWork, reportResult } from './wait.ts';
 
 const BEFORE_END = '2030-01-01T00:00:05Z';
 const END = '2030-01-01T00:00:10Z';
@@ -34,6 +34,13 @@ test('a deployment whose job a failover has undone does not exit with 0', () => 
   reportResult('shop', { ...withCopy(AFTER_END), UndoneJobs: ['repeat shop_migrate'] }, {});
   expect(process.exitCode).toBe(1);
   expect(write).toHaveBeenCalledWith(expect.stringContaining('repeat shop_migrate'));
+});
+
+test('a failure advises an explanation only if the failed version is still in place', () => {
+  const { Revision } = withCopy(END);
+  const adviceIn = (State: typeof Revision.State) =>
+    adviseInvestigation({ ...Revision, State, Failure: { Service: 'web', Message: 'crashed' } });
+  expect([adviceIn('failed'), adviceIn('rolled-back')]).toEqual([['To investigate, run: ruche explain web'], []]);
 });
 
 test('a command whose token ends during a deployment says that the deployment continues', async () => {

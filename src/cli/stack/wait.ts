@@ -198,12 +198,13 @@ export function describeResult(name: string, status: DeploymentStatus, durationM
     ...(status.FailureHint === undefined ? [] : [printable(status.FailureHint)]),
     ...(State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`] : []),
     ...notes,
-    ...(State === 'rolled-back' ? [] : adviseInvestigation(revision)),
+    ...adviseInvestigation(revision),
   ];
 }
 
-export function adviseInvestigation({ Failure }: DeploymentStatus['Revision']): string[] {
-  if (Failure?.Service === undefined) return [];
+/** After a rollback, the service works again, so there is nothing to explain. */
+export function adviseInvestigation({ Failure, State }: DeploymentStatus['Revision']): string[] {
+  if (Failure?.Service === undefined || State === 'rolled-back') return [];
   return [printable(`To investigate, run: ${commandOf({ Kind: 'explain', Service: Failure.Service })}`)];
 }
 

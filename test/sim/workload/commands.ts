@@ -210,20 +210,17 @@ function offeredCommands({ manager }: Server): string[] {
   return lines.filter((line) => Object.keys(commands).some((name) => line.startsWith(`${name} `)));
 }
 
-/**
- * Follows one of the remedies of the status. Another command can get in the way once, but a remedy that the status still
- * offers must not be refused again.
- */
+/** Follows one of the remedies of the status. The cluster may refuse it only if the status has stopped offering it. */
 async function followAdvice({ world, server, random }: Session): Promise<void> {
   const advice = pick(random, offeredCommands(server));
   if (advice === undefined) return;
   world.count('branch advice followed');
-  const attempt = async () => {
-    const error = await runCommand(world, advice);
-    return error && REFUSALS.includes(error.code) && offeredCommands(server).includes(advice) ? error : undefined;
-  };
-  const refusal = (await attempt()) && (await attempt());
-  if (refusal) world.fail('remedies-are-accepted', `the status offers "ruche ${advice}", but ${refusal.message}`);
+  const error = await runCommand(world, advice);
+  // The planner has accepted a command whose plan a concurrent deployment has made stale.
+  const isRefusal =
+    error && REFUSALS.includes(error.code) && !error.message.includes('changed since the plan was made');
+  if (isRefusal && offeredCommands(server).includes(advice))
+    world.fail('remedies-are-accepted', `the status offers "ruche ${advice}", but ${error.message}`);
 }
 
 async function removeVolume(session: Session, { positionals: [Name = ''], values }: Arguments): Promise<void> {

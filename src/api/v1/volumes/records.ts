@@ -246,9 +246,11 @@ function describeStandbyLoss(view: View, record: VolumeRecord, target: Node | un
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder === undefined || isDataUnreachable(view, record)) return [];
   const host = nameOf('node', holder);
-  return [
-    `Warning: the copy on the standby ${host} goes to the trash. To continue there with the data, run "ruche volume move SERVICE ${host}" instead.`,
-  ];
+  const loss = `Warning: the copy on the standby ${host} goes to the trash.`;
+  const [service] = servicesOfRecord(view, record);
+  if (service === undefined) return [loss];
+  const move = `ruche volume move ${formatShellArgument(nameOf('service', service))} ${host}`;
+  return [`${loss} To continue there with the data, run "${move}" instead.`];
 }
 
 /** Unless the request names a node, it means the copy that has a problem, or else the one that is in use. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { SPREAD } from '../../../../../../test/support/control/specs.ts';
 import { type RequestedService, StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
 import { type Mount, type ServiceSpec, STACK_LABEL } from '../../../../../model/index.ts';
@@ -94,4 +95,15 @@ test('asks if a volume moves to another path, but not if that path is only spell
   const questionsFor = (Target: string) => plan([db('db', volume)], db('db', { ...volume, Target })).questions;
   expect(questionsFor('/var/lib/db')).toEqual([expect.stringContaining('moves from /data to /var/lib/db')]);
   expect(questionsFor('/data/')).toEqual([]);
+});
+
+test('one line says what protects a volume that a job shares with a service', () => {
+  const world = new ComposeWorld();
+  world.agents.setBehavior('job:1', { exitsAfterMs: 1_000, exitCode: 0 });
+  const volumes = ['data:/data'];
+  const migrate = { image: 'job:1', restart: 'no', volumes, deploy: { mode: 'replicated-job' } };
+  const { notes } = world.up({ migrate, web: { volumes } }, { top: { 'x-ruche': { backup: '@daily' } } });
+  expect(notes.split('\n').filter((line) => line.includes('scheduled backups'))).toEqual([
+    'shop_web: /data is the volume shop_data (new), with scheduled backups',
+  ]);
 });
