@@ -50,7 +50,7 @@ export async function writeCopyLayer(
   const sourceName = step.from ? `the stage or image ${step.from}` : 'the build context, or excluded by .dockerignore';
   const operation: CopyOperation = {
     kind: 'copy',
-    from: { name: sourceName, root: '/source' },
+    from: { name: sourceName, root: '/source', isContext: readsContext(step) },
     sources,
     destination: toRawName(step.destination),
     excludes: step.excludes ?? [],

@@ -1,5 +1,4 @@
 // Creates the layer of COPY, ADD or WORKDIR. The rules are those of the Dockerfile reference and of BuildKit.
-import { createReadStream } from 'node:fs';
 import { basename, dirname, join } from 'node:path/posix';
 import { RucheError } from '../../../../base/index.ts';
 import { decompress } from '../../../../images/layers/index.ts';
@@ -16,18 +15,20 @@ import {
 } from '../../../../images/tar/index.ts';
 import { reportProgress } from '../../../../os/index.ts';
 import { embeddedError } from '../../errors.ts';
-import { descriptorPath, displayName, splitPath, toRawName } from '../../rootfs/descriptors.ts';
+import { displayName, splitPath, toRawName } from '../../rootfs/descriptors.ts';
 import { applyModeChange } from '../file-mode.ts';
-import { type Entry, FileTree } from './file-tree.ts';
+import { ContextTree } from './context-tree.ts';
+import { FileTree } from './file-tree.ts';
 import { LayerPaths, type Owner } from './layer-paths.ts';
 import { ArchiveWriter } from './pack.ts';
 import type { CopyOperation, CopySource } from './protocol.ts';
+import type { Tree, TreeEntry } from './tree.ts';
 
 const ROOT: Owner = { uid: 0, gid: 0 };
 
 /** One file or directory to copy. */
 interface Match {
-  readonly tree: FileTree;
+  readonly tree: Tree;
   readonly path: string;
   /** The name that a file gets in a destination directory. */
   readonly name: string;
@@ -36,7 +37,7 @@ interface Match {
 
 /** The part of a directory that `--parents` and `--exclude` select. */
 interface Selection {
-  readonly tree: FileTree;
+  readonly tree: Tree;
   readonly writer: ArchiveWriter;
   readonly included: PathPatterns;
   readonly destination: string;
@@ -52,7 +53,10 @@ export async function writeCopyLayer(
   operation: CopyOperation,
   send: (bytes: Buffer) => void,
 ): Promise<void> {
-  const matches = operation.sources.flatMap((source) => findMatches(source, operation.from));
+  const { root, isContext } = operation.from;
+  using context = isContext ? await ContextTree.load(root) : undefined;
+  const tree = context ?? new FileTree(root);
+  const matches = operation.sources.flatMap((source) => findMatches(source, tree, operation.from));
   using existing = image.find(operation.destination);
   const exists = existing?.stats.isDirectory() === true;
   const layer = new CopyLayer(image, operation, send, exists || operation.destination.endsWith('/'));
@@ -62,10 +66,9 @@ export async function writeCopyLayer(
 }
 
 /** Wildcards may match nothing, but the path before the first one must exist. */
-function findMatches(source: CopySource, from: CopyOperation['from']): Match[] {
+function findMatches(source: CopySource, tree: Tree, from: CopyOperation['from']): Match[] {
   if (source.kind === 'file')
     return [{ tree: new FileTree(dirname(source.file)), path: basename(source.file), name: source.name, source }];
-  const tree = new FileTree(from.root);
   const requirePath = (path: string) => {
     using location = tree.resolve(path);
     using entry = location && tree.open(location.directory, location.name);
@@ -82,7 +85,7 @@ function findMatches(source: CopySource, from: CopyOperation['from']): Match[] {
 }
 
 /** Returns the existing paths that match a pattern, sorted. A match is never interpreted as a pattern again. */
-function expandWildcards(tree: FileTree, pattern: string): string[] {
+function expandWildcards(tree: Tree, pattern: string): string[] {
   let paths = [''];
   for (const part of splitPath(pattern)) {
     const isMatch = nameMatcher(displayName(part));
@@ -131,8 +134,8 @@ class CopyLayer {
       throw invalid(`file not found in ${this.#operation.from.name}: ${displayName(path)}`);
     const isDirectory = entry.stats.isDirectory();
     if (!isDirectory && this.#excluded.matches(displayName(name))) return;
-    if ('mayUnpack' in source && source.mayUnpack && (await isArchive(entry)))
-      return await this.#unpack(entry, this.addDestination());
+    if ('mayUnpack' in source && source.mayUnpack && (await isArchive(tree, entry)))
+      return await this.#unpack(readDecompressed(tree, entry), this.addDestination());
     const writer = new ArchiveWriter(tree, this.#send, (header) => this.#encodeCopy(header));
     if (source.kind === 'entry') {
       // The result becomes the source of a mount on the node, so it must not be a symlink or a device.
@@ -159,7 +162,7 @@ class CopyLayer {
   }
 
   /** `prefix` is the directory's path within the source. Symlinks are copied as they are. */
-  async #copyContents(directory: Entry, prefix: string, selection: Selection): Promise<void> {
+  async #copyContents(directory: TreeEntry, prefix: string, selection: Selection): Promise<void> {
     const { tree, writer, included, destination, pendingParents } = selection;
     for (const name of tree.list(directory)) {
       reportProgress();
@@ -176,7 +179,7 @@ class CopyLayer {
     }
   }
 
-  async #unpack(archive: Entry, directory: string): Promise<void> {
+  async #unpack(archive: AsyncIterable<Buffer>, directory: string): Promise<void> {
     const locate = (name: string) => {
       const path = join('/root', name);
       if (!`${path}/`.startsWith('/root/'))
@@ -186,7 +189,7 @@ class CopyLayer {
         });
       return join(directory, join('/', name));
     };
-    for await (const { header, body } of readTar(readDecompressed(archive))) {
+    for await (const { header, body } of readTar(archive)) {
       reportProgress();
       // The destination directory itself is left unchanged.
       if (splitPath(join('/', header.name)).length === 0) continue;
@@ -221,8 +224,11 @@ class CopyLayer {
   }
 }
 
-function readDecompressed(file: Entry): AsyncGenerator<Buffer> {
-  return decompress(createReadStream(descriptorPath(file.fd)));
+function readDecompressed(tree: Tree, file: TreeEntry): AsyncGenerator<Buffer> {
+  async function* content(): AsyncGenerator<Buffer> {
+    yield* tree.readContent(file);
+  }
+  return decompress(content());
 }
 
 /**
@@ -230,10 +236,10 @@ function readDecompressed(file: Entry): AsyncGenerator<Buffer> {
  *
  * Compressed data that cannot be decoded fails the step, because copying it would leave the image without the files of a damaged archive.
  */
-async function isArchive(entry: Entry): Promise<boolean> {
+async function isArchive(tree: Tree, entry: TreeEntry): Promise<boolean> {
   if (!entry.stats.isFile()) return false;
   try {
-    return await startsWithTarHeader(readDecompressed(entry));
+    return await startsWithTarHeader(readDecompressed(tree, entry));
   } catch (cause) {
     if (!(cause instanceof RucheError) || cause.code === 'image-decompressor-missing') throw cause;
     if (cause.code === 'image-compression-unknown') return false;

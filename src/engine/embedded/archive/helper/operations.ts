@@ -5,11 +5,12 @@ import { embeddedError } from '../../errors.ts';
 import { displayName, toRawName } from '../../rootfs/descriptors.ts';
 import { writeChangeLayer, writeChangeList } from './changes.ts';
 import { writeCopyLayer } from './copy-layer.ts';
-import { type Entry, FileTree, type Location } from './file-tree.ts';
+import { type Entry, FileTree } from './file-tree.ts';
 import { checkWrite, resolveMounts } from './mounts.ts';
 import { ArchiveWriter } from './pack.ts';
 import type { ArchiveRequest, FileInfo, RequestedPath } from './protocol.ts';
 import { fileError } from './tools.ts';
+import type { Location } from './tree.ts';
 import { unpack } from './unpack.ts';
 
 /** Performs one request of the archive helper. */
@@ -87,7 +88,7 @@ function checkRequested(entry: Entry, { path, isDirectory }: Omit<RequestedPath,
 }
 
 /** Returns the final target of a symlink. If that cannot be resolved, as for a loop, returns the direct target. */
-function finalTarget(tree: FileTree, { directory, name, path }: Location): string {
+function finalTarget(tree: FileTree, { directory, name, path }: Location<Entry>): string {
   try {
     using target = tree.resolve(path, { followLast: true });
     if (target !== undefined) return target.path;

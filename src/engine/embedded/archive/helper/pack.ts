@@ -1,4 +1,3 @@
-import { type BigIntStats, closeSync, openSync, readSync } from 'node:fs';
 import {
   BARE_HEADER,
   END_OF_ARCHIVE,
@@ -7,15 +6,12 @@ import {
   type TarHeader,
   type TarKind,
 } from '../../../../images/tar/index.ts';
-import { readAttributeSync, reportProgress } from '../../../../os/index.ts';
+import { reportProgress } from '../../../../os/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
-import { embeddedError } from '../../errors.ts';
-import { descriptorPath, displayName } from '../../rootfs/descriptors.ts';
-import type { Entry, FileTree } from './file-tree.ts';
+import { changedError } from './file-tree.ts';
 import { fileError } from './tools.ts';
+import { CHUNK_BYTES, type EntryStats, type Tree, type TreeEntry } from './tree.ts';
 
-/** The size of reads, and of the pieces in which the archive is sent. */
-const CHUNK_BYTES = 256 * 1024;
 const CAPABILITIES = 'security.capability';
 /** The largest time that a tar header can hold, in Unix seconds. */
 const MAX_MODIFIED_AT = 0o77777777777;
@@ -27,7 +23,7 @@ const MAX_MODIFIED_AT = 0o77777777777;
  * fails the archive. As in Docker, sockets are left out, and the only extended attribute is `security.capability`.
  */
 export class ArchiveWriter {
-  readonly #tree: FileTree;
+  readonly #tree: Tree;
   readonly #send: (bytes: Buffer) => void;
   readonly #encode: (header: TarHeader) => Buffer;
   /** The first name of each file with several hard links, by device and inode. */
@@ -36,14 +32,14 @@ export class ArchiveWriter {
   #outputBytes = 0;
 
   /** @param encode Turns each header into bytes. It may change the header, except for its size, and put other entries before it. */
-  constructor(tree: FileTree, send: (bytes: Buffer) => void, encode = encodeHeader) {
+  constructor(tree: Tree, send: (bytes: Buffer) => void, encode = encodeHeader) {
     this.#tree = tree;
     this.#send = send;
     this.#encode = encode;
   }
 
   /** Adds the file `name` in `directory` as `archiveName`, by default with everything below it. Returns false for a socket or a missing file. */
-  async add(directory: Entry, name: string, archiveName: string, { withContents = true } = {}): Promise<boolean> {
+  async add(directory: TreeEntry, name: string, archiveName: string, { withContents = true } = {}): Promise<boolean> {
     reportProgress();
     try {
       using entry = this.#tree.open(directory, name);
@@ -71,7 +67,7 @@ export class ArchiveWriter {
   }
 
   /** Adds everything in a directory. `prefix` is empty or ends in a slash. */
-  async addContents(directory: Entry, prefix: string): Promise<void> {
+  async addContents(directory: TreeEntry, prefix: string): Promise<void> {
     // This empties the call stack, which a deep tree would overflow.
     await Promise.resolve();
     let names: string[] = [];
@@ -94,7 +90,7 @@ export class ArchiveWriter {
     this.#flush();
   }
 
-  #addFile(file: Entry, name: string): void {
+  #addFile(file: TreeEntry, name: string): void {
     const { stats } = file;
     const header = { ...BARE_HEADER, ...metadataOf(stats), name };
     const inode = `${stats.dev}:${stats.ino}`;
@@ -103,29 +99,25 @@ export class ArchiveWriter {
       this.addHeader({ ...header, kind: 'hardLink', linkName });
     } else if (!file.isKernelFile) {
       if (stats.nlink > 1) this.#linkedNames.set(inode, name);
-      this.addHeader({ ...header, sizeBytes: Number(stats.size), xattrs: readCapabilities(file) });
-      this.#writeContent(file, Number(stats.size));
+      this.addHeader({ ...header, sizeBytes: Number(stats.size), xattrs: this.#readCapabilities(file) });
+      this.#writeContent(file);
     }
   }
 
-  #writeContent(file: Entry, sizeBytes: number): void {
-    let fd: number | undefined;
+  /** Returns the capabilities of executables, which programs such as ping depend on. */
+  #readCapabilities(file: TreeEntry): TarHeader['xattrs'] {
+    const { stats } = file;
+    const isExecutable = (stats.mode & 0o111n) !== 0n && stats.size > 0;
+    const value = isExecutable ? this.#tree.readAttribute(file, CAPABILITIES) : undefined;
+    return new Map(value === undefined ? [] : [[CAPABILITIES, value]]);
+  }
+
+  #writeContent(file: TreeEntry): void {
     try {
-      // The descriptor is known to be a regular file, so this cannot open a device that has taken over the name.
-      fd = openSync(descriptorPath(file.fd), 'r');
-      for (let remainingBytes = sizeBytes; remainingBytes > 0;) {
-        const chunk = Buffer.allocUnsafe(Math.min(remainingBytes, CHUNK_BYTES));
-        const bytesRead = readSync(fd, chunk);
-        if (bytesRead === 0) throw changedError(file);
-        this.#write(chunk.subarray(0, bytesRead));
-        remainingBytes -= bytesRead;
-        reportProgress();
-      }
-      this.#write(padding(sizeBytes));
+      for (const chunk of this.#tree.readContent(file)) this.#write(chunk);
+      this.#write(padding(Number(file.stats.size)));
     } catch (cause) {
       throw fileError(cause, file.path);
-    } finally {
-      if (fd !== undefined) closeSync(fd);
     }
   }
 
@@ -142,21 +134,7 @@ export class ArchiveWriter {
   }
 }
 
-function changedError({ path }: Entry): Error {
-  return embeddedError('container-file-failed', {
-    path: displayName(path),
-    reason: 'it changed while it was being read',
-  });
-}
-
-/** Returns the capabilities of executables, which programs such as ping depend on. */
-function readCapabilities({ fd, stats }: Entry): TarHeader['xattrs'] {
-  const isExecutable = (stats.mode & 0o111n) !== 0n && stats.size > 0;
-  const value = isExecutable ? readAttributeSync(fd, CAPABILITIES) : undefined;
-  return new Map(value === undefined ? [] : [[CAPABILITIES, value]]);
-}
-
-function metadataOf(stats: BigIntStats): Pick<TarHeader, 'mode' | 'uid' | 'gid' | 'modifiedAt'> {
+function metadataOf(stats: EntryStats): Pick<TarHeader, 'mode' | 'uid' | 'gid' | 'modifiedAt'> {
   const seconds = Number(stats.mtimeMs / 1000n);
   return {
     mode: Number(stats.mode & 0o7777n),
@@ -167,7 +145,7 @@ function metadataOf(stats: BigIntStats): Pick<TarHeader, 'mode' | 'uid' | 'gid' 
 }
 
 /** Returns the header of anything but a regular file, or `undefined` for a socket. */
-export function headerOf(stats: BigIntStats, name: string): TarHeader | undefined {
+export function headerOf(stats: EntryStats, name: string): TarHeader | undefined {
   const header = (kind: TarKind): TarHeader => ({ ...BARE_HEADER, ...metadataOf(stats), kind, name });
   if (stats.isDirectory()) return { ...header('directory'), name: name.endsWith('/') ? name : `${name}/` };
   if (stats.isSymbolicLink()) return header('symlink');

@@ -48,8 +48,8 @@ export type CopySource =
 /** A build step that adds files to the tree. Without sources, it only creates the destination directory. */
 export interface CopyOperation {
   readonly kind: 'copy';
-  /** The tree that the patterns refer to. */
-  readonly from: Pick<TreeDescription, 'name' | 'root'>;
+  /** The tree that the patterns refer to. With `isContext`, its root has the two files of a `ContextTree`. */
+  readonly from: Pick<TreeDescription, 'name' | 'root'> & { readonly isContext?: boolean };
   readonly sources: readonly CopySource[];
   /** An absolute path. It is a directory if it ends in a slash. */
   readonly destination: string;
