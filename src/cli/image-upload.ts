@@ -13,13 +13,18 @@ const MAX_ROUNDS = 3;
 const REQUEST_TIMEOUT_MS = 90_000;
 const GZIP_CHUNK_BYTES = 256 * 1024;
 
-export interface ImageUploadOptions {
+export interface UploadSource {
+  /** One image for each platform. They replace all images that the name had. */
+  readonly images: readonly SavedImage[];
+  /** Provides the layers that the cluster lacks, in the place of those in `images`. */
+  readonly readLayers?: (diffIds: readonly string[]) => Promise<readonly SavedLayer[]>;
+}
+
+export interface ImageUploadOptions extends UploadSource {
   /** The name by which services refer to the images, such as `shop-web:v1`. */
   readonly name: string;
   /** The stack that sees the name. Without one, all stacks see it, which requires the privilege `images`. */
   readonly stack: string | undefined;
-  /** One image for each platform. They replace all images that the name had. */
-  readonly images: readonly SavedImage[];
   readonly signal: AbortSignal;
   /** Called as a layer is read, and last with `readBytes` equal to the size of the layer. */
   readonly onProgress?: (layer: SavedLayer, readBytes: number) => void;
@@ -53,10 +58,11 @@ export async function uploadImage(daemon: DaemonAddress, options: ImageUploadOpt
     const { Missing, Images } = await fetchApi(daemon, v1('POST /images', { body }), requestOptions);
     if (Missing.length === 0) return { images: Images, sentLayers };
     if (round === MAX_ROUNDS) throw cliError('upload-not-accepted', { name });
+    const missing = (await options.readLayers?.(Missing)) ?? Missing.flatMap((diffId) => layers.get(diffId) ?? []);
     try {
-      for (const layer of Missing.flatMap((diffId) => layers.get(diffId) ?? [])) {
+      for (const layer of missing) {
         await sendLayer(daemon, layer, options);
-        if (!sentLayers.includes(layer)) sentLayers.push(layer);
+        if (!sentLayers.some(({ diffId }) => diffId === layer.diffId)) sentLayers.push(layer);
       }
     } catch (error) {
       // A layer changes nothing until a name refers to it, so the next round can send it to another manager.

@@ -49,6 +49,17 @@ interface Answer {
   readonly session: Pick<SessionInfo, 'HasLeader' | 'URLs'> | undefined;
 }
 
+/** What each manager has responded to its last probe. */
+const sessions = new WeakMap<RemoteAddress, SessionInfo>();
+
+/** Returns the session of a login, or `undefined` if it has none. After the choice of a manager, that needs no request. */
+export async function readSession(daemon: DaemonAddress): Promise<SessionInfo | undefined> {
+  const known = typeof daemon === 'string' ? undefined : sessions.get(daemon.failover?.current ?? daemon);
+  if (known !== undefined) return known;
+  const response = await callApi(daemon, v1('GET /session'));
+  return response.ok ? response.body : undefined;
+}
+
 /**
  * Returns an address whose requests go to whichever manager works, if the given one belongs to a login or has a token.
  * Any other address is returned unchanged. It also keeps the login's docker context pointed at a working manager.
@@ -187,9 +198,12 @@ class ManagerChoice implements Failover {
   /** A manager that rejects the credential has no session. The command's own request then reports the reason. */
   async #probe(target: ResolvedEndpoint, signal: AbortSignal): Promise<Answer> {
     const timeoutMs = this.#timing.probeTimeoutMs;
-    const response = this.#origin.isAnonymous
-      ? await callApi(target.address, v1('GET /login'), { signal, timeoutMs })
-      : await callApi(target.address, v1('GET /session'), { signal, timeoutMs });
+    if (this.#origin.isAnonymous) {
+      const login = await callApi(target.address, v1('GET /login'), { signal, timeoutMs });
+      return { target, session: login.ok ? login.body : undefined };
+    }
+    const response = await callApi(target.address, v1('GET /session'), { signal, timeoutMs });
+    if (response.ok) sessions.set(target.address, response.body);
     return { target, session: response.ok ? response.body : undefined };
   }
 

@@ -28,7 +28,7 @@ export { LoginContext } from './context.ts';
 export { demultiplex } from './demultiplex.ts';
 export { downloadEndpointCa, fingerprintOf } from './endpoint-ca.ts';
 export { clientError } from './errors.ts';
-export { withFailover, withoutFailover } from './failover.ts';
+export { readSession, withFailover, withoutFailover } from './failover.ts';
 export { followFeed } from './live/feed.ts';
 export { type LogLine, mergeLogLines, readLog } from './live/logs.ts';
 export { linesOf } from './live/transport.ts';

@@ -73,6 +73,7 @@ export {
   totalSize,
   verifiedChunks,
 } from './replicas/image-source.ts';
+export { PushTarget } from './replicas/push-target.ts';
 export { ReplicaStore } from './replicas/replica-store.ts';
 export { type SavedImage, type SavedLayer, withSavedImages } from './replicas/saved-archive.ts';
 export type { ImageRunConfig, ResolvedImage } from './resolved-image.ts';

@@ -1,5 +1,4 @@
-import { callApi, type DaemonAddress } from '../../client/index.ts';
-import { v1 } from '../../contract/index.ts';
+import { type DaemonAddress, readSession } from '../../client/index.ts';
 import { Permissions } from '../../model/index.ts';
 
 /**
@@ -7,18 +6,18 @@ import { Permissions } from '../../model/index.ts';
  * session, and the manager checks every request anyway.
  */
 export async function lacksPrivilege(daemon: DaemonAddress, privilege: 'images' | 'containers'): Promise<boolean> {
-  const response = await callApi(daemon, v1('GET /session'));
-  return response.ok && !new Permissions(response.body.User.Grants).allows(privilege);
+  const session = await readSession(daemon);
+  return session !== undefined && !new Permissions(session.User.Grants).allows(privilege);
 }
 
 /** Like `lacksPrivilege`, for the role that may change the cluster's settings. */
 export async function lacksAdminRole(daemon: DaemonAddress): Promise<boolean> {
-  const response = await callApi(daemon, v1('GET /session'));
-  return response.ok && !new Permissions(response.body.User.Grants).isAdmin;
+  const session = await readSession(daemon);
+  return session !== undefined && !new Permissions(session.User.Grants).isAdmin;
 }
 
 /** Like `lacksPrivilege`, for the right to inspect the images in a node's engine. */
 export async function lacksImageAccess(daemon: DaemonAddress): Promise<boolean> {
-  const response = await callApi(daemon, v1('GET /session'));
-  return response.ok && !new Permissions(response.body.User.Grants).viewsNodeImages;
+  const session = await readSession(daemon);
+  return session !== undefined && !new Permissions(session.User.Grants).viewsNodeImages;
 }

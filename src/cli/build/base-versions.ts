@@ -25,17 +25,17 @@ export interface BaseVersion {
 }
 
 /**
- * Looks up a tag on the builder, and through the builder in its registry.
+ * Compares the builder's copy of a tag with the image in its registry.
  *
  * @throws {RucheError} If neither has the image.
  */
 export async function findBaseVersion(
   builder: Builder,
   name: string,
+  local: LocalImage | undefined,
   policy: PullPolicy = 'always',
 ): Promise<BaseVersion> {
   if (!isImageName(name)) throw deployBuildError('deploy-build-stopped', { reason: `"${name}" is not an image name` });
-  const local = await inspectImage(builder, name);
   const pulledDigest = local?.digests[0];
   if (local !== undefined && pulledDigest === undefined) return { kind: 'local', digest: local.id };
   if (policy !== 'always') return { kind: 'unchecked', digest: pulledDigest ?? '' };
@@ -56,8 +56,16 @@ export async function findBaseVersion(
 }
 
 /** Reports whether an image is known to have `ONBUILD` triggers. Only its name can show that if the builder has no copy. */
-export async function hasTriggers(builder: Builder, name: string): Promise<boolean> {
-  return name.includes('onbuild') || (isImageName(name) && (await inspectImage(builder, name))?.hasTriggers === true);
+export function hasTriggers(name: string, local: LocalImage | undefined): boolean {
+  return name.includes('onbuild') || local?.hasTriggers === true;
+}
+
+/** The builder's copy of an image. */
+export interface LocalImage {
+  readonly id: string;
+  /** Its digests in the registry of the name. */
+  readonly digests: readonly string[];
+  readonly hasTriggers: boolean;
 }
 
 interface InspectedImage {
@@ -66,7 +74,8 @@ interface InspectedImage {
   readonly Config?: { readonly OnBuild?: readonly string[] | null } | null;
 }
 
-async function inspectImage({ address, isCluster }: Builder, name: string) {
+export async function inspectImage({ address, isCluster }: Builder, name: string): Promise<LocalImage | undefined> {
+  if (!isImageName(name)) return undefined;
   // The manager would respond as if it had no such image, and record a denial in the audit log.
   if (isCluster && (await lacksImageAccess(address))) return undefined;
   const response = await callApi<InspectedImage>(address, `/images/${name}/json`);

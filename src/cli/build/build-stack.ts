@@ -9,21 +9,22 @@ import { existsSync, statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { formatBytes, formatList, messageOf, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
-import { type Stack, stackRequestOf } from '../../compose/index.ts';
-import { v1 } from '../../contract/index.ts';
-import type { SavedImage, SavedLayer } from '../../images/index.ts';
+import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
+import { type CatalogImage, v1 } from '../../contract/index.ts';
+import { parseImageConfig, type SavedLayer } from '../../images/index.ts';
 import { imageReferenceOf, isInProgress, normalImageTag, parentStackOf, type Service } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import type { Checkout } from '../checkout/checkout.ts';
-import { showLayerProgress, uploadImage } from '../image-upload.ts';
+import { showLayerProgress, type UploadSource, uploadImage } from '../image-upload.ts';
 import { printable, writeError } from '../output.ts';
 import { isRemote, translateBuild } from './arguments.ts';
 import { inBuildOrder, refersTo, withBaseImages } from './base-images.ts';
-import { type Builder, type BuilderFlags, chooseBuilder } from './builder.ts';
+import { type Builder, type BuilderFlags, chooseBuilder, engineOf } from './builder.ts';
 import { readDockerfile, selectFiles } from './context.ts';
 import { ContextReader } from './context-reader.ts';
-import { buildImage, tagImage, withExportedImages } from './docker.ts';
+import { buildImage, tagImage } from './docker.ts';
 import { deployBuildError } from './errors.ts';
+import { withExportedImages } from './export.ts';
 import { BuildPlanner, type Decision, type InputFlags, type Inputs, ignoredFilesRecord, recordOf } from './inputs.ts';
 import { BuildLog } from './log.ts';
 import { checkStackNetworks, requiredBuilder } from './stack-network.ts';
@@ -47,6 +48,8 @@ interface Session {
   readonly cluster: DaemonAddress;
   readonly stack: string;
   readonly builder: Builder;
+  /** The cluster's images before the first build. */
+  readonly catalog: readonly CatalogImage[];
   readonly checkout: Checkout;
   readonly reader: ContextReader;
   readonly signal: AbortSignal;
@@ -83,16 +86,10 @@ export async function buildStack(
   flags: BuildFlags,
 ): Promise<BuiltStack> {
   if (stack.services.every(({ build }) => build === undefined)) return { stack };
-  await checkDeployable(cluster, stack);
-  const nodes = await fetchApi<ListedNode[]>(cluster, '/nodes');
+  const { nodes, catalog, builder } = await survey(cluster, stack, flags);
   const targets = await inBuildOrder(targetsOf(stack, nodes));
-  const builder = await chooseBuilder(
-    cluster,
-    { ...flags, builder: flags.builder ?? requiredBuilder(targets) },
-    process.env,
-  );
   const reader = new ContextReader();
-  const planner = new BuildPlanner(builder, checkout, reader, await fetchApi(cluster, v1('GET /images')), flags);
+  const planner = new BuildPlanner(builder, checkout, reader, catalog, flags);
   const decisions = await Array.fromAsync(targets, (target) => planner.decide(target));
   const needed = await neededBuilds(decisions);
   const missingFromBases = await findMissingFromBases(needed);
@@ -115,7 +112,7 @@ export async function buildStack(
   const images: BuiltImage[] = [];
   const tags = new Map<string, string>();
   const tagsByName = new Map<string, string>();
-  const session = { cluster, stack: stack.name, builder, checkout, reader, signal, images };
+  const session = { cluster, stack: stack.name, builder, catalog, checkout, reader, signal, images };
   try {
     for (const decision of decisions) {
       const { target } = decision;
@@ -145,6 +142,17 @@ export async function buildStack(
       'Warning: "tags" is not applied, because all stacks share the names on a node. Use "docker tag" to share an image.',
     );
   return { stack: { ...stack, services } };
+}
+
+/** Sends the first requests of a build together, because each one costs a round trip. A refusal is reported before any other error. */
+async function survey(cluster: DaemonAddress, stack: Stack, flags: BuildFlags) {
+  const check = checkDeployable(cluster, stack);
+  const nodes = fetchApi<ListedNode[]>(cluster, '/nodes');
+  const builder = chooseBuilder(cluster, { ...flags, builder: flags.builder ?? requiredBuilder(stack) }, process.env);
+  const catalog = fetchApi(cluster, v1('GET /images'));
+  await Promise.allSettled([check, nodes, builder, catalog]);
+  await check;
+  return { nodes: await nodes, builder: await builder, catalog: await catalog };
 }
 
 function warnOfSharedCache({ stack, deployedStack }: Checkout, builder: Builder): void {
@@ -299,8 +307,8 @@ async function withCurrentBases({ target, inputs }: Decision): Promise<Target> {
 /** A docker context can lead to a node, or to the Docker Engine below one. Any stack may follow the names there. */
 async function isPartOfCluster(builder: Builder, nodes: readonly ListedNode[]): Promise<boolean> {
   if (builder.isCluster || builder.rucheVersion !== undefined) return true;
-  const { Name } = await fetchApi<{ Name?: string }>(builder.address, '/info');
-  return nodes.some(({ Description }) => Description?.Hostname === Name);
+  const { hostname } = await engineOf(builder);
+  return nodes.some(({ Description }) => Description?.Hostname === hostname);
 }
 
 async function nameImages(builder: Builder, images: readonly BuiltImage[], signal: AbortSignal): Promise<void> {
@@ -396,10 +404,15 @@ function describeUnchanged(decision: Decision): string {
 }
 
 async function isDeployed(
-  { cluster, signal }: Omit<Session, 'log'>,
+  { cluster, checkout, signal }: Omit<Session, 'log'>,
   { services }: Target,
   tag: string,
 ): Promise<boolean> {
+  const hasOtherImage = (service: StackService) => {
+    const recorded = checkout.deployed.Record?.Builds?.[service.spec.Name ?? '']?.Image;
+    return recorded !== undefined && recorded !== taggedImageOf(service, tag);
+  };
+  if (services.some(hasOtherImage)) return false;
   const filters = JSON.stringify({ name: services.map(({ spec }) => spec.Name) });
   const live = await fetchApi<Service[]>(cluster, `/services?${new URLSearchParams({ filters })}`, { signal });
   const images = new Map(live.map(({ Spec }) => [Spec.Name, imageReferenceOf(Spec)]));
@@ -430,14 +443,16 @@ async function publish(session: Session, target: Target, ids: readonly string[])
     for (const name of namesWith(tag)) await tagImage(builder, id, name, signal);
     return tag;
   }
-  if (await isInUse(session, namesWith(tag), ids)) {
+  if (isInUse(session, namesWith(tag), ids)) {
     session.log.write(`The cluster already has ${formatList(namesWith(tag))}.\n`);
     return tag;
   }
-  return withExportedImages(builder, ids, signal, async (images) => {
+  // Previews come and go, so their tags would pile up on the builder.
+  const service = parentStackOf(session.stack) === undefined ? target.services[0]?.spec.Name : undefined;
+  return withExportedImages({ builder, ids, service, signal, log: session.log }, async (source) => {
     // Docker's containerd image store identifies an image by its manifest, and the cluster by its configuration.
-    const exportedTag = tagOf(images.map((image) => image.id));
-    for (const name of namesWith(exportedTag)) await upload(session, name, images);
+    const exportedTag = tagOf(source.images.map((image) => image.id));
+    for (const name of namesWith(exportedTag)) await upload(session, name, source);
     return exportedTag;
   });
 }
@@ -446,19 +461,16 @@ async function publish(session: Session, target: Target, ids: readonly string[])
  * The managers copy an image from one of their engines, unless it is in Docker's containerd image store. A preview may run
  * only the builds that are known to be its own, and only an upload records that.
  */
-async function isDistributedByCluster({ builder, cluster, stack, signal }: Session): Promise<boolean> {
+async function isDistributedByCluster({ builder, stack }: Session): Promise<boolean> {
   if (!builder.isCluster || parentStackOf(stack) !== undefined) return false;
-  const info = await fetchApi<{ DriverStatus?: string[][] | null }>(cluster, '/info', { signal });
-  return !(info.DriverStatus ?? []).flat().some((text) => text.startsWith('io.containerd.snapshotter'));
+  return builder.kind === 'embedded' || !(await engineOf(builder)).usesContainerdStore;
 }
 
 /**
  * Reports whether the stack already uses exactly these images under these names, which saves exporting them. An upload
  * with other grants does not count, because the services may need privileges that only this user has.
  */
-async function isInUse(session: Session, names: readonly string[], ids: readonly string[]): Promise<boolean> {
-  const { cluster, stack, signal } = session;
-  const catalog = await fetchApi(cluster, v1('GET /images'), { signal });
+function isInUse({ stack, catalog }: Session, names: readonly string[], ids: readonly string[]): boolean {
   return names.every((name) => {
     const entries = catalog.filter(
       ({ Name, Stack, Origin }) => Origin === 'upload' && Stack === stack && Name === normalImageTag(name),
@@ -471,19 +483,15 @@ async function isInUse(session: Session, names: readonly string[], ids: readonly
   });
 }
 
-async function upload(
-  { cluster, stack, signal, log }: Session,
-  name: string,
-  images: readonly SavedImage[],
-): Promise<void> {
+async function upload({ cluster, stack, signal, log }: Session, name: string, source: UploadSource): Promise<void> {
   const onProgress = (layer: SavedLayer, readBytes: number) => {
     if (log.isTransient) return;
     log.flush();
     showLayerProgress(layer, readBytes);
   };
   if (log.isTransient) log.write(`Uploading ${name}.\n`);
-  const result = await uploadImage(cluster, { name, stack, images, signal, onProgress });
-  const layerCount = new Set(images.flatMap(({ layers }) => layers.map(({ diffId }) => diffId))).size;
+  const result = await uploadImage(cluster, { ...source, name, stack, signal, onProgress });
+  const layerCount = new Set(source.images.flatMap(({ config }) => parseImageConfig(config).diffIds)).size;
   const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const sent = `${result.sentLayers.length} of ${plural(layerCount, 'layer')} (${formatBytes(sentBytes)})`;
   log.write(`Uploaded ${name}: sent ${sent}.\n`);

@@ -46,7 +46,9 @@ test.each([
     { name: 'shop', directory, composeFile: directory, isNamedByDirectory: false },
     NOTHING_DEPLOYED,
   );
-  await expect(buildStack(socket, stackOf({ web: { build: '.' } }), checkout, {})).rejects.toThrow(error);
+  await expect(buildStack(socket, stackOf({ web: { build: '.' } }), checkout, { builder: 'cluster' })).rejects.toThrow(
+    error,
+  );
 });
 
 describe('the options of docker build', () => {

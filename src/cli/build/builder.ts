@@ -145,6 +145,33 @@ function withoutSelection(env: Environment): Environment {
   return rest;
 }
 
+/** What `GET /info` says about a builder. */
+export interface BuilderEngine {
+  readonly hostname: string | undefined;
+  readonly isRootless: boolean;
+  readonly usesContainerdStore: boolean;
+}
+
+interface Info {
+  readonly Name?: string;
+  readonly SecurityOptions?: readonly string[] | null;
+  readonly DriverStatus?: readonly string[][] | null;
+}
+
+const engines = new WeakMap<Builder, Promise<BuilderEngine>>();
+
+/** Asks the builder only once, because Docker starts several programs to respond. */
+export function engineOf(builder: Builder): Promise<BuilderEngine> {
+  return engines.getOrInsertComputed(builder, async () => {
+    const { Name, SecurityOptions, DriverStatus } = await fetchApi<Info>(builder.address, '/info');
+    return {
+      hostname: Name,
+      isRootless: (SecurityOptions ?? []).includes('name=rootless'),
+      usesContainerdStore: (DriverStatus ?? []).flat().some((text) => text.startsWith('io.containerd.snapshotter')),
+    };
+  });
+}
+
 function versionOf({ address }: Endpoint): Promise<Version> {
   return fetchApi<Version>(address, '/version', { timeoutMs: PROBE_TIMEOUT_MS });
 }

@@ -1,11 +1,11 @@
-/** Builds, tags and exports the images of a builder. */
+/** Builds and tags the images of a builder. */
 import { randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '../../base/index.ts';
-import { callApi, fetchApi, streamTransport } from '../../client/index.ts';
-import { parseDigest, type SavedImage, withSavedImages } from '../../images/index.ts';
+import { callApi, fetchApi } from '../../client/index.ts';
+import { parseDigest } from '../../images/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { printable } from '../output.ts';
 import { isRemote, secretEnvironment, translateBuild } from './arguments.ts';
@@ -111,17 +111,4 @@ async function prepareContext({ kind }: Builder, { build, repository, log }: Bui
 export async function tagImage({ address }: Builder, id: string, name: string, signal: AbortSignal): Promise<void> {
   const [, repo = name, tag = 'latest'] = /^(.+):([^/:]+)$/.exec(name) ?? [];
   await fetchApi(address, `/images/${id}/tag?${new URLSearchParams({ repo, tag })}`, { method: 'POST', signal });
-}
-
-/** Exports images from the builder, and calls `use` with them if the export is complete. */
-export async function withExportedImages<T>(
-  builder: Builder,
-  ids: readonly string[],
-  signal: AbortSignal,
-  use: (images: readonly SavedImage[]) => Promise<T>,
-): Promise<T> {
-  const query = new URLSearchParams(ids.map((id): [string, string] => ['names', id]));
-  const { chunks } = await streamTransport(builder.address).open(`/images/get?${query}`, signal);
-  // In Node.js, the chunks of a response are buffers.
-  return await withSavedImages(chunks as AsyncIterable<Buffer>, signal, use);
 }

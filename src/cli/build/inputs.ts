@@ -9,7 +9,7 @@ import { contextSources, emptyArguments, sourceImages } from '../../images/index
 import { type BuildRecord, normalImageTag, type PullPolicy } from '../../model/index.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { isRemote } from './arguments.ts';
-import { type BaseVersion, findBaseVersion, hasTriggers } from './base-versions.ts';
+import { type BaseVersion, findBaseVersion, hasTriggers, inspectImage, type LocalImage } from './base-versions.ts';
 import type { Builder } from './builder.ts';
 import { readDockerfile, selectFiles } from './context.ts';
 import type { ContextReader } from './context-reader.ts';
@@ -64,6 +64,7 @@ export class BuildPlanner {
   readonly #flags: InputFlags;
   readonly #projectTags = new Map<string, string | undefined>();
   readonly #lookups = new Map<string, Promise<BaseVersion>>();
+  readonly #localImages = new Map<string, Promise<LocalImage | undefined>>();
   #projectHasTriggers = false;
 
   constructor(
@@ -156,7 +157,9 @@ export class BuildPlanner {
     const bases = await Promise.all(external.map(async (name) => [name, await this.#lookUp(name)] as const));
     const projectBases = names.filter((name) => this.#projectTags.has(name));
     const pinned = references.filter((reference) => reference.includes('@'));
-    const triggers = await Promise.all([...external, ...pinned].map((name) => hasTriggers(this.#builder, name)));
+    const triggers = await Promise.all(
+      [...external, ...pinned].map(async (name) => hasTriggers(name, await this.#inspect(name))),
+    );
     return { bases: new Map(bases), projectBases, basesHaveTriggers: triggers.includes(true) };
   }
 
@@ -166,10 +169,14 @@ export class BuildPlanner {
     return [...recorded].filter((path) => isRead(path) && !existsSync(join(target.build.context, path)));
   }
 
+  #inspect(name: string): Promise<LocalImage | undefined> {
+    return this.#localImages.getOrInsertComputed(name, () => inspectImage(this.#builder, name));
+  }
+
   async #lookUp(name: string): Promise<BaseVersion> {
-    const lookup = this.#lookups.get(name) ?? findBaseVersion(this.#builder, name, this.#flags.pull);
-    this.#lookups.set(name, lookup);
-    const version = await lookup;
+    const version = await this.#lookups.getOrInsertComputed(name, async () =>
+      findBaseVersion(this.#builder, name, await this.#inspect(name), this.#flags.pull),
+    );
     if (version.warning !== undefined) this.#checkout.warnings.add(version.warning);
     return version;
   }

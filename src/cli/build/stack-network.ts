@@ -1,18 +1,18 @@
 /** The builds that join a network of their stack. Such a network exists only on the cluster, so they must run there. */
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
-import type { Stack } from '../../compose/index.ts';
+import type { Stack, StackService } from '../../compose/index.ts';
 import { printable } from '../output.ts';
 import { type Builder, CLUSTER } from './builder.ts';
 import { deployBuildError } from './errors.ts';
 import type { Target } from './targets.ts';
 
-function joinsStackNetwork({ build }: Target): boolean {
-  return build.isInStackNetwork === true;
+function joinsStackNetwork({ build }: Pick<StackService, 'build'>): boolean {
+  return build?.isInStackNetwork === true;
 }
 
 /** Returns the value of `--builder` that the builds need, if any. */
-export function requiredBuilder(targets: readonly Target[]): string | undefined {
-  return targets.some(joinsStackNetwork) ? CLUSTER : undefined;
+export function requiredBuilder({ services }: Stack): string | undefined {
+  return services.some(joinsStackNetwork) ? CLUSTER : undefined;
 }
 
 /** Throws if a build cannot reach the network of its stack. */

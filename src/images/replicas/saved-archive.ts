@@ -8,7 +8,7 @@ import { invalidArchive } from '../errors.ts';
 import { ArchiveFiles } from '../operations/archive-files.ts';
 import { type ArchivedImage, listImagesOfAllPlatforms, readDocument } from '../operations/load.ts';
 import { familiarName } from '../reference.ts';
-import { BlobStore } from '../store/blobs.ts';
+import { BlobStore, type SpooledFile } from '../store/blobs.ts';
 import { platformOf } from './image-source.ts';
 
 /** BuildKit stores attestations as images of this platform. */
@@ -73,8 +73,12 @@ async function toSavedImage(archived: ArchivedImage): Promise<SavedImage | undef
   const layers = parsed.diffIds.map((diffId, at): SavedLayer => {
     const file = archived.layers[at];
     if (file === undefined) throw invalidArchive(`it does not contain layer ${diffId}`);
-    const read = () => createReadStream(file.path, { highWaterMark: READ_CHUNK_BYTES });
-    return { diffId, sizeBytes: file.sizeBytes, isCompressed: file.digest !== diffId, read };
+    return savedLayer(diffId, file);
   });
   return { id: archived.config.digest, names: archived.names.map(familiarName), platform, config, layers };
+}
+
+export function savedLayer(diffId: Digest, file: SpooledFile): SavedLayer {
+  const read = () => createReadStream(file.path, { highWaterMark: READ_CHUNK_BYTES });
+  return { diffId, sizeBytes: file.sizeBytes, isCompressed: file.digest !== diffId, read };
 }

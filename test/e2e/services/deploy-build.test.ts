@@ -118,6 +118,34 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(await tasksOf('shop')).toBe(tasks);
   });
 
+  test('and exports only the missing layers from a Docker on the same machine', slow, async () => {
+    const env = { DOCKER_CONFIG: join(directory, 'operator'), DOCKER_HOST: '', DOCKER_CONTEXT: '' };
+    // The engine of this test has its own loopback address.
+    const ruche = [`--net=/proc/${dockerd.pid}/ns/net`, process.execPath, resolve('dist/ruche.mjs')];
+    const options = ['--socket', swarm.socketOf('node1'), '--builder', 'laptop', '--verbose'];
+    const deploy = async (stack: string, version: string, ...flags: string[]) => {
+      await write('app/version', version);
+      const args = [...ruche, ...deployment(stack), ...options, ...flags];
+      const { status, stderr, stdout } = await run('nsenter', args, { env });
+      expect(status, `${stderr}${stdout}`).toBe(0);
+      expect(stderr).not.toContain('whole image');
+      return stderr;
+    };
+    await write('compose.yaml', composeFile());
+    expect(await deploy('wiki', 'three', '--dry-run')).not.toContain('Exporting the new layers');
+    await deploy('demo', 'three', '--dry-run');
+    expect(await deploy('demo', 'four', '--dry-run')).toMatch(/Exporting the new layers.*sent 1 of 3 layers/s);
+    // Docker has pushed this layer before, so it sends it only when it is asked to.
+    expect(await deploy('wiki', 'four')).toMatch(/Exporting the new layers.*sent 1 of 3 layers/s);
+    expect(await served('wiki')).toContain('four');
+    const names = await run('docker', ['-H', `unix://${dockerd.socket}`, 'images', '--digests']);
+    expect(names.stdout).toContain('ruche-export');
+    expect(names.stdout).not.toContain('127.0.0.1');
+    await ok('root', 'ruche', 'stack', 'rm', 'wiki');
+    // The next test needs the files that the stack `shop` runs.
+    await write('app/version', 'two\n');
+  });
+
   test('after a check of the privileges, and again when the same image gets more of them', slow, async () => {
     const deployAsOperator = () => as('operator', 'ruche', ...deployment('shop'), '--verbose', '--build');
     await write('compose.yaml', composeFile({}, { cap_add: ['NET_ADMIN'] }));
