@@ -8,11 +8,11 @@ import { waitFor } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
 import { OPERATION_TIMEOUT_MS } from '../../test/support/timing.ts';
 import type { Bench } from '../runner/bench.ts';
+import { cpuMsOf } from '../runner/host-cpu.ts';
 import { summarize } from '../runner/statistics.ts';
 
 const VOLUMES = 20;
 const INTERVAL_MS = 10_000;
-const MS_PER_TICK = 10;
 
 export const bench: Bench = {
   name: 'standby',
@@ -62,18 +62,3 @@ export const bench: Bench = {
     }
   },
 };
-
-/** Returns the CPU time of a host's daemon and helpers, including the programs that they have run. */
-async function cpuMsOf(swarm: LabSwarm, host: string): Promise<number> {
-  const ticks = (await swarm.hostPids(host)).flatMap((pid) => {
-    const path = `/proc/${pid}/stat`;
-    const stat = existsSync(path) ? readFileSync(path, 'utf8') : '';
-    // These are utime, stime, cutime and cstime.
-    return stat
-      .slice(stat.lastIndexOf(')') + 2)
-      .split(' ')
-      .slice(11, 15)
-      .map(Number);
-  });
-  return ticks.reduce((sum, each) => sum + each, 0) * MS_PER_TICK;
-}
