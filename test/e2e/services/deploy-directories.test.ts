@@ -189,7 +189,7 @@ describe.each([
     await shell('for file in /own/* /app.db; do echo changed > $file; done');
     await exitsWith(0, deployStack(name, { server: { ...server, environment: { RELEASE: '2' } } }));
     expect(await shell('grep -l changed /own/* /app.db | wc -l')).toBe('5');
-    await exitsWith(0, ruche(`stack rm ${name} --volumes --yes`));
+    await exitsWith(0, ruche(`stack rm ${name} --volumes --yes`, 'root'));
   });
 
   test('a link in a volume cannot lead a mount to the host', async () => {

@@ -122,7 +122,8 @@ test('fails only the tasks that need a plugin that hangs', async () => {
   );
   const here = '--constraint node.hostname==node1';
   await createService(`--name stuck --replicas 12 --restart-condition none ${here} ${mount('stuck')}`);
-  await createService(`--name plain ${here} --mount source=plain,target=/data`);
+  // Without a driver, the plugin would have to say whether it has a volume of this name.
+  await createService(`--name plain ${here} --mount source=plain,target=/data,volume-driver=local`);
   await expect.poll(() => tasks('plain'), POLL).toContain('Running');
   expect(await docker('volume ls -q')).toBe('data\nplain');
   const errors = async () => (await tasks('stuck')).match(/volume plugin rclone is not available: no response/g);
