@@ -24,29 +24,18 @@ import {
   scriptedOutage,
 } from './workload/outages.ts';
 
-/** If a move of the set-up fails, or is refused because the previous one is slow, the wrong worker has the data. */
-function hasLostMove(counts: ReadonlyMap<string, number>): boolean {
-  return counts.has('branch operation from node failed') || counts.has('branch move requested during an operation');
-}
-
-/** Runs a plan under all invariants, with the first seed whose set-up succeeds, and expects these numbers of promotions. */
+/** Runs a plan under all invariants, and expects these numbers of promotions. */
 async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handovers = 0, drains = 0 }): Promise<void> {
-  await searchSeeds('a move uses the standby', async (seed) => {
-    const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
-    expect(failure).toBeUndefined();
-    if (!counts.has('branch move through the standby')) return false;
-    const branches = [
-      'automatic failover',
-      'manual failover',
-      'move from a host that is shutting down',
-      'drained task ran through the first pass',
-    ];
-    const actual = branches.map((branch) => counts.get(`branch ${branch}`) ?? 0);
-    const expected = [automatic, manual, handovers, drains];
-    if (hasLostMove(counts) && actual.join() !== expected.join()) return false;
-    expect(actual).toEqual(expected);
-    return true;
-  });
+  const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
+  expect(failure).toBeUndefined();
+  expect(counts.has('branch move through the standby')).toBe(true);
+  const branches = [
+    'automatic failover',
+    'manual failover',
+    'move from a host that is shutting down',
+    'drained task ran through the first pass',
+  ];
+  expect(branches.map((branch) => counts.get(`branch ${branch}`) ?? 0)).toEqual([automatic, manual, handovers, drains]);
 }
 
 const promoteAfter = (delayMs: number): ScenarioEvent => ({
@@ -239,7 +228,6 @@ describe('a primary that returns with an older disk', () => {
       const plan = afterSetUp([...returnWithOlderDisk, ...events]);
       const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
       expect(failure).toBeUndefined();
-      if (hasLostMove(counts)) return false;
       expect(counts.has('branch automatic failover')).toBe(false);
       return counts.has(choice);
     });

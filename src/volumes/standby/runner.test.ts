@@ -1,4 +1,5 @@
 /** The runner and the ledgers of two nodes, with snapshots that are strings. */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import type { SyncPlan } from '../../control/index.ts';
@@ -130,11 +131,11 @@ function start() {
   const view = { cluster: () => ({ Internal: { FeatureLevel: LEVEL_0_6 } }) } as unknown as View;
   const manager = () => ({ view: () => view, storeNow: () => clock.now() });
   const runner = new StandbyRunner({ clock, manager, transport });
-  const sync = (from = 'a', generation = 1) => {
+  const sync = (from = 'a', generation = 1, method: 'sync' | 'syncForMove' = 'sync') => {
     const to = from === 'a' ? 'b' : 'a';
     const plan = { from, to, volumes: volumesOf(generation), snapshots: { volumes: [], retentionMs: 0 } };
     streams.length = 0;
-    return runner.sync(plan as unknown as SyncPlan, never);
+    return runner[method](plan as unknown as SyncPlan, never);
   };
   const write = (node: FakeNode, content: string) => {
     for (const name of NAMES) node.live.set(name, content);
@@ -159,6 +160,24 @@ test('sends everything once, then only changed volumes, and confirms an idle one
   expect(await b.copy()).toEqual(['second', 'first']);
   await a.copy();
   expect([a.snapshots.size, b.snapshots.size]).toEqual([2, 2]);
+});
+
+test('starts no sync while that of a move is running, which would have to begin again', async () => {
+  const { a, streams, hooks, sync, write } = start();
+  const [streaming, mayFinish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  await sync();
+  write(a, 'second');
+  hooks.onStream = () => {
+    streaming.resolve();
+    return mayFinish.promise;
+  };
+  const ofMove = sync('a', 1, 'syncForMove');
+  await streaming.promise;
+  const periodic = sync();
+  await setImmediate();
+  expect(streams).toEqual([]);
+  mayFinish.resolve();
+  expect(await periodic).toEqual(await ofMove);
 });
 
 test('confirms the time from before the snapshots, however long the sync takes', async () => {

@@ -39,8 +39,8 @@ const PROOF_TIMEOUT_MS = 4_500;
 const FLUSH_TIMEOUT_MS = 5 * 60_000;
 const MEASURE_TIMEOUT_MS = 30 * 60_000;
 /**
- * How often a sync is tried if another one commits first. That is rare: only a canceled sync, or one of a former
- * leader, can race with it.
+ * How often a sync is tried if another one commits first. Only a sync that was already running when a move began, a
+ * canceled one, or one of a former leader can race with it.
  */
 const ATTEMPTS = 3;
 /**
@@ -79,19 +79,40 @@ export class StandbyRunner implements StandbyIo {
   readonly #fullStreams = new Semaphore(MAX_FULL_STREAMS);
   /** The permits for each kind of stream from one node to another. */
   readonly #lanes = new Map<string, Semaphore>();
+  /** Each has a permit that the sync of a move holds, by the ID of the group's first record. */
+  readonly #moves = new Map<string | undefined, Semaphore>();
 
   constructor(options: StandbyRunnerOptions) {
     this.#options = options;
   }
 
   /**
-   * Resolves when the standby durably has every write from before the call. It can run beside another sync of the same group, so it also
-   * serves as the final sync after the tasks have stopped.
+   * Resolves when the standby durably has every write from before the call.
    *
    * @throws {RucheError} An error of `VolumeTransport`, or `standby-failed` if the standby could not store a full
    *   stream. The standby's previous copy stays usable.
    */
   async sync(plan: SyncPlan, signal: AbortSignal): Promise<StandbyCopy> {
+    await this.#moves.get(plan.volumes[0]?.recordId)?.run(async () => undefined, signal);
+    return await this.#sync(plan, signal);
+  }
+
+  /**
+   * Like `sync`, for a move. It does not wait for a running sync, because the tasks may be stopped. No further one
+   * starts meanwhile, because a series of short syncs could each commit first, and so make the move fail.
+   */
+  async syncForMove(plan: SyncPlan, signal: AbortSignal): Promise<StandbyCopy> {
+    const key = plan.volumes[0]?.recordId;
+    const permit = new Semaphore(1);
+    this.#moves.set(key, permit);
+    try {
+      return await permit.run(() => this.#sync(plan, signal), signal);
+    } finally {
+      if (this.#moves.get(key) === permit) this.#moves.delete(key);
+    }
+  }
+
+  async #sync(plan: SyncPlan, signal: AbortSignal): Promise<StandbyCopy> {
     const { transport } = this.#options;
     const recordIds = plan.volumes.map(({ recordId }) => recordId);
     const describe = (inner: AbortSignal) => transport.describeStandby(plan.to, recordIds, inner);

@@ -128,14 +128,14 @@ export function standbySteps({
         runner.prepareMove(NodeID, templatesOfMove(manager().view(), move), inner),
       );
       const plan = requireSync(move);
-      await runner.sync(plan, signal);
+      await runner.syncForMove(plan, signal);
       await retireOldVolumes(plan, signal);
       return undefined;
     },
     async sendLast(move, signal) {
       const plan = requireSync(move);
       const names = volumesOfOperation(move);
-      const copy = await runner.sync({ ...plan, stoppedVolumes: names }, signal);
+      const copy = await runner.syncForMove({ ...plan, stoppedVolumes: names }, signal);
       const snapshotIds = names.flatMap(
         (name) => copy.snapshotIds[plan.volumes.findIndex((each) => each.name === name)] ?? [],
       );

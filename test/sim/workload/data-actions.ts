@@ -1,7 +1,6 @@
 import { describeLocalSnapshot } from '../../../src/api/index.ts';
 import { RucheError } from '../../../src/base/index.ts';
 import {
-  activeOperations,
   allOf,
   backupRequest,
   findOperation,
@@ -82,7 +81,6 @@ function decide(
       { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } },
       now,
     );
-  if (kind === 'move' && activeOperations(view).length > 0) world.count('branch move requested during an operation');
   if (kind === 'move')
     return service && node && operationCreation(view, id, planMove(view, { service, slot, target: node }), now);
   if (kind === 'backup') return service && backupRequest(view, service, { ID: id, CopiesFiles: true }, now);
