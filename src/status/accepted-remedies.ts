@@ -47,7 +47,7 @@ function plan(view: View, remedy: Remedy): boolean {
     }
     case 'remove-copy':
       for (const record of recordsOf(view, remedy.Volumes)) {
-        if (hostnameOfData(view, record) !== remedy.Node) continue;
+        if (![record.NodeID, hostnameOfData(view, record)].includes(remedy.Node)) continue;
         requireNoOperation(view, record.NodeID, record.Name);
         recordRemoval(view, record, view.storeTime);
       }

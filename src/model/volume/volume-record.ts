@@ -167,7 +167,7 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
     case 'replaced':
       return `${volume} on ${node} is not the one that had the data; restore a copy from "ruche volume snapshot ls ${formatShellArgument(name)}", or accept it as it is: ${reset}`;
     case 'superseded':
-      return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "ruche volume rm", or choose the copy to use: ${reset} --to NODE`;
+      return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "ruche volume rm", choose the copy to use with "${reset} --to NODE", or accept it as it is: ${reset}`;
     case 'diverged':
       return `${volume} on ${node} lacks writes that its standby has, as after its disk was restored from an image; to choose the copy that continues, see: ruche status`;
     default:

@@ -39,7 +39,10 @@ export function volumeRecordProblems(view: View, permissions: Permissions | unde
     const problems = [
       { Key: `volume/${ID}`, advice: adviseOnRecord(view, record) },
       { Key: `volume-copies/${ID}`, advice: adviseOnViolation(record) },
-      ...undecided.map((node) => ({ Key: `old-copy/${ID}/${node.ID}`, advice: adviseOnUndecidedCopy(record, node) })),
+      ...undecided.map((node) => ({
+        Key: `old-copy/${ID}/${node.ID}`,
+        advice: adviseOnUndecidedCopy(view, record, node),
+      })),
       ...nodesWithNewerData(view, record).map((node) => ({
         Key: `newer-data/${ID}/${node.ID}`,
         advice: adviseOnNewerData(view, record, node),
@@ -51,6 +54,22 @@ export function volumeRecordProblems(view: View, permissions: Permissions | unde
 
 export function remedyOfVolume(Kind: 'list-snapshots' | 'reset-volume', { ID, Name, NodeID }: VolumeRecord) {
   return { Kind, RecordID: ID, Volume: Name, NodeID } satisfies Remedy;
+}
+
+/** Returns the argument by which a command names a node. A host that has joined again shares its name with its former node. */
+function nodeArgument(view: View, node: Node): string {
+  const hostname = nameOf('node', node);
+  return view.byName('node', hostname).length > 1 ? node.ID : hostname;
+}
+
+/** Like `nodeArgument`, for the node of a record. That node may have been removed, as may another one with that volume. */
+function placeArgument(view: View, record: VolumeRecord): string {
+  const hostname = hostnameOfData(view, record);
+  const namesakes = [...view.find('volumeRecord', 'volume', record.Name)].filter(
+    (other) => hostnameOfData(view, other) === hostname,
+  );
+  const isAmbiguous = namesakes.length > 1 || view.byName('node', hostname).some(({ ID }) => ID !== record.NodeID);
+  return isAmbiguous ? record.NodeID : hostname;
 }
 
 /** Returns the nodes with data of a record that is newer than the store. It no longer counts once it has its own record. */
@@ -68,9 +87,9 @@ function adviseOnViolation(record: VolumeRecord): Advice | undefined {
   return { Message, Remedies: [listing] };
 }
 
-function adviseOnUndecidedCopy(record: VolumeRecord, node: Node): Advice {
+function adviseOnUndecidedCopy(view: View, record: VolumeRecord, node: Node): Advice {
   const host = nameOf('node', node);
-  const removal: Remedy = { Kind: 'remove-copy', Volumes: [record.Name], Node: host };
+  const removal: Remedy = { Kind: 'remove-copy', Volumes: [record.Name], Node: nodeArgument(view, node) };
   const Message = `${host} may have an outdated copy of volume ${record.Name}, which stays there; if you do not need it, run ${quoteCommand(removal)} when that node is back`;
   return { Message, Remedies: node.Status.State === 'ready' ? [removal] : [] };
 }
@@ -88,12 +107,13 @@ export function adviseOnNewerData(view: View, record: VolumeRecord, node: Node):
     .filter((each) => each.Stack === record.Stack && nodesWithNewerData(view, each).includes(node))
     .map(({ Name }) => Name)
     .sort(compareText);
-  const use: Remedy = { Kind: 'use-copy', Volumes, Node: other };
-  const remove: Remedy = { Kind: 'remove-copy', Volumes, Node: other };
-  const look: Remedy = { Kind: 'export-copy', Volume: record.Name, Node: other };
+  const Node = nodeArgument(view, node);
+  const use: Remedy = { Kind: 'use-copy', Volumes, Node };
+  const remove: Remedy = { Kind: 'remove-copy', Volumes, Node };
+  const look: Remedy = { Kind: 'export-copy', Volume: record.Name, Node };
   const problem = `${other} has newer data of volume ${record.Name}, from a failover or a move that the cluster has forgotten, and ${host} lacks those writes`;
   if (node.Status.State === 'down') {
-    const removal: Remedy = { Kind: 'remove-node', Node: other };
+    const removal: Remedy = { Kind: 'remove-node', Node };
     const Message = `${problem}; no task starts until you choose, so wait for ${other}, or give that data up with ${quoteCommand(removal)}`;
     return { Message, Remedies: [removal] };
   }
@@ -129,20 +149,20 @@ function adviseOnRecord(view: View, record: VolumeRecord): Advice | undefined {
     const loss = isOnRemovedNode ? `was on ${host}, which was removed` : onNode;
     const { Message } = endingWith(
       `${volume} ${loss}; continue with the copy on its standby`,
-      promotionOf(record, holder),
+      promotionOf(view, record, holder),
     );
     // The warning about the failover has the remedy that uses the standby's copy.
     return { Message, Remedies: restoresOf(record) };
   }
   if (isOnRemovedNode) return adviseOnRemovedNode(view, record);
   const standby = holder ?? view.get('node', record.Standby?.NodeID ?? '');
-  if (Problem === 'diverged') return adviseOnDivergence(record, host, standby);
+  if (Problem === 'diverged') return adviseOnDivergence(view, record, standby);
   const restore = Problem === 'missing' ? unfinishedRestore(view, record) : undefined;
   if (restore !== undefined)
     return endingWith(`${volume} has not been restored from the trash yet; to finish that, run`, restore);
   if (Problem === undefined) return undefined;
-  // With any other problem, the data still exists somewhere.
-  const resets = Problem === 'missing' || Problem === 'replaced' ? [remedyOfVolume('reset-volume', record)] : [];
+  // The warning about newer data has the commands that continue with it.
+  const resets = nodesWithNewerData(view, record).length > 0 ? [] : [remedyOfVolume('reset-volume', record)];
   return { Message: describeVolumeProblem(Name, host, Problem), Remedies: [...restoresOf(record), ...resets] };
 }
 
@@ -161,15 +181,15 @@ function restoresOf(record: VolumeRecord): Remedy[] {
   return isHostPath(record.Name) ? [] : [remedyOfVolume('list-snapshots', record)];
 }
 
-function promotionOf({ Name }: VolumeRecord, standby: Node): Remedy {
-  return { Kind: 'switch-to-standby', Replica: Name, Node: nameOf('node', standby) };
+function promotionOf(view: View, { Name }: VolumeRecord, standby: Node): Remedy {
+  return { Kind: 'switch-to-standby', Replica: Name, Node: nodeArgument(view, standby) };
 }
 
 function adviseOnLeftBehind(view: View, record: VolumeRecord): Advice {
-  const copy = { Volumes: [record.Name], Node: hostnameOfData(view, record) };
+  const copy = { Volumes: [record.Name], Node: placeArgument(view, record) };
   const use: Remedy = { Kind: 'use-copy', ...copy };
   const remove: Remedy = { Kind: 'remove-copy', ...copy };
-  const problem = `a task has left the data in ${describeVolumes([record.Name])} behind on ${copy.Node}`;
+  const problem = `a task has left the data in ${describeVolumes([record.Name])} behind on ${hostnameOfData(view, record)}`;
   if (view.get('node', record.NodeID) === undefined)
     return endingWith(`${problem}, which was removed; to forget it, run`, remove);
   const Message = `${problem}; go back to it with ${quoteCommand(use)}, or discard it with ${quoteCommand(remove)}`;
@@ -180,14 +200,16 @@ function adviseOnLeftBehind(view: View, record: VolumeRecord): Advice {
 function adviseOnRemovedNode(view: View, record: VolumeRecord): Advice {
   const host = hostnameOfData(view, record);
   const reset = remedyOfVolume('reset-volume', record);
-  const hasNamesake = view.byName('node', host).some(({ Status }) => Status.State !== 'down');
-  const use: Remedy = { Kind: 'use-copy', Volumes: [record.Name], Node: host };
-  const handover = hasNamesake
-    ? `if ${host} has joined again with its disk, run ${quoteCommand(use)}; otherwise, `
-    : '';
+  const namesake = view.byName('node', host).find(({ Status }) => Status.State !== 'down');
+  const use: Remedy | undefined = namesake && {
+    Kind: 'use-copy',
+    Volumes: [record.Name],
+    Node: nodeArgument(view, namesake),
+  };
+  const handover = use ? `if ${host} has joined again with its disk, run ${quoteCommand(use)}; otherwise, ` : '';
   return {
     Message: `${describeVolumes([record.Name])} was on ${host}, which was removed; ${handover}restore it, or continue without its data: ${commandOf(reset)}`,
-    Remedies: [...(hasNamesake ? [use] : []), ...restoresOf(record), reset],
+    Remedies: [...(use ? [use] : []), ...restoresOf(record), reset],
   };
 }
 
@@ -212,7 +234,7 @@ function adviseOnUnfinishedRemoval(view: View, record: VolumeRecord): Advice {
   const fallback =
     holder === undefined
       ? ''
-      : `; only if ${quoteCommand({ Kind: 'list-trash' })} lacks the volume, continue with its standby: ${commandOf(promotionOf(record, holder))}`;
+      : `; only if ${quoteCommand({ Kind: 'list-trash' })} lacks the volume, continue with its standby: ${commandOf(promotionOf(view, record, holder))}`;
   return { Message: `${problem}; ${advice}${fallback}`, Remedies: [undo, finish] };
 }
 
@@ -236,14 +258,15 @@ function abandonedRestoreUndo(view: View, { Name, NodeID }: VolumeRecord): strin
   return last?.Spec.Source.Kind === 'dump' && last.Status.Phase === 'failed' ? undoCommandOf(last) : undefined;
 }
 
-function adviseOnDivergence(record: VolumeRecord, host: string, standby: Node | undefined): Advice {
+function adviseOnDivergence(view: View, record: VolumeRecord, standby: Node | undefined): Advice {
+  const host = hostnameOfData(view, record);
   const other = standby && nameOf('node', standby);
   const problem = `volume ${record.Name} on ${host} lacks writes that ${other ?? 'its former standby'} has, as after its disk was restored from an image`;
-  const reset = { ...remedyOfVolume('reset-volume', record), Node: host };
+  const reset = { ...remedyOfVolume('reset-volume', record), Node: placeArgument(view, record) };
   const Remedies = [reset, ...restoresOf(record)];
   if (standby === undefined)
     return { Message: `${problem}; to continue without them, run ${quoteCommand(reset)}`, Remedies };
-  const promotion = promotionOf(record, standby);
+  const promotion = promotionOf(view, record, standby);
   const choice = `that on ${other} with ${quoteCommand(promotion)}, or that on ${host} with ${quoteCommand(reset)}`;
   return {
     Message: `${problem}; choose the copy that continues, and the other one goes to the trash: ${choice}`,

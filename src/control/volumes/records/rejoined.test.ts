@@ -84,6 +84,6 @@ test('the advice keeps the data of a removed stack, also after the removal of th
   });
   expect(describeRejoinedData(world.view, [{ ...unused, IsRequired: false }])).toBeUndefined();
   const onRemovedNode = { ...unused, NodeID: 'removed' as NodeId };
-  expect(describeRecordProblem(world.view, onRemovedNode)).toContain(`reset shop_db --to ${record.Hostname}`);
+  expect(describeRecordProblem(world.view, onRemovedNode)).toContain(`reset shop_db --to ${id}`);
   expect(describeRecordProblem(world.view, { ...onRemovedNode, Hostname: 'other' })).not.toContain('--to');
 });
