@@ -245,7 +245,7 @@ export const dataBugs: readonly Bug[] = [
       }),
     }),
     plan: panicPlan,
-    seed: 10,
+    seed: 15,
   },
   {
     ...dataBug(

@@ -1,5 +1,6 @@
 import { messageOf } from '../../../src/base/index.ts';
 import { nodeRemoval } from '../../../src/control/index.ts';
+import type { NodeId } from '../../../src/model/index.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Host } from '../world/host.ts';
@@ -12,7 +13,7 @@ const MAX_ROUTINE_RESTART_MS = 8_000;
 /** An operator who restarts one daemon at a time waits this long after each one. */
 const RESTART_RECOVERY_TIME: Micros = ms(10_000);
 
-/** An operator removes the former node of a rejoined host after this time, if its data has failed over. */
+/** An operator removes the former node of a rejoined host after this time, if its data has failed over, and else later by force. */
 const CLEANUP_DELAY: Micros = ms(60_000);
 
 const POLL_INTERVAL: Micros = ms(1_000);
@@ -68,6 +69,21 @@ export function leaveSwarm(world: World, host: Host): undefined {
   removeAndRejoin();
 }
 
+/** Plays an operator who removes a node whose host has another identity now. */
+export function cleanUpFormerNode(world: World, id: NodeId, { mayForce }: { readonly mayForce: boolean }): void {
+  const attempt = (isForced: boolean) => {
+    const view = world.view();
+    const former = view?.get('node', id);
+    if (view !== undefined && former === undefined) return;
+    world.timeline.after(CLEANUP_DELAY, () => attempt(mayForce));
+    const leader = [...world.managers()].find((running) => running.host === world.leader());
+    const hasData = [...(view?.find('volumeRecord', 'node', id) ?? [])].length > 0;
+    if (former === undefined || leader === undefined || (hasData && !isForced)) return;
+    void leader.process.receive(leader.manager.update((latest, now) => nodeRemoval(latest, former, isForced, now)));
+  };
+  world.timeline.after(CLEANUP_DELAY, () => attempt(false));
+}
+
 /** Takes a worker out of the swarm. Returns the function that joins it again as a new node. */
 export function rejoinWithVolumes(
   world: World,
@@ -77,19 +93,14 @@ export function rejoinWithVolumes(
   const daemon = world.daemon(host);
   if (daemon === undefined || host.isManager) return undefined;
   const { nodeId: formerId } = host;
-  const removeFormerNode = () => {
-    const view = world.view();
-    const former = view?.get('node', formerId);
-    const leader = [...world.managers()].find((running) => running.host === world.leader());
-    const hasData = [...(view?.find('volumeRecord', 'node', formerId) ?? [])].length > 0;
-    if (former === undefined || leader === undefined || hasData) return;
-    void leader.process.receive(leader.manager.update((latest, now) => nodeRemoval(latest, former, false, now)));
-  };
   const join = () => {
+    // The end of another fault can have started the former node again.
+    if (world.daemon(host) !== undefined) world.kill(host, { resetsConnections: true });
     host.isLocked = false;
     world.joinAsNewNode(host);
     host.markBusyUntil(world.timeline.now + CLEANUP_DELAY);
-    world.timeline.after(CLEANUP_DELAY, removeFormerNode);
+    // After a wipe, the old tasks still run, so the operator must not force the removal.
+    cleanUpFormerNode(world, formerId, { mayForce: after !== 'wipe' });
   };
   if (after !== 'leave') {
     world.kill(host, { resetsConnections: false });

@@ -18,6 +18,9 @@ const WINDOW = ms(80_000);
 /** The store times of two leaders can differ by this much. */
 const CLOCK_TOLERANCE_MS = 2_000;
 
+/** The observers start again when an older state of the cluster is restored, which brings its operations back. */
+const judgedOperations = new WeakMap<World, Set<string>>();
+
 /**
  * Judges each promotion by the disks and the containers themselves. It then excuses the lost entries, so it must precede
  * `data-survives`, which checks that nothing else is ever missing.
@@ -27,7 +30,7 @@ export const failoversAreSafe: Invariant = {
   description:
     'an automatic failover follows the end of the old task, undoes no restore, lets no task complete on the old copy, loses at most its window, and says from when',
   observe: (world) => {
-    const judged = new Set<string>();
+    const judged = judgedOperations.getOrInsert(world, new Set());
     /** The store time at which each entry was written. */
     const storeTimes = new Map<number, number>();
     function judge(operation: VolumeOperation): void {

@@ -26,6 +26,10 @@ export const managersAgree: Invariant = {
     const leaders = new Map<number, string>();
     let checks = 0;
     return {
+      // A backup starts a new log, whose terms repeat those of the old one.
+      onFault: (_host, { kind }) => {
+        if (kind === 'restore') leaders.clear();
+      },
       onElected: ({ name }, term) => {
         const firstLeader = leaders.get(term) ?? name;
         leaders.set(term, name);

@@ -1,5 +1,10 @@
 import { findHold, slotKeyOf } from '../../../src/control/index.ts';
-import { findAwaitedRestore } from '../../../src/control/volumes/records/index.ts';
+import {
+  dataQueryOf,
+  findAwaitedRestore,
+  locateData,
+  nodesWithNewerData,
+} from '../../../src/control/volumes/records/index.ts';
 import type { Node, NodeId, Task, TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
@@ -64,6 +69,9 @@ function findSuitableNode(view: View, task: Task, usageByNode: Map<NodeId, NodeU
   if (template === undefined || findHold(view, slotKeyOf(task)) !== undefined) return undefined;
   // A new user of a volume waits for the data that is on its way. An abandoned upload ends only after a minute.
   if (findAwaitedRestore(view, task) !== undefined) return undefined;
+  const data = locateData(view, dataQueryOf(view, task));
+  if (data.kind === 'node' && data.records.some((record) => nodesWithNewerData(view, record).length > 0))
+    return undefined;
   const dataNode = requiredDataNode(view, task);
   for (const node of view.list('node')) {
     if (dataNode !== undefined && (dataNode !== node.ID || isStoppingOn(view, node))) continue;

@@ -27,6 +27,11 @@ const RELEASE_DEADLINE = ms(150_000);
 interface Moment {
   readonly at: number;
   readonly lastEntries: ReadonlyMap<string, number>;
+  readonly imageRestores: number;
+}
+
+function countImageRestores(world: World): number {
+  return [...world.hosts.values()].reduce((sum, { data }) => sum + data.imageRestores, 0);
 }
 
 /** Compares each standby's ledger with what its snapshots really contain. */
@@ -39,6 +44,7 @@ export const standbysAreSound: Invariant = {
     const seen = new Map<string, { entry: StandbyEntry; lastEntry: number | undefined }>();
     /** When a host has last confirmed a copy, or last had an excuse not to, by host and record. */
     const confirmedAt = new Map<string, Micros>();
+    const seenCopies = new Set<string>();
     const neededAt = new Map<string, Micros>();
     /** The store time since which the constraints of a volume's writers exclude its standby, by host and record. */
     const excludedAt = new Map<string, number>();
@@ -59,7 +65,10 @@ export const standbysAreSound: Invariant = {
       if (entry.confirmedAt > (excludedAt.get(key) ?? Number.POSITIVE_INFINITY) + CLOCK_TOLERANCE_MS)
         world.fail(name, `${host.name} has got a sync although a constraint excludes it`);
       const moment = moments.findLast(({ at }) => at <= entry.confirmedAt - CLOCK_TOLERANCE_MS);
-      const promised = moment?.lastEntries.get(generationKey({ ID: entry.recordId, Generation: entry.generation }));
+      // An older disk takes back the entries of the moments before it.
+      const generation = generationKey({ ID: entry.recordId, Generation: entry.generation });
+      const promised =
+        moment?.imageRestores === countImageRestores(world) ? moment.lastEntries.get(generation) : undefined;
       if (promised !== undefined && !entries.includes(promised))
         world.fail(name, `the copy on ${host.name} lacks an entry from before its confirmation`);
       if (previous === undefined) return;
@@ -77,9 +86,13 @@ export const standbysAreSound: Invariant = {
       if (host === undefined) return;
       if (host.nodeId === NodeID) world.fail(name, `${Name} has its standby on its own node`);
       const entry = host.data.ledger?.entries.find(({ recordId }) => recordId === ID);
-      if (syncedStandbyOf(record) !== undefined && !host.data.pool.snapshots.has(entry?.snapshotId ?? ''))
-        world.fail(name, `${host.name} has deleted its copy of ${Name}`);
       const key = `${host.name} ${ID}`;
+      const hasCopy = host.data.pool.snapshots.has(entry?.snapshotId ?? '');
+      if (hasCopy && host.data.pool.snapshots.get(entry?.snapshotId ?? '')?.trashedAt === undefined)
+        seenCopies.add(key);
+      // An older state can list a copy that its node has released since.
+      const mustHaveCopy = syncedStandbyOf(record) !== undefined && (seenCopies.has(key) || !world.data.isStoreOlder);
+      if (mustHaveCopy && !hasCopy) world.fail(name, `${host.name} has deleted its copy of ${Name}`);
       if (!confirmedAt.has(key) || !isSyncExpected(view, record)) confirmedAt.set(key, world.timeline.now);
       if (isOverdue(confirmedAt.get(key) ?? 0, CONFIRMATION_DEADLINE))
         world.fail(name, `the copy of ${Name} on ${host.name} is no longer confirmed: ${JSON.stringify(Standby)}`);
@@ -119,7 +132,7 @@ export const standbysAreSound: Invariant = {
         else for (const record of view.list('volumeRecord')) noteExclusions(view, record, at);
         for (const host of hosts) for (const entry of host.data.ledger?.entries ?? []) checkEntry(host, entry);
         if (view === undefined || at === undefined) return;
-        moments.push({ at, lastEntries: new Map(world.data.lastEntries) });
+        moments.push({ at, lastEntries: new Map(world.data.lastEntries), imageRestores: countImageRestores(world) });
         for (const record of view.list('volumeRecord')) {
           forgetFormerStandbys(record);
           if (record.Standby !== undefined) checkRecord(view, record);

@@ -28,6 +28,9 @@ interface DiskState {
   readonly wasPoolFull: boolean;
 }
 
+/** The observers start again when an older state of the cluster is restored, but the disks keep their trash. */
+const disks = new WeakMap<HostVolumes, DiskState>();
+
 /**
  * Checks the disks against the table of deletions in docs/design/copies.md, without asking `decideDeletion`.
  *
@@ -39,7 +42,6 @@ export const writesStayReachable: Invariant = {
   description:
     'a host keeps each acknowledged write that it has until the trash expires, is purged or is full, and a command can restore or promote it',
   observe: (world) => {
-    const disks = new WeakMap<HostVolumes, DiskState>();
     /** Since when a leader has known that the current data of a record is unreachable. No node can know that earlier. */
     const unreachableSince = new Map<string, Micros>();
     /** The node that could take over each record, as last seen while its primary worked. */

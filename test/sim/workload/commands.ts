@@ -5,7 +5,7 @@
 
 import { parseArgs } from 'node:util';
 import { type Random, RucheError, sleep } from '../../../src/base/index.ts';
-import { commandOf } from '../../../src/contract/index.ts';
+import { commandOf, parseReplica } from '../../../src/contract/index.ts';
 import {
   activeOperations,
   controlError,
@@ -24,7 +24,7 @@ import { ms, pick, randomStream } from '../virtual/index.ts';
 import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
-import { DATA_STACK, findDataHost } from './data.ts';
+import { DATA_STACK, findDataHost, LEDGER } from './data.ts';
 import { ROTATED } from './secrets.ts';
 import { requestOf } from './stacks.ts';
 
@@ -216,6 +216,11 @@ async function followAdvice({ world, server, random }: Session): Promise<void> {
   if (advice === undefined) return;
   world.count('branch advice followed');
   const error = await runCommand(world, advice);
+  // Only a standby knows that it has released a copy which an older state of the cluster lists. The error names a reset.
+  if (world.data.isStoreOlder && error?.message.includes('has no complete copy')) {
+    await runCommand(world, `volume reset ${LEDGER}1`);
+    return;
+  }
   // The planner has accepted a command whose plan a concurrent deployment has made stale.
   const isRefusal =
     error && REFUSALS.includes(error.code) && !error.message.includes('changed since the plan was made');
@@ -247,9 +252,9 @@ async function resetVolume(session: Session, { positionals: [Name = ''], values 
 }
 
 async function promoteCopy({ world, server, api }: Session, { positionals }: Arguments): Promise<void> {
-  const [Service = '', Node = ''] = positionals;
+  const [replica = '', Node = ''] = positionals;
   const hasDiverged = [...server.manager.view().list('volumeRecord')].some(({ Problem }) => Problem === 'diverged');
-  const body = { Service, Node, AcceptsDataLoss: true, Confirmed: true };
+  const body = { ...parseReplica(replica), Node, AcceptsDataLoss: true, Confirmed: true };
   await api.handlers['POST /volume-operations/move'](api.request(), body);
   if (hasDiverged) world.count('branch diverged copy chosen');
 }

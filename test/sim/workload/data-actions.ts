@@ -21,6 +21,7 @@ import {
   DEFAULT_RETENTION,
   expectedVolumeOf,
   newId,
+  nodesWithCopy,
   unmarkedNodesOf,
   volumesOfOperation,
 } from '../../../src/model/index.ts';
@@ -174,9 +175,11 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
 /** Sends each node the volume that a task would expect after an older state of the cluster was restored. */
 async function checkOutdatedCopies(world: World): Promise<void> {
   for (const record of [...(world.view()?.find('volumeRecord', 'stack', DATA_STACK) ?? [])]) {
-    for (const { name, nodeId, data } of world.hosts.values()) {
-      // Nobody tells a removed node that its copy is outdated, and an image of a disk can be from before that.
-      if (world.view()?.get('node', nodeId) === undefined || data.imageRestores > 0) continue;
+    for (const { name, nodeId, data, hasRejoined } of world.hosts.values()) {
+      // Nobody tells a removed or a former node that its copy is outdated, and an image of a disk can be from before that.
+      if (world.view()?.get('node', nodeId) === undefined || hasRejoined || data.imageRestores > 0) continue;
+      // An older state does not list the nodes that have got the data since.
+      if (world.data.isStoreOlder && !nodesWithCopy(record, 'superseded').includes(nodeId)) continue;
       if (nodeId === record.NodeID || unmarkedNodesOf(record).includes(nodeId)) continue;
       const { generation } = await data.marks.check(
         { ...expectedVolumeOf(record), Generation: 1, State: 'marked' },

@@ -18,6 +18,7 @@ const VOLUME = `${LEDGER}1`;
 export function generatePanics({ workload, faultPhaseMs }: SizedPlan, workers: readonly string[], seed: number) {
   if (!workload.panics) return [];
   const random = randomStream(seed, 'panics');
+  const amnesia = randomStream(seed, 'amnesia');
   const failsOver = withProbability(random, 0.5);
   const deployment = { stack: deploymentWith({ hasStandby: true, failsOver, isOnWorkers: true }) };
   const backup: Action = { data: { kind: 'backup', host: '', slot: 1 } };
@@ -32,6 +33,7 @@ export function generatePanics({ workload, faultPhaseMs }: SizedPlan, workers: r
       { atMs: outageMs - 30_000, ...backup },
       { atMs: outageMs - randomBetween(random, [5_000, 60_000]), fault: { kind: 'diskImage', node: 'allWorkers' } },
       ...drawOutage(outageMs, random),
+      ...drawAmnesia(outageMs, amnesia),
     );
     // A user who tries little leaves more of the cluster's own reactions to be seen.
     const maxPauseMs = pick(random, [12_000, 30_000, 90_000]) ?? 0;
@@ -56,6 +58,21 @@ function drawOutage(atMs: number, random: Random): ScenarioEvent[] {
   const first = drawFault(withProbability(random, 0.85) ? 'primary' : 'standby', 0);
   const second = pick(random, ['standby', 'primary', 'leader', undefined, undefined]);
   return second === undefined ? [first] : [first, drawFault(second, randomBetween(random, [1_000, 90_000]))];
+}
+
+/** In some outages, a host with data joins again as a new node, or the cluster returns to its state from before the outage. */
+function drawAmnesia(outageMs: number, random: Random): ScenarioEvent[] {
+  const atMs = outageMs + randomBetween(random, [1_000, PANIC_MS - 30_000]);
+  const forMs = randomBetween(random, [5_000, 25_000]);
+  const node = pick(random, ['primary', 'standby']) ?? 'primary';
+  const choices: ScenarioEvent[][] = [
+    [
+      { atMs: outageMs - randomBetween(random, [1_000, 60_000]), fault: { kind: 'backup', node: 'leader' } },
+      { atMs, fault: { kind: 'restore', node: 'leader', forMs } },
+    ],
+    [{ atMs, fault: { kind: 'rejoin', node, after: withProbability(random, 0.5) ? 'leave' : 'reboot', forMs } }],
+  ];
+  return withProbability(random, 0.4) ? (pick(random, choices) ?? []) : [];
 }
 
 function drawReaction(deployment: Action, workers: readonly string[], random: Random): Action {

@@ -76,6 +76,8 @@ export class ClusterData {
   /** What each operation has last staged from a standby's copy, by operation and volume. */
   readonly clones = new Map<string, readonly number[]>();
   readonly snapshots: SimulatedSnapshot[] = [];
+  /** Set once an older state of the cluster has been restored. The nodes can then have other data than the store says. */
+  isStoreOlder = false;
   /** The I/O of each manager that has started, for the requests of nodes. */
   readonly ioOfManager = new WeakMap<Manager, VolumeIo>();
   /** Returns the host of a node if its daemon runs and can be reached. */

@@ -43,6 +43,9 @@ export interface HostOptions {
 export interface Backup {
   readonly index: number;
   readonly chunks: readonly Uint8Array[];
+  /** Stands for the data that the volume records placed on the nodes. */
+  readonly volumes: string;
+  readonly nodeIds: readonly NodeId[];
 }
 
 /** A simulated host with a clock, disk, engine and network link, all of which outlive its processes. */
@@ -52,6 +55,8 @@ export class Host {
   nodeId: NodeId;
   /** Whether the daemon runs a manager, according to the role in its member file. */
   isManager: boolean;
+  /** Set once the host has become a new node that has the volumes of its former one. */
+  hasRejoined = false;
   /** The installed version of Ruche. */
   version: RucheVersion;
   /** A pending force-new-cluster, from a backup or from the existing WAL. Cleared when the manager has started. */

@@ -372,6 +372,7 @@ export class World {
 
   /** Joins a host with a new identity and without the state of its daemon. Its volumes and its containers stay. */
   joinAsNewNode(host: Host): void {
+    host.hasRejoined = true;
     host.forgetIdentity(newId(this.#idRandom) as NodeId);
     this.#registrar.scheduleJoin(host);
   }
