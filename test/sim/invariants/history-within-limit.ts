@@ -1,3 +1,4 @@
+import { retryLimit } from '../../../src/control/replicas/tasks/index.ts';
 import {
   ADDRESS_COOLDOWN_MS,
   isTerminal,
@@ -66,7 +67,7 @@ function slotsOverLimit(view: View): ReadonlyMap<string, string> {
     const live = Math.max(1, tasks.length - terminated);
     const retries = Math.min(maxAttempts, countUpdateRetries(service, tasks));
     const restartHistoryLimit = (tasks.some(hasSlot) ? maxAttempts + 1 : 2 * maxAttempts) + retries + live;
-    const limit = maxAttempts > 0 ? restartHistoryLimit : taskHistoryLimit(view.cluster()?.Spec ?? {});
+    const limit = maxAttempts > 0 ? restartHistoryLimit : limitWithoutPolicy(view, service, live);
     // The last task of a finished slot is retained regardless of the limit.
     if (tasks.length > limit && terminated > (hasAbandonedAttempt(service, tasks) ? 2 : 1))
       overLimit.set(
@@ -75,6 +76,12 @@ function slotsOverLimit(view: View): ReadonlyMap<string, string> {
       );
   }
   return overLimit;
+}
+
+/** A scheduled job has a retry limit even without a policy, so the reaper leaves room for those retries. */
+function limitWithoutPolicy(view: View, service: Service, live: number): number {
+  const clusterLimit = taskHistoryLimit(view.cluster()?.Spec ?? {});
+  return service.Internal.Cron === undefined ? clusterLimit : Math.max(clusterLimit, retryLimit(service, 0) + live);
 }
 
 /**
