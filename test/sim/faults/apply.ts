@@ -290,7 +290,11 @@ function restoreOlderDisk(world: World, host: Host): (() => void) | undefined {
     for (const record of world.view()?.find('volumeRecord', 'node', host.nodeId) ?? []) {
       world.data.lastEntries.delete(generationKey(record));
       const holder = copyHolderOf(record);
-      if (holder === undefined || world.data.reach(holder) === undefined) world.data.acknowledged.delete(record.Name);
+      const standby = holder && world.data.reach(holder)?.data;
+      const { snapshotId = '' } = standby?.ledger?.entries.find(({ recordId }) => recordId === record.ID) ?? {};
+      const copied = new Set(standby?.pool.snapshots.get(snapshotId)?.entries);
+      const kept = world.data.acknowledged.get(record.Name)?.filter((entry) => copied.has(entry));
+      world.data.acknowledged.set(record.Name, kept ?? []);
     }
     boot();
   };

@@ -54,8 +54,8 @@ export const standbysAreSound: Invariant = {
 
     function checkEntry(host: Host, entry: StandbyEntry): void {
       const key = `${host.name} ${entry.recordId}`;
-      // An image of the standby's own disk takes its copy back in time.
-      const diskKey = `${key} ${host.data.imageRestores}`;
+      // An image of the standby's own disk takes its copy back in time, and a host that was reinstalled starts afresh.
+      const diskKey = `${key} ${host.nodeId} ${host.data.imageRestores}`;
       const previous = seen.get(diskKey);
       const entries = host.data.pool.snapshots.get(entry.snapshotId)?.entries;
       if (entries === undefined || previous?.entry.sequence === entry.sequence) return;

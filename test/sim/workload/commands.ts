@@ -25,6 +25,7 @@ import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
 import { DATA_STACK, findDataHost, LEDGER } from './data.ts';
+import { ABSENT } from './ledger.ts';
 import { ROTATED } from './secrets.ts';
 import { requestOf } from './stacks.ts';
 
@@ -265,7 +266,9 @@ async function cancelOperation({ server, api }: Session, { values }: Arguments):
     await api.handlers['POST /volume-operations/{id}/cancel'](request(operation));
 }
 
-async function replaceNode({ api }: Session, { positionals: [host], values }: Arguments): Promise<void> {
+async function replaceNode({ world, api }: Session, { positionals: [host], values }: Arguments): Promise<void> {
+  // The command removes the node, and its host can then join again with the default settings.
+  world.ledger.recordRequest(`node ${host}`, ABSENT, ABSENT);
   for (const DryRun of [true, false])
     await api.handlers['POST /nodes/{id}/recovery'](api.request(host), { DryRun, Force: values.force === true });
 }
