@@ -55,12 +55,15 @@ describe('a deployment of four services from one image', () => {
     await writeFile(file, JSON.stringify({ name: 'notes', services }));
     const writes: string[] = [];
     using _output = vi.spyOn(process.stdout, 'write').mockImplementation((text) => writes.push(String(text)) > 0);
-    using _clock = setInterval(() => api.clock.advance(250), 5);
+    // The steps before the rollout wait for other programs, so a busy machine would use up their deadlines.
+    using _clock = setInterval(() => {
+      if (writes.some((text) => text.includes('Deploying revision'))) api.clock.advance(250);
+    }, 5);
     await createProgram().parseAsync(['deploy', '-f', file, '--socket', api.socket, '--yes'], { from: 'user' });
     return finalScreen(writes)
       .replace(api.socket, 'production')
       .replace(/(?<=Files: )\S*compose/, 'compose')
-      .replace(/(?<=took )[\d.]+ m?s/, '12.3 s');
+      .replace(/(?<=took )[\d.]+ (ms|s|min)/, '12.3 s');
   }
 
   test('the first one, a routine release and a failed one', async () => {
