@@ -20,6 +20,8 @@ mount_root() {
   mount -t overlay -o "volatile,lowerdir=/,upperdir=$directory/upper,workdir=$directory/work" overlay "$root"
   for path in run root home dev; do mount -t tmpfs -o mode=755 tmpfs "$root/$path"; done
   mount -t tmpfs tmpfs "$root/tmp"
+  # The overlay omits the mount with the programs that --debian-13 selects.
+  if [ -e /usr/local/sbin/haproxy ]; then cp -a /usr/local/sbin/. "$root/usr/local/sbin"; fi
   shared=$(dirname "$directory")
   mkdir -p "$root$shared"
   mount --bind "$shared" "$root$shared"
