@@ -9,8 +9,8 @@ import type { BlobStore } from '../store/blobs.ts';
 import { explainDiskFull } from '../store/files.ts';
 import type { Credentials } from './credentials.ts';
 import { type FetchedManifest, ManifestCache } from './manifest-cache.ts';
-import { isTemporaryStatus, repeatWhileBusy } from './repeats.ts';
 import { errorFromResponse } from './response-errors.ts';
+import { isTemporaryStatus, retryWhileBusy } from './retries.ts';
 import { type RegistryRequest, RegistrySession } from './session.ts';
 import { type RegistrySettings, resolveEndpoints } from './settings.ts';
 import {
@@ -103,7 +103,7 @@ export class RepositoryClient {
     return `${this.#session.endpoint.base}/v2/${this.#reference.path}/manifests/${name}`;
   }
 
-  /** Without a digest, a `GET` must follow, because only its response says why the registry refuses. */
+  /** Without a digest, a `GET` must follow, because only its response has the registry's error message. */
   async #headManifest(name: string, signal: AbortSignal): Promise<ManifestHead> {
     const response = await this.#requestManifest('HEAD', name, true, signal);
     await discard(response);
@@ -112,8 +112,8 @@ export class RepositoryClient {
     return { digest: isDigest(digest) ? digest : undefined, isBusy: false };
   }
 
-  async #getManifest(name: string, mayRepeat: boolean, signal: AbortSignal): Promise<FetchedManifest> {
-    const response = await this.#requestManifest('GET', name, mayRepeat, signal);
+  async #getManifest(name: string, mayRetry: boolean, signal: AbortSignal): Promise<FetchedManifest> {
+    const response = await this.#requestManifest('GET', name, mayRetry, signal);
     const url = this.#manifestUrl(name);
     if (response.status !== 200) throw await errorFromResponse(response, url, this.#reference);
     const contentType = response.headers.get('content-type') ?? '';
@@ -131,24 +131,24 @@ export class RepositoryClient {
   #requestManifest(
     method: 'GET' | 'HEAD',
     name: string,
-    mayRepeat: boolean,
+    mayRetry: boolean,
     signal: AbortSignal,
   ): Promise<HttpResponse> {
     const headers = { accept: ACCEPTED_MANIFESTS.join(', ') };
     const request = { method, path: `/v2/${this.#reference.path}/manifests/${name}`, headers, signal };
     // Asking the next endpoint is faster than waiting for a mirror.
-    return mayRepeat && !this.#session.endpoint.isMirror ? this.#sendPatiently(request) : this.#session.send(request);
+    return mayRetry && !this.#session.endpoint.isMirror ? this.#sendWithRetries(request) : this.#session.send(request);
   }
 
-  #sendPatiently(request: RegistryRequest): Promise<HttpResponse> {
-    return repeatWhileBusy(() => this.#session.send(request), this.#clock, request.signal);
+  #sendWithRetries(request: RegistryRequest): Promise<HttpResponse> {
+    return retryWhileBusy(() => this.#session.send(request), this.#clock, request.signal);
   }
 
   /** Fetches a small blob, such as an image config, into memory. */
   async fetchDocument(blob: Descriptor, maxBytes: number, signal: AbortSignal): Promise<Buffer> {
     const path = `/v2/${this.#reference.path}/blobs/${blob.digest}`;
     const url = this.#session.endpoint.base + path;
-    const response = await this.#sendPatiently({ method: 'GET', path, signal });
+    const response = await this.#sendWithRetries({ method: 'GET', path, signal });
     if (response.status !== 200) throw await errorFromResponse(response, url, this.#reference);
     const bytes = await readBoundedBody(response, maxBytes, url);
     const actual = computeDigest(bytes);
@@ -205,7 +205,7 @@ export class RepositoryClient {
     const path = `/v2/${this.#reference.path}/blobs/${blob.digest}`;
     const url = this.#session.endpoint.base + path;
     const headers: Record<string, string> = progress.sizeBytes === 0 ? {} : { range: `bytes=${progress.sizeBytes}-` };
-    const response = await this.#sendPatiently({ method: 'GET', path, headers, signal: options.signal });
+    const response = await this.#sendWithRetries({ method: 'GET', path, headers, signal: options.signal });
     if (response.status !== 200 && response.status !== 206)
       throw await errorFromResponse(response, url, this.#reference);
     if (!resumesAtOffset(response, progress)) {
@@ -247,7 +247,7 @@ export interface DownloadOptions {
 
 interface ManifestHead {
   readonly digest: Digest | undefined;
-  /** Whether the registry was still busy after the last repetition. */
+  /** Whether the registry was still busy after the last retry. */
   readonly isBusy: boolean;
 }
 

@@ -6,7 +6,7 @@ import { member } from '../../../test/support/images/archive.ts';
 import { LINUX, sendRegistryError, TestRegistry } from '../../../test/support/images/registry.ts';
 import { buildLayer, neverAborted, type TestStore, testStore } from '../../../test/support/images/store.ts';
 import type { Images } from '../images.ts';
-import { MAX_REPEAT_WAIT_MS } from './repeats.ts';
+import { MAX_RETRY_WAIT_MS } from './retries.ts';
 
 let registry: TestRegistry;
 let store: TestStore;
@@ -68,7 +68,7 @@ test('resolves a tag in a registry that does not support HEAD', async () => {
   expect(await images.registryDigest(name(), options)).toBe(digest);
 });
 
-test('repeats any few temporary refusals', async () => {
+test('retries after a few temporary errors', async () => {
   const { digest } = publish();
   const refusals = fc.array(fc.constantFrom(408, 429, 500, 502, 503, 504), { maxLength: 3 });
   const property = fc.property(refusals, async (statuses) => {
@@ -87,7 +87,7 @@ test('waits as long as the registry asks', async () => {
 });
 
 test("reports the registry's message at once if it asks for a longer wait than there is time for", async () => {
-  refuseNext([429, 429], String(MAX_REPEAT_WAIT_MS));
+  refuseNext([429, 429], String(MAX_RETRY_WAIT_MS));
   await expect(images.registryDigest(name(), options)).rejects.toThrow('Rate exceeded');
   expect(store.clock.waits).toEqual([]);
 });

@@ -17,7 +17,7 @@ import { RucheError } from '../../base/index.ts';
 import { computeDigest } from '../digest.ts';
 import type { Images } from '../images.ts';
 import type { PullProgress } from '../pull-options.ts';
-import { MAX_REPEAT_WAIT_MS } from './repeats.ts';
+import { MAX_RETRY_WAIT_MS } from './retries.ts';
 
 let registry: TestRegistry;
 let store: TestStore;
@@ -232,7 +232,7 @@ describe('registry connections', () => {
       message: expect.stringContaining('503'),
     });
     expect(store.clock.waits.length).toBeGreaterThan(2);
-    expect(store.clock.waits.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(MAX_REPEAT_WAIT_MS);
+    expect(store.clock.waits.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(MAX_RETRY_WAIT_MS);
     expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
   });
 

@@ -1,10 +1,10 @@
-// Repeats the requests that a busy registry turns away.
+// Retries the requests that a busy registry rejects.
 import { randomInt } from 'node:crypto';
 import { backoffDelay, type Clock, RucheError, sleep, wallTime } from '../../base/index.ts';
 import { discard, type HttpResponse } from './transport.ts';
 
 /** The sum of all waits. It is shorter than the deadlines of a deployment's lookups, so that users get the registry's own message. */
-export const MAX_REPEAT_WAIT_MS = 20_000;
+export const MAX_RETRY_WAIT_MS = 20_000;
 /** A server error that lasts longer is an outage, in which a node should turn to its peers. */
 const MAX_FAILURE_WAIT_MS = 5_000;
 const BACKOFF = { initialMs: 250, maxMs: 2_000 };
@@ -15,7 +15,7 @@ export function isTemporaryStatus(status: number): boolean {
 }
 
 /** Returns the first response without a temporary status, or the last one for which there was time. */
-export async function repeatWhileBusy(
+export async function retryWhileBusy(
   send: () => Promise<HttpResponse>,
   clock: Clock,
   signal: AbortSignal,
@@ -28,11 +28,11 @@ export async function repeatWhileBusy(
     try {
       const response = await send();
       waitMs += retryAfterMs(response, clock);
-      if (!shouldRepeat(response.status, waitedMs + waitMs)) return response;
+      if (!shouldRetry(response.status, waitedMs + waitMs)) return response;
       await discard(response);
     } catch (error) {
       const isFromTokenServer = error instanceof RucheError && error.code === 'registry-failed';
-      if (!isFromTokenServer || !shouldRepeat(Number(error.params.status), waitedMs + waitMs)) throw error;
+      if (!isFromTokenServer || !shouldRetry(Number(error.params.status), waitedMs + waitMs)) throw error;
     }
     waitedMs += waitMs;
     await sleep(clock, waitMs, signal);
@@ -40,8 +40,8 @@ export async function repeatWhileBusy(
   }
 }
 
-function shouldRepeat(status: number, totalWaitMs: number): boolean {
-  return isTemporaryStatus(status) && totalWaitMs <= (status === 429 ? MAX_REPEAT_WAIT_MS : MAX_FAILURE_WAIT_MS);
+function shouldRetry(status: number, totalWaitMs: number): boolean {
+  return isTemporaryStatus(status) && totalWaitMs <= (status === 429 ? MAX_RETRY_WAIT_MS : MAX_FAILURE_WAIT_MS);
 }
 
 /** The header has a number of seconds or a date. See RFC 9110, section 10.2.3. */
