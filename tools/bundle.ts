@@ -146,7 +146,7 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
 
 /**
  * Bundles the daemon and the CLI into a small loader, `outfile`, and an archive beside it. See
- * docs/decisions/74-bundle-layout.md. It also writes the licenses of the bundled dependencies and a source map for each
+ * docs/design/packaging.md#the-bundle. It also writes the licenses of the bundled dependencies and a source map for each
  * program. Tests use `plugins` to build other versions.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {

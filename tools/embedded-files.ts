@@ -1,4 +1,4 @@
-// Runs a program from the compressed files in the bundle's archive. See docs/decisions/74-bundle-layout.md.
+// Runs a program from the compressed files in the bundle's archive. See docs/design/packaging.md#the-bundle.
 import { load, RUNTIME } from './compiled-code.ts';
 
 /** The name of the archive, which lies beside the loader. Its first line is a `FileIndex` in JSON, and the files follow. */

@@ -1,4 +1,4 @@
-// Implements `npm run package`. See docs/decisions/47-packages.md.
+// Implements `npm run package`. See docs/design/packaging.md#packages.
 import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

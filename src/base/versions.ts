@@ -1,4 +1,4 @@
-/** Compares the versions of Ruche, of the kernel and of other programs. See docs/decisions/160-semver.md. */
+/** Compares the versions of Ruche, of the kernel and of other programs. See docs/design/dependencies.md#libraries-and-programs. */
 import coerce from 'semver/functions/coerce.js';
 import lt from 'semver/functions/lt.js';
 import valid from 'semver/functions/valid.js';

@@ -1,4 +1,4 @@
-// The entry point of the npm package `ruche-client`, which has no daemon. See docs/decisions/47-packages.md.
+// The entry point of the npm package `ruche-client`, which has no daemon. See docs/design/packaging.md#packages.
 
 import { loginAsDefault } from './connection.ts';
 import { handleOutputErrors } from './output.ts';

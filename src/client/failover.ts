@@ -1,4 +1,4 @@
-/** Chooses the manager that serves the requests of a login. See docs/decisions/63-client-failover.md. */
+/** Chooses the manager that serves the requests of a login. See docs/design/api.md#the-client-chooses-a-manager. */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-/** Logs in with the ID token of a CI job, and renews the result while the command runs. See docs/decisions/116-ci-login.md. */
+/** Logs in with the ID token of a CI job, and renews the result while the command runs. See docs/design/logins.md#ci-jobs. */
 
 import { createHmac } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-/** A manager's durable history of the cluster. See docs/decisions/70-history.md. */
+/** A manager's durable history of the cluster. See docs/design/monitoring.md#the-history. */
 import {
   Backoff,
   type Cancel,

@@ -1,4 +1,4 @@
-// Reads the requests that HAProxy logs to a buffer in its memory. See docs/decisions/114-access-logs.md.
+// Reads the requests that HAProxy logs to a buffer in its memory. See docs/design/monitoring.md#access-logs.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';

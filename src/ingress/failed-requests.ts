@@ -1,4 +1,4 @@
-// What the proxy does if a task ends its connection without a response. See docs/decisions/89-failed-requests.md.
+// What the proxy does if a task ends its connection without a response. See docs/design/ingress.md#failed-requests.
 import type { HttpRoute } from '../model/index.ts';
 import { pageFile } from './error-pages.ts';
 

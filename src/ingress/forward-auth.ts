@@ -1,4 +1,4 @@
-// Asks another service whether a request may pass. See docs/decisions/96-route-options.md.
+// Asks another service whether a request may pass. See docs/design/ingress.md#route-options.
 import { canonicalRequestLines } from './canonical-request.ts';
 import { respondWithPage } from './error-pages.ts';
 import { type Backend, CLOSED_BACKEND } from './plan.ts';

@@ -1,5 +1,5 @@
 /**
- * The HTTP proxy of an ingress node. See docs/decisions/57-http-ingress.md.
+ * The HTTP proxy of an ingress node. See docs/design/ingress.md.
  * - `IngressProxy` is the entry point. It follows the node's endpoint records and certificates.
  * - `plan.ts` and `configuration.ts` do no I/O. They turn the records into HAProxy's configuration.
  * - `route-selection.ts` leaves out the routes that HAProxy rejects, or that take too long to load.

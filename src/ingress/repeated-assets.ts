@@ -1,5 +1,5 @@
 // While two versions of a service run, a page of one can name a script that only that version has. A request for an asset
-// that gets status 404 is therefore repeated on the other version. See docs/decisions/162-seamless-releases.md.
+// that gets status 404 is therefore repeated on the other version. See docs/design/ingress.md#releases-without-failed-requests.
 //
 // HAProxy's own retry selects another server, and not another version. Such a request therefore passes through a backend
 // that retries, and then through the private frontend, which sees each attempt as a request of its own. A table carries

@@ -1,4 +1,4 @@
-// The rules of a backend that redirect, refuse or rewrite a request, or change its response. See docs/decisions/96-route-options.md.
+// The rules of a backend that redirect, refuse or rewrite a request, or change its response. See docs/design/ingress.md#route-options.
 import { type BasicAuthUser, type HttpRoute, type ProxySettings, ratePeriods } from '../model/index.ts';
 import { respondWithPage } from './error-pages.ts';
 import { forwardAuthLines } from './forward-auth.ts';

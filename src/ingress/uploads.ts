@@ -1,6 +1,6 @@
 // If a task resets its connection during an upload, HAProxy 2.6 aborts the request before any rule of `failed-requests.ts` runs,
 // and sends no response. Only a filter runs after that, and the backend of a route cannot have one. Uploads therefore pass
-// through a backend with a filter, and then through the private frontend. See docs/decisions/89-failed-requests.md.
+// through a backend with a filter, and then through the private frontend. See docs/design/ingress.md#failed-requests.
 import { MAX_SMALL_BODY_BYTES, PRIVATE_SOCKET, privateBackendLines } from './compression.ts';
 import { IS_GRPC } from './protocols.ts';
 

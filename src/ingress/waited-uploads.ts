@@ -1,7 +1,7 @@
 // HAProxy reads only about 40 KiB of a waiting request. If the client leaves, the rest of its upload stays in the kernels' buffers,
 // and the end of the connection comes only after it. An upload that has waited therefore passes through a backend that holds
 // back its last byte for a moment. If the connection ends in that time, HAProxy aborts the request, and the task never gets a
-// complete one. See docs/decisions/162-seamless-releases.md.
+// complete one. See docs/design/ingress.md#releases-without-failed-requests.
 import { PRIVATE_SOCKET } from './compression.ts';
 import { IS_GRPC } from './protocols.ts';
 import { uploadBackendLines } from './uploads.ts';

@@ -1,4 +1,4 @@
-// Lets requests wait while a planned change leaves a route without a task. See docs/decisions/162-seamless-releases.md.
+// Lets requests wait while a planned change leaves a route without a task. See docs/design/ingress.md#releases-without-failed-requests.
 import type { Instant } from '../base/index.ts';
 import { DEFAULT_ROUTE_WAIT_MS } from '../model/index.ts';
 import { type Backend, type ProxyPlan, serversOfBackend } from './plan.ts';

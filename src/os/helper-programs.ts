@@ -6,7 +6,7 @@ import { findByArguments, ifExists } from './processes.ts';
 
 /**
  * The entry module of every helper process and worker thread. `tools/bundle.ts` compiles each one separately and embeds it in the
- * bundle, so an entry module must not use top-level `await`. See docs/decisions/25-helper-programs.md.
+ * bundle, so an entry module must not use top-level `await`. See docs/design/processes.md#helpers.
  */
 export const HELPER_ENTRIES = {
   netd: 'src/network/netd/main.ts',

@@ -1,5 +1,5 @@
 /**
- * Runs a program so that it can reach only the files that it was given. See docs/decisions/54-confined-file-access.md.
+ * Runs a program so that it can reach only the files that it was given. See docs/design/engine.md#confined-file-access.
  */
 
 import { existsSync } from 'node:fs';

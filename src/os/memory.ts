@@ -1,4 +1,4 @@
-// Keeps a long-running thread from holding memory that it no longer uses. See docs/decisions/105-returning-memory.md.
+// Keeps a long-running thread from holding memory that it no longer uses. See docs/design/processes.md#memory.
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';

@@ -1,4 +1,4 @@
-/** Sets up, upgrades and cleans up the machines of a cluster. See docs/decisions/48-setup-over-ssh.md. */
+/** Sets up, upgrades and cleans up the machines of a cluster. See docs/design/packaging.md#setting-up-servers-over-ssh. */
 export { runningVersion } from './install.ts';
 export {
   addNodes,

@@ -46,11 +46,16 @@ const isConnectionOption = ({ helpGroupHeading }: Option) => helpGroupHeading ==
 
 test('docs/reference/cli.md matches the command definitions', async () => {
   const commands = leafCommands(createProgram());
-  const index = [...Map.groupBy(commands, topicOf)].flatMap(([topic, members]) => [
-    `**${topic}**`,
-    table(['Command', 'Description'], members.map(indexRow)),
-  ]);
-  const blocks = [INTRODUCTION, ...index, CONVENTIONS, optionTable(connectionOptions), ...commands.flatMap(section)];
+  const topics = [...Map.groupBy(commands, topicOf)].map(([topic, members]) => [topic, linksTo(members)]);
+  const local = commands.filter(({ options }) => !options.some(isConnectionOption));
+  const blocks = [
+    INTRODUCTION,
+    table(['Topic', 'Commands'], topics),
+    CONVENTIONS,
+    optionTable(connectionOptions),
+    `These commands do not have them: ${linksTo(local)}.`,
+    ...commands.flatMap(section),
+  ];
   await expect(`${blocks.join('\n\n')}\n`).toMatchFileSnapshot('../../docs/reference/cli.md');
 });
 
@@ -84,9 +89,9 @@ function topicOf(command: Command): string {
   return command.parent?.parent ? topicOf(command.parent) : command.helpGroup().replace(/:$/, '');
 }
 
-function indexRow(command: Command): string[] {
-  const name = fullName(command);
-  return [`[\`${name}\`](#${name.replaceAll(' ', '-')})`, toMarkdown(command.description())];
+function linksTo(commands: readonly Command[]): string {
+  const link = (name: string) => `[\`${name.replace('ruche ', '')}\`](#${name.replaceAll(' ', '-')})`;
+  return commands.map(fullName).map(link).join(', ');
 }
 
 /** Returns the commands that can be run, without the groups that only contain other commands. */
@@ -111,7 +116,6 @@ function section(command: Command): string[] {
     `${toMarkdown(command.description())}.`,
     ['```text', `${name} ${usage}`.trim(), '```'].join('\n'),
     ...(ownOptions.length > 0 ? [optionTable(ownOptions)] : []),
-    ...(command.options.some(isConnectionOption) ? ['It accepts the [connection options](#connection-options).'] : []),
     ...(examples[name] ? [['```sh', ...examples[name], '```'].join('\n')] : []),
   ];
 }

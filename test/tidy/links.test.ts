@@ -19,6 +19,16 @@ describe('Markdown files', () => {
   });
 });
 
+test('comments name only pages and headings that exist', () => {
+  const files = globSync('{bench,src,test,tools,web}/**/*.{ts,tsx,mjs,pl,sh}', { cwd: ROOT });
+  const mentions = files.flatMap((file) => {
+    const text = readFileSync(join(ROOT, file), 'utf8');
+    return captures(text, /^\s*(?:\/\/|\/?\*|#).*?\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/gm).map((link) => ({ file, link }));
+  });
+  expect(mentions.length).toBeGreaterThan(50);
+  expect(mentions.filter(({ link }) => !resolves('README.md', link))).toEqual([]);
+});
+
 /** Runs a check on every page, and prefixes each result with the name of its page. */
 function findAll(check: (page: string) => string[]): string[] {
   return pages.flatMap((page) => check(page).map((result) => `${page}: ${result}`));

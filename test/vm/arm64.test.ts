@@ -1,4 +1,4 @@
-// The client sets up one emulated arm64 server, which then runs a service. See docs/decisions/53-vm-tests.md.
+// The client sets up one emulated arm64 server, which then runs a service. See docs/testing.md#vm-tests.
 
 import { spawn } from 'node:child_process';
 import { copyFile, mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises';

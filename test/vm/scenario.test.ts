@@ -1,4 +1,4 @@
-// The tests follow one cluster through its life, so they run in order. See docs/decisions/53-vm-tests.md.
+// The tests follow one cluster through its life, so they run in order. See docs/testing.md#vm-tests.
 
 import { mkdtemp, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,5 +1,5 @@
 // Writes the package for one platform, such as `amd64.deb`, to the standard output. An installation from npm has a bundle of this
-// program, so that it can set up servers without a checkout. See docs/decisions/47-packages.md#the-npm-package-of-the-repository.
+// program, so that it can set up servers without a checkout. See docs/design/packaging.md#the-npm-package-of-the-repository.
 import { createReadStream, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// The runc in the arm64 packages. See docs/decisions/47-packages.md#the-packaged-runc.
+// The runc in the arm64 packages. See docs/design/packaging.md#the-packaged-runc.
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';

@@ -1,4 +1,4 @@
-// The runc in the packages. See docs/decisions/47-packages.md#the-packaged-runc.
+// The runc in the packages. See docs/design/packaging.md#the-packaged-runc.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, delimiter, join, resolve } from 'node:path';

@@ -23,7 +23,7 @@ export interface MountRequest {
   readonly writablePaths: readonly string[];
 }
 
-/** Provides the directories of Compose projects on this node. See docs/decisions/90-project-directories.md. */
+/** Provides the directories of Compose projects on this node. See docs/design/deployments.md#project-directories. */
 export interface ProjectMounts {
   /** Returns the user that a container of a local image runs as. */
   userOf(image: string, user: string | undefined, signal: AbortSignal): Promise<FileOwner>;

@@ -1,4 +1,4 @@
-/** Combines the results for the ports of a task's routes into one status. See docs/decisions/57-http-ingress.md. */
+/** Combines the results for the ports of a task's routes into one status. See docs/design/ingress.md. */
 import type { Instant } from '../../base/index.ts';
 import {
   type CheckedPort,

@@ -1,6 +1,6 @@
 /**
  * Tracks the leases of a node's tasks. A task with a lease is killed when the managers have not confirmed its node for
- * 20 seconds, so that they can safely start its successor elsewhere. See docs/decisions/69-task-leases.md.
+ * 20 seconds, so that they can safely start its successor elsewhere. See docs/design/tasks.md#leases.
  *
  * A lease must survive a restart of the daemon. Otherwise, a daemon that restarts during a partition would give its
  * tasks 20 more seconds each time, and they would still run when their successors start. But an upgrade must not kill

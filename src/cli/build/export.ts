@@ -1,4 +1,4 @@
-/** Gets built images out of a builder, if possible without the layers that the cluster has. See docs/decisions/60-image-copies.md. */
+/** Gets built images out of a builder, if possible without the layers that the cluster has. See docs/design/images.md#copies-on-the-managers. */
 import { hostname } from 'node:os';
 import { Readable } from 'node:stream';
 import { messageOf } from '../../base/index.ts';

@@ -1,4 +1,4 @@
-/** Adds the files of the project's directories to a translated stack. See docs/decisions/90-project-directories.md. */
+/** Adds the files of the project's directories to a translated stack. See docs/design/deployments.md#project-directories. */
 import { statSync } from 'node:fs';
 import { posix } from 'node:path';
 import { RucheError } from '../../base/index.ts';

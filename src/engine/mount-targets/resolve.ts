@@ -1,5 +1,5 @@
 // runc follows symlinks to a mount's target, and afterward trusts what it finds in /dev and /proc. An image or a volume that redirects
-// a mount can therefore make runc open or change the host's files. See docs/decisions/54-confined-file-access.md#mount-targets.
+// a mount can therefore make runc open or change the host's files. See docs/design/engine.md#mount-targets.
 import { posix } from 'node:path';
 import { engineError } from '../errors.ts';
 

@@ -2,7 +2,7 @@
  * The format in which `ruche deploy` sends a build context without the parts that the builder has from an earlier build.
  *
  * The client splits the tar archive of the context into chunks. The request is an outer tar archive with one entry for each chunk, in
- * order. An entry either has the bytes of its chunk, or it is empty and its name is their digest. See docs/decisions/42-builder.md.
+ * order. An entry either has the bytes of its chunk, or it is empty and its name is their digest. See docs/design/images.md#the-builder.
  */
 import { computeDigest, type Digest, parseDigest } from '../digest.ts';
 import { BARE_HEADER, encodeHeader, padding, readTar } from '../tar/index.ts';

@@ -1,4 +1,4 @@
-// Passes DNS-01 challenges with the program lego. See docs/decisions/97-dns-challenges.md.
+// Passes DNS-01 challenges with the program lego. See docs/design/ingress.md#dns-challenges.
 import { createPrivateKey } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';

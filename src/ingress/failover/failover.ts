@@ -38,7 +38,7 @@ export interface FailoverReport {
 
 /**
  * Supervises the programs that steer clients away from a broken node: the monitor, keepalived and gdnsd. They work
- * without the daemon. See docs/decisions/87-floating-address.md.
+ * without the daemon. See docs/design/domain-failover.md#the-floating-address.
  */
 export class Failover {
   readonly #directory: string;

@@ -52,7 +52,7 @@ interface ZoneChecks {
   readonly delegation: PeriodicCheck<readonly string[]>;
 }
 
-/** Runs gdnsd while this node is a name server, and checks the zone from here. See docs/decisions/144-dns-zone.md. */
+/** Runs gdnsd while this node is a name server, and checks the zone from here. See docs/design/domain-failover.md#the-dns-zone. */
 export class NameServer {
   readonly #gdnsd: Gdnsd;
   readonly #clock: Clock;

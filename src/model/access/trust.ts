@@ -1,4 +1,4 @@
-/** The rules by which CI jobs log in with the ID tokens of their CI system. See docs/decisions/116-ci-login.md. */
+/** The rules by which CI jobs log in with the ID tokens of their CI system. See docs/design/logins.md#ci-jobs. */
 import type { Grant } from './grant.ts';
 
 /** The jobs that may act as a user. */

@@ -1,4 +1,4 @@
-/** The stored objects of volume backups. All times are store times. See docs/decisions/66-volume-backups.md. */
+/** The stored objects of volume backups. All times are store times. See docs/design/backups.md#backups. */
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';

@@ -1,4 +1,4 @@
-/** The stored objects of a recovery from backups. See docs/decisions/88-disaster-recovery.md. */
+/** The stored objects of a recovery from backups. See docs/design/backups.md#recovery-of-a-cluster. */
 import * as Type from 'typebox';
 import type { NodeId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';

@@ -1,4 +1,4 @@
-/** The DNS zone that the ingress nodes serve. See docs/decisions/144-dns-zone.md. */
+/** The DNS zone that the ingress nodes serve. See docs/design/domain-failover.md#the-dns-zone. */
 import { formatList } from '../../base/index.ts';
 import type { SwarmSpec } from '../cluster/cluster.ts';
 import { modelError } from '../errors.ts';

@@ -1,4 +1,4 @@
-/** The users of `ruche.http.basic-auth`. See docs/decisions/96-route-options.md. */
+/** The users of `ruche.http.basic-auth`. See docs/design/ingress.md#route-options. */
 
 export const MAX_USERS_PER_FILE = 100;
 const MAX_PASSWORD_BYTES = 128;

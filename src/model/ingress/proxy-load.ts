@@ -1,6 +1,6 @@
 /**
  * Estimates how long HAProxy takes to load routes. All stacks share that time, because a proxy applies no other change meanwhile.
- * See docs/decisions/57-http-ingress.md.
+ * See docs/design/ingress.md.
  */
 import type { BasicAuthUser } from './password-file.ts';
 import type { HttpRoute } from './routes.ts';

@@ -7,7 +7,7 @@ export interface RouteAddress {
   readonly Path: string;
 }
 
-/** How the routes that a service serves differ from those of its labels. See docs/decisions/57-http-ingress.md. */
+/** How the routes that a service serves differ from those of its labels. See docs/design/ingress.md. */
 export interface RouteTransfer {
   /** The addresses in the labels whose requests go to another service. */
   readonly Withheld: readonly RouteAddress[];

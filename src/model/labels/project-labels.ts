@@ -26,7 +26,7 @@ const directorySchema = Type.Object(
 );
 const directoriesSchema = Type.Array(directorySchema, { maxItems: MAX_DIRECTORIES });
 
-/** A directory of a Compose project that a service mounts. See docs/decisions/90-project-directories.md. */
+/** A directory of a Compose project that a service mounts. See docs/design/deployments.md#project-directories. */
 export type ProjectDirectory = Readonly<Type.Static<typeof directorySchema>>;
 
 const directoriesType: LabelType<readonly ProjectDirectory[]> = {

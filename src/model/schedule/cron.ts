@@ -1,4 +1,4 @@
-/** Cron expressions. This is the only module that imports croner; see docs/decisions/62-croner.md. */
+/** Cron expressions. This is the only module that imports croner; see docs/design/tasks.md#scheduled-jobs. */
 import { Cron, CronPattern } from 'croner';
 import { type Instant, messageOf } from '../../base/index.ts';
 import type { LabelType } from '../labels/value-types.ts';

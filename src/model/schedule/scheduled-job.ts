@@ -1,4 +1,4 @@
-/** Jobs with the label `ruche.cron.schedule`. See docs/decisions/67-scheduled-jobs.md. */
+/** Jobs with the label `ruche.cron.schedule`. See docs/design/tasks.md#scheduled-jobs. */
 import type { Instant } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import type { TaskId } from '../ids.ts';

@@ -1,4 +1,4 @@
-/** Services with the labels `ruche.autoscale.*`. See docs/decisions/68-autoscaling.md. */
+/** Services with the labels `ruche.autoscale.*`. See docs/design/tasks.md#autoscaling. */
 import { modelError } from '../errors.ts';
 import type { EventAttributes } from '../kind.ts';
 import { labelValue } from '../labels/lookup.ts';

@@ -1,4 +1,4 @@
-/** The label `ruche.max-unavailable`. See docs/decisions/98-primary-and-budget.md. */
+/** The label `ruche.max-unavailable`. See docs/design/replicated-databases.md. */
 import { modelError } from '../errors.ts';
 import { labelValue } from '../labels/lookup.ts';
 import { belongsToPreview } from '../stack/preview.ts';

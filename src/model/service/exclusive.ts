@@ -1,4 +1,4 @@
-/** Services with the label `ruche.unreachable.action=stop`. See docs/decisions/69-task-leases.md. */
+/** Services with the label `ruche.unreachable.action=stop`. See docs/design/tasks.md#leases. */
 import { modelError } from '../errors.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
 import { hasOneReplica, hasRequiredData, networkVolumeMounts } from './local-volumes.ts';

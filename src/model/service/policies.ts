@@ -195,7 +195,7 @@ export function preStopTimeoutMs(spec: ContainerSpec = {}): number {
   );
 }
 
-/** Reports whether the tasks of a service start as under Compose. See docs/decisions/85-startup-and-hooks.md. */
+/** Reports whether the tasks of a service start as under Compose. See docs/design/deployments.md#starting-as-compose-does. */
 export function hasComposeStartup(spec: { readonly Labels?: Labels | undefined }): boolean {
   return labelValue(spec, 'ruche.startup') === 'compose';
 }

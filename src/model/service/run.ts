@@ -16,7 +16,7 @@ export interface RunOrigin {
   readonly Slot?: number;
 }
 
-/** Marks the temporary job that `ruche run` creates. See docs/decisions/64-one-off-tasks.md. */
+/** Marks the temporary job that `ruche run` creates. See docs/design/tasks.md#one-off-tasks. */
 export interface Run {
   readonly Origin: RunOrigin;
   /** The store time at which the leader removes the job, unless its client renews it. */

@@ -1,4 +1,4 @@
-/** Changes to running services that need no new revision. See docs/decisions/61-stack-deployments.md. */
+/** Changes to running services that need no new revision. See docs/design/deployments.md. */
 
 import type { BackupSnapshot } from '../backup/kinds.ts';
 import type { NodeId, ServiceId } from '../ids.ts';

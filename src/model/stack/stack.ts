@@ -111,7 +111,7 @@ export interface ServiceProgress {
   readonly Baseline?: ReleaseBaseline;
 }
 
-/** The state machine of a stack's newest revision. See docs/decisions/61-stack-deployments.md. */
+/** The state machine of a stack's newest revision. See docs/design/deployments.md. */
 export interface Deployment {
   /** A rollback starts again with `rollout`. So does the check of the services that remain after a removal. */
   readonly Phase: 'rollout' | 'removal' | 'cleanup' | 'ended';

@@ -1,4 +1,4 @@
-/** The hostnames under which replicas have written to a volume. See docs/decisions/80-volume-records.md. */
+/** The hostnames under which replicas have written to a volume. See docs/design/volumes.md. */
 
 /** The hostname of one replica. It stays with the data after the replica's service is gone. */
 export interface ReplicaHostname {

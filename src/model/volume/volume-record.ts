@@ -1,4 +1,4 @@
-/** The identity of data on a node. See docs/decisions/80-volume-records.md. */
+/** The identity of data on a node. See docs/design/volumes.md. */
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
 import { formatShellArgument, type Instant, unreachable } from '../../base/index.ts';

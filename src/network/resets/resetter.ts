@@ -37,7 +37,7 @@ export interface ResetterOptions {
 /**
  * Resets this node's TCP connections to given tasks, whether or not those tasks are reachable. The caller decides when.
  * No method rejects: a failed command is logged, and the other connections are still reset.
- * See docs/decisions/86-connection-resets.md.
+ * See docs/design/networking.md#connection-resets.
  */
 export class ConnectionResetter {
   readonly #options: ResetterOptions;

@@ -22,7 +22,7 @@ interface Segment {
 
 /**
  * Makes the remote ends of half-open TCP connections send an acknowledgment. The namespace has no socket for them, so its kernel
- * responds with a reset that has the right sequence number. See docs/decisions/86-connection-resets.md.
+ * responds with a reset that has the right sequence number. See docs/design/networking.md#connection-resets.
  *
  * @param namespace The path of the network namespace that has the local addresses.
  * @throws The first error, after it has tried all connections.

@@ -1,7 +1,7 @@
 #!/usr/bin/perl
 # The program of `ruche-ingress-monitor`, which decides whether this node should get traffic, also while no daemon runs.
 # It is written in Perl, because Node.js would need much more memory, and it uses only the modules of perl-base.
-# See docs/decisions/87-floating-address.md.
+# See docs/design/domain-failover.md#the-floating-address.
 #
 # Its arguments are the takeover command, if there is one. It uses these files in its working directory:
 #

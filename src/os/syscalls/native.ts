@@ -1,4 +1,4 @@
-// The only file that loads `node:ffi`. See docs/decisions/111-system-calls.md.
+// The only file that loads `node:ffi`. See docs/design/processes.md#system-calls.
 import type * as Ffi from 'node:ffi';
 import { getSystemErrorMessage, getSystemErrorName } from 'node:util';
 

@@ -1,4 +1,4 @@
-/** Runs restic on a manager. It works with version 0.14 and later. See docs/decisions/66-volume-backups.md. */
+/** Runs restic on a manager. It works with version 0.14 and later. See docs/design/backups.md#backups. */
 import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';

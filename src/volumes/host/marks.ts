@@ -142,7 +142,7 @@ export interface MarkStorage {
   findRefusal?(): string | undefined;
 }
 
-/** Decides whether this node has the data that a volume record stands for. See docs/decisions/80-volume-records.md. */
+/** Decides whether this node has the data that a volume record stands for. See docs/design/volumes.md. */
 export class VolumeMarks {
   readonly #storage: MarkStorage;
   /**

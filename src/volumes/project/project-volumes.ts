@@ -49,7 +49,7 @@ export interface ProjectVolumesOptions {
   readonly log: Log;
 }
 
-/** Keeps the project's files in this node's volumes. See docs/decisions/90-project-directories.md. */
+/** Keeps the project's files in this node's volumes. See docs/design/deployments.md#project-directories. */
 export class ProjectVolumes {
   readonly #options: ProjectVolumesOptions;
   readonly #locks = new Map<string, { readonly lock: Semaphore; users: number }>();

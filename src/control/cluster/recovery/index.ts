@@ -1,5 +1,5 @@
 /**
- * Brings back what was lost with one node or with all of them. The design is in docs/decisions/88-disaster-recovery.md.
+ * Brings back what was lost with one node or with all of them. The design is in docs/design/backups.md#recovery-of-a-cluster.
  *
  * - `data-plan.ts` chooses the snapshots for some volume records. Commit `recoveryCreation`, and `loop.ts` restores them.
  * - `node-plan.ts` does that for one node, and removes it. `standby-plan.ts` prefers the copies on its standbys.

@@ -1,4 +1,4 @@
-/** Decides when and what to back up. The I/O is in `src/volumes`, and the design is in docs/decisions/66-volume-backups.md. */
+/** Decides when and what to back up. The I/O is in `src/volumes`, and the design is in docs/design/backups.md#backups. */
 export { backupGroupOf, servicesToBackUp } from './backup-group.ts';
 export { type BackupIo, type BackupResult, backupJob } from './backup-job.ts';
 export { type BackupTarget, findArchivedMounts, planBackup } from './backup-plan.ts';

@@ -1,2 +1,2 @@
-/** Limits how many replicas Ruche stops by choice. See docs/decisions/98-primary-and-budget.md. */
+/** Limits how many replicas Ruche stops by choice. See docs/design/replicated-databases.md. */
 export { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from './budget.ts';

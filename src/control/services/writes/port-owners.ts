@@ -1,4 +1,4 @@
-/** Keeps a stack from taking the ports of another stack or of the kernel. See docs/decisions/92-stack-isolation.md. */
+/** Keeps a stack from taking the ports of another stack or of the kernel. See docs/design/access-control.md#how-stacks-are-kept-apart. */
 import {
   fixedPorts,
   isInProgress,

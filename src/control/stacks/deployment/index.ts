@@ -1,5 +1,5 @@
 /**
- * Deploys stacks. See docs/decisions/61-stack-deployments.md. Each folder imports only from those that are listed after it.
+ * Deploys stacks. See docs/design/deployments.md. Each folder imports only from those that are listed after it.
  *
  * - `operations/` plans restarts and rotations, which the same loop runs without a new revision.
  * - `plan/` decides what a request will change. Start with `plan-deployment.ts`, and its list of steps in `steps.ts`.

@@ -1,5 +1,5 @@
 /**
- * Tracks which node has which data, and which replicas use it. See docs/decisions/80-volume-records.md.
+ * Tracks which node has which data, and which replicas use it. See docs/design/volumes.md.
  *
  * - A record is the store's entry for one volume or host path on one node.
  * - A claim is an entry in a record that names a replica which writes to the volume.

@@ -1,6 +1,6 @@
 /**
  * The rules for services with `ruche.volume.rebuild`. Their replicas are the members of a replicated database, so a
- * member that starts empty copies the data from the others. See docs/decisions/95-postgres-recipe.md.
+ * member that starts empty copies the data from the others. See docs/design/replicated-databases.md#the-postgresql-recipe.
  */
 
 import { type Node, rebuildsVolumes, type Service, type Task, type VolumeRecord } from '../../../model/index.ts';

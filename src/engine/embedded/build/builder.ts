@@ -51,7 +51,7 @@ export interface BuildRequest extends BuildClient {
   readonly signal: AbortSignal;
 }
 
-/** Serves `docker build` and manages the build cache. See docs/decisions/42-builder.md for the parts of a build. */
+/** Serves `docker build` and manages the build cache. See docs/design/images.md#the-builder for the parts of a build. */
 export class Builder {
   readonly #context: EngineContext;
   readonly #images: Images;

@@ -47,7 +47,7 @@ export interface ContainerApiSocketOptions {
  * through the label `ruche.api.role`.
  *
  * A bind mount refers to one inode, and a socket's inode is useless once its listener has closed. A relay process that
- * outlives the daemon therefore holds this socket. See docs/decisions/31-api-socket-relay.md.
+ * outlives the daemon therefore holds this socket. See docs/design/api.md#the-api-socket-in-containers.
  */
 export class ContainerApiSocket {
   readonly path: string;

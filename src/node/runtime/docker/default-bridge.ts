@@ -1,6 +1,6 @@
 /**
  * Separates the tasks without networks from the other containers on a Docker Engine's default bridge. The rules recognize
- * a task by its MAC address, which is known before its container starts. See docs/decisions/92-stack-isolation.md.
+ * a task by its MAC address, which is known before its container starts. See docs/design/access-control.md#how-stacks-are-kept-apart.
  */
 import { hash } from 'node:crypto';
 import type { TaskId } from '../../../model/index.ts';

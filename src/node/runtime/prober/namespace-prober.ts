@@ -34,7 +34,7 @@ const BODY_WAIT_MS = 1_000;
 
 type Sandbox = NonNullable<ProbeRequest['sandbox']>;
 
-/** Runs probes through sockets inside the network namespaces of tasks. See docs/decisions/65-probes.md. */
+/** Runs probes through sockets inside the network namespaces of tasks. See docs/design/tasks.md#probes. */
 export class NamespaceProber implements Prober {
   /** The sockets of the probes since the last `release` that have no result yet. */
   #sockets = new Set<NativeSocket>();

@@ -1,4 +1,4 @@
-/** Checks a change of the cluster's encryption before it is stored. See docs/decisions/22-encrypted-networks.md. */
+/** Checks a change of the cluster's encryption before it is stored. See docs/design/networking.md#encryption. */
 import Type from 'typebox';
 import { formatList, messageOf, sleep, withTimeout } from '../../../../base/index.ts';
 import {

@@ -1,6 +1,6 @@
 /**
  * Moves an address, which is a host name with a path, to its next service when that service is ready. One transaction
- * changes both services, so an address always has exactly one. See docs/decisions/57-http-ingress.md.
+ * changes both services, so an address always has exactly one. See docs/design/ingress.md.
  */
 import type { Instant } from '../../../../base/index.ts';
 import {

@@ -1,6 +1,6 @@
 /**
  * Lets a new service crash and restart while its dependencies start, as under Compose. See
- * docs/decisions/85-startup-and-hooks.md.
+ * docs/design/deployments.md#starting-as-compose-does.
  *
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */

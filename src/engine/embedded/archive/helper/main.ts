@@ -1,4 +1,4 @@
-// Entry module of the archive helper, which copies files in a jail. See docs/decisions/54-confined-file-access.md.
+// Entry module of the archive helper, which copies files in a jail. See docs/design/engine.md#confined-file-access.
 import { serveTask } from '../../../../os/index.ts';
 import { perform } from './operations.ts';
 
