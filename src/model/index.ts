@@ -784,7 +784,7 @@ export {
 export {
   mayHaveOverriddenOrder,
   mayReplaceTogether,
-  PACE_LABEL,
+  STRATEGY_LABEL,
   ROLLOUT_BLOCKS,
   type RolloutBlock,
   sharedWritableMount,

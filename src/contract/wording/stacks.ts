@@ -46,8 +46,8 @@ function describeRollout(count: number, rollout: ServiceChange['Rollout']): stri
   if (count === 1 && Canary === undefined) return ` (${Order})`;
   const canary = Canary === undefined ? '' : `a canary of ${Canary}, then `;
   if (IsOneThenAll && count > 2) return ` (${canary || 'one, then '}the others together, ${Order})`;
-  const pace = Parallelism === 0 || Parallelism >= count ? 'all at once' : `${Parallelism} at a time`;
-  return ` (${canary}${pace}, ${Order})`;
+  const batch = Parallelism === 0 || Parallelism >= count ? 'all at once' : `${Parallelism} at a time`;
+  return ` (${canary}${batch}, ${Order})`;
 }
 
 /** Returns what follows the name of a network, secret or config in a plan, with its punctuation. */

@@ -118,12 +118,12 @@ export const lifecycleLabels = {
     description:
       'Qualifies the order start-first. With always, it confirms that two tasks may share their data, even with ruche.unreachable.action=stop. With if-listening, a single replica without a route or a published port stops first unless it listens on a TCP port.',
   },
-  'ruche.update.pace': {
+  'ruche.update.strategy': {
     scope: 'service',
     level: LEVEL_0_7,
     privilege: 'none',
-    type: choiceType(['steady', 'one-then-all']),
-    default: 'steady',
+    type: choiceType(['rolling', 'one-then-all']),
+    default: 'rolling',
     description:
       'With one-then-all, a start-first update with a parallelism of 1 and no delay replaces the other tasks together once its first new task has passed a check. The command ruche deploy sets it if the file has no parallelism.',
   },

@@ -23,14 +23,14 @@ export function mayHaveOverriddenOrder(spec: ServiceSpec, block: RolloutBlock): 
   return spec[block]?.Order === 'stop-first' && (isExclusive(spec.Labels) || hasImplicitVolume);
 }
 
-export const PACE_LABEL = 'ruche.update.pace';
+export const STRATEGY_LABEL = 'ruche.update.strategy';
 
 /**
  * Reports whether an update may replace all other tasks together once its first new task works. Tasks that share data are excluded,
  * because they must stay on its node, where the scheduler stops the old task of each one that does not fit.
  */
 export function mayReplaceTogether(spec: ServiceSpec): boolean {
-  if (labelValue(spec, PACE_LABEL) !== 'one-then-all') return false;
+  if (labelValue(spec, STRATEGY_LABEL) !== 'one-then-all') return false;
   const { order, parallelism, delayMs } = updatePolicy(spec);
   return order === 'start-first' && parallelism === 1 && delayMs === 0 && sharedWritableMount(spec) === undefined;
 }

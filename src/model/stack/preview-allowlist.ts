@@ -46,7 +46,7 @@ export const previewLabels: Classification = {
     ...labels('probe.readiness probe.readiness.failure-threshold probe.readiness.interval'),
     ...labels('probe.readiness.start-period probe.readiness.success-threshold probe.readiness.timeout'),
     ...labels('project.directories project.untracked run.placeholder'),
-    ...labels('unreachable.action unreachable.timeout update.compare update.deadline update.pace'),
+    ...labels('unreachable.action unreachable.timeout update.compare update.deadline update.strategy'),
     ...labels('volume.affinity volume.ignore volume.rebuild'),
   ]),
   excluded: new Set([

@@ -43,7 +43,7 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       IsBuilt: bool(),
       /** The blocks of the spec whose `Order` the user has not written. Without it, the order of a service with data may be overridden. */
       DefaultOrders: pointer(list(stringEnum('string', 'UpdateConfig', 'RollbackConfig'))),
-      /** Whether the user has not written the `Parallelism` of updates, so that the manager may choose their pace. */
+      /** Whether the user has not written the `Parallelism` of updates, so that the manager may choose their strategy. */
       HasDefaultParallelism: bool(),
       /** The names of the variables in each command and label, which plans then hide. Without it, that is unknown. */
       VariableFields: pointer(map(list(string()))),

@@ -60,7 +60,7 @@ function activePolicy(service: Service) {
 /**
  * Checks the number of the current update's tasks that are not running yet, one per slot. Tasks past their deadline no
  * longer count. Neither do tasks that could not be placed, up to the number of slots that had no place before.
- * With the pace `one-then-all`, tasks that have a node do not count once a task of the new version has run.
+ * With the strategy `one-then-all`, tasks that have a node do not count once a task of the new version has run.
  */
 function checkParallelism(
   world: World,

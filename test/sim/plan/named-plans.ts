@@ -86,10 +86,10 @@ export const budgetPlan: Plan = {
 };
 
 /** Updates that replace one task and then the others together, under the faults of a cluster with three managers. */
-const pacePlan: Plan = {
+const oneThenAllPlan: Plan = {
   ...clusterPlan(3),
-  name: 'pace',
-  workload: { ...clusterPlan(3).workload, hasPacedUpdates: true },
+  name: 'one-then-all',
+  workload: { ...clusterPlan(3).workload, hasOneThenAllUpdates: true },
 };
 
 /** Scheduled jobs and autoscaled services under the faults of a cluster with three managers. */
@@ -321,5 +321,5 @@ export const namedPlans: readonly Plan[] = [
   },
   brokenNodePlan,
   budgetPlan,
-  pacePlan,
+  oneThenAllPlan,
 ];

@@ -119,7 +119,7 @@ export const planSchema = Type.Object(
         /** Whether replicated services have an availability budget, and some of them a primary. */
         hasBudgets: Type.Optional(Type.Boolean()),
         /** Whether services replace one task, and then the others together. */
-        hasPacedUpdates: Type.Optional(Type.Boolean()),
+        hasOneThenAllUpdates: Type.Optional(Type.Boolean()),
       },
       { additionalProperties: false },
     ),

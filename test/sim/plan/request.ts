@@ -22,7 +22,7 @@ export const paramsSchema = Type.Object(
     graceMs: Type.Integer({ minimum: 0 }),
     /** CPU reservation per task, in thousandths of a CPU. */
     milliCpus: Type.Integer({ minimum: 0 }),
-    /** Sets `ruche.update.pace=one-then-all`. */
+    /** Sets `ruche.update.strategy=one-then-all`. */
     oneThenAll: Type.Optional(Type.Boolean()),
     /** Placement constraint. An empty string means no constraint. */
     constraint: Type.Optional(Type.String()),

@@ -69,7 +69,7 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
     if (workload.isExclusive === true) return withExclusiveTasks(placed, mode);
     if (workload.hasNetworkVolumes === true) return withNetworkVolume(placed, mode);
     if (workload.hasBudgets === true) return withBudget(placed, mode, probeRandom);
-    if (workload.hasPacedUpdates === true) return withPace(placed, mode);
+    if (workload.hasOneThenAllUpdates === true) return withStrategy(placed, mode);
     if (workload.hasAutomation === true) return withAutomation(placed, probeRandom);
     return workload.hasAffinity === true ? withAffinity(placed, mode, workload.services, placementRandom) : placed;
   };
@@ -145,7 +145,7 @@ function withBudget(request: Request, mode: ServiceParams['mode'] | undefined, r
 }
 
 /** Lets a service replace one task, and then the others together. */
-function withPace(request: Request, mode: ServiceParams['mode'] | undefined): Request {
+function withStrategy(request: Request, mode: ServiceParams['mode'] | undefined): Request {
   if (mode !== 'replicated' && mode !== 'global') return request;
   if (request.kind !== 'create' && request.kind !== 'update') return request;
   const settings = { oneThenAll: true, probe: true, order: 'start-first', parallelism: 1, updateDelayMs: 0 } as const;

@@ -147,7 +147,7 @@ function labelsOf(params: ServiceParams): Record<string, string> {
       'ruche.autoscale.window': '20s',
     }),
     ...(params.maxUnavailable && { 'ruche.max-unavailable': String(params.maxUnavailable) }),
-    ...(params.oneThenAll && { 'ruche.update.pace': 'one-then-all' }),
+    ...(params.oneThenAll && { 'ruche.update.strategy': 'one-then-all' }),
     ...(params.exclusive && { 'ruche.unreachable.action': 'stop' }),
     ...(canary > 0 && { 'ruche.update.canary': String(canary) }),
     ...(canary > 0 && promoteMs !== undefined && { 'ruche.update.promote': `${promoteMs}ms` }),

@@ -94,7 +94,7 @@ const impliedFields = new Map([
   ['deploy.labels.ruche.startup', 'compose'],
   ['deploy.labels.ruche.may-complete', 'true'],
   ['deploy.labels.ruche.update.overlap', 'if-listening'],
-  ['deploy.labels.ruche.update.pace', 'one-then-all'],
+  ['deploy.labels.ruche.update.strategy', 'one-then-all'],
   ['userns_mode', 'auto'],
 ]);
 const DEFAULT_FILE_MODE = 0o444;

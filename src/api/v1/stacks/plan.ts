@@ -155,7 +155,7 @@ function describeChange(
           Parallelism: parallelism,
           ...(Canary && { Canary }),
           ...(overlapsOnlyIfListening(spec) && { NeedsListener: true }),
-          ...(submission.paced?.has(name) && { IsOneThenAll: true }),
+          ...(submission.oneThenAll?.has(name) && { IsOneThenAll: true }),
         },
       }),
     ...(Check && { Check }),

@@ -15,7 +15,7 @@ import {
   isFailureRecorded,
   toleratesAllFailures,
 } from './failure.ts';
-import { busySlots } from './pace.ts';
+import { busySlots } from './one-then-all.ts';
 import { finishSlot, nextReplacementStep, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { completeRollout, isSpecProcessed, skipRollout, startRollout } from './status.ts';

@@ -20,7 +20,7 @@ import { budgetShare, type Decision, earliest, settled, Worklist } from '../../r
 import { decideUpdate, resolveOverlaps } from './decide.ts';
 import { failedTaskIn } from './failure.ts';
 import { decideFallback } from './fallback.ts';
-import { expectsRoom } from './pace.ts';
+import { expectsRoom } from './one-then-all.ts';
 import { Rollout } from './rollout.ts';
 
 /**

@@ -11,7 +11,7 @@ import { withConnectionWarnings } from './placement/connections.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
-import { withDefaultOverlap, withDefaultPace, withWrittenOrders } from './specs/update-order.ts';
+import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
 import { withDatabaseDirectories, withHostnameQuestions } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
 import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
@@ -79,7 +79,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'limit-default-overlap', run: withDefaultOverlap },
-  { name: 'choose-default-pace', run: withDefaultPace },
+  { name: 'choose-default-strategy', run: withDefaultStrategy },
   { name: 'find-databases', run: findDatabases },
   { name: 'skip-snapshots', run: (proposed, { sent }) => ({ ...proposed, skipsSnapshots: sent.SkipsSnapshots }) },
   { name: 'update-kept-variables', run: withUpdatedDotenv },

@@ -97,7 +97,7 @@ describe('a service without a written order', () => {
   });
 });
 
-describe('the pace of an update', () => {
+describe('the strategy of an update', () => {
   test.each<[string, object, boolean]>([
     ['three replicas', { replicas: 3 }, true],
     ['a written order', { replicas: 3, ...startFirst }, true],

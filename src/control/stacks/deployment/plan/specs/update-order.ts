@@ -11,7 +11,7 @@ import {
   mayHaveOverriddenOrder,
   mayReplaceTogether,
   OVERLAP_LABEL,
-  PACE_LABEL,
+  STRATEGY_LABEL,
   ROLLOUT_BLOCKS,
   type RolloutBlock,
   type ServiceSpec,
@@ -83,7 +83,7 @@ export function withDefaultOverlap(proposed: ProposedRevision, { sent }: DeployR
  * Lets a service whose file sets no parallelism replace one task first, and then the others together. An unchanged service
  * gets the label with its next change.
  */
-export function withDefaultPace(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
+export function withDefaultStrategy(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
   const { view, stack, content } = proposed;
   if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
   const liveServices = servicesOfStack(view, stack);
@@ -94,9 +94,9 @@ export function withDefaultPace(proposed: ProposedRevision, { sent }: DeployRequ
     if (!requests.get(nameOfSpec(Spec))?.HasDefaultParallelism || matches(live, service)) return service;
     const gainsTime = serviceModeKind(Spec) === 'global' || desiredReplicas(Spec) > 2;
     // The label stays when an autoscaler has removed replicas, so that an unchanged file remains unchanged.
-    if (!gainsTime && live?.Spec.Labels?.[PACE_LABEL] === undefined) return service;
-    const paced = { ...Spec, Labels: { [PACE_LABEL]: 'one-then-all', ...Spec.Labels } };
-    return mayReplaceTogether(paced) ? { ...service, Spec: paced } : service;
+    if (!gainsTime && live?.Spec.Labels?.[STRATEGY_LABEL] === undefined) return service;
+    const labeled = { ...Spec, Labels: { [STRATEGY_LABEL]: 'one-then-all', ...Spec.Labels } };
+    return mayReplaceTogether(labeled) ? { ...service, Spec: labeled } : service;
   });
   return { ...proposed, content: { ...content, Services } };
 }

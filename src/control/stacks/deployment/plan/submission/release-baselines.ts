@@ -111,14 +111,14 @@ function lastGoodRelease(
 }
 
 /** Returns the services that will replace their other tasks together, which needs a check for the first one. */
-export function pacedServices(
+export function oneThenAllServices(
   changes: readonly ServiceChange[],
   baselines: ReadonlyMap<string, ReleaseBaseline>,
 ): Set<string> {
   const specs = changes.flatMap(({ desired }) => desired?.Spec ?? []);
-  const isPaced = ({ name, desired }: ServiceChange) => {
+  const isOneThenAll = ({ name, desired }: ServiceChange) => {
     if (desired === undefined || !mayReplaceTogether(desired.Spec)) return false;
     return hasCheck(desired.Spec) || readinessCheckOf(baselines.get(name), desired.Spec, specs) !== undefined;
   };
-  return new Set(changes.filter(isPaced).map(({ name }) => name));
+  return new Set(changes.filter(isOneThenAll).map(({ name }) => name));
 }

@@ -49,7 +49,7 @@ import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/ex
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
 import { previewFields } from './previews.ts';
-import { pacedServices, planComparison } from './release-baselines.ts';
+import { oneThenAllServices, planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 
@@ -65,7 +65,7 @@ export interface Submission {
   /** How each changed service will be judged, in one line. */
   readonly checks?: ReadonlyMap<string, string>;
   /** The services that will replace one task, and then the others together. */
-  readonly paced?: ReadonlySet<string>;
+  readonly oneThenAll?: ReadonlySet<string>;
   /** The services that each service will wait for. */
   readonly waits?: ReadonlyMap<string, string[]>;
   /** The number of the new revision, or that of the current one if there is nothing to do. */
@@ -201,8 +201,8 @@ export function decideSubmission(
   const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
   const dataStops = dataStopsOf(proposed, changes);
-  const paced = pacedServices(changes, baselines);
-  const submission = { changes, dataStops, canaries, checks, paced, waits, revision, adopted, transaction };
+  const oneThenAll = oneThenAllServices(changes, baselines);
+  const submission = { changes, dataStops, canaries, checks, oneThenAll, waits, revision, adopted, transaction };
   return { submission, findings };
 }
 

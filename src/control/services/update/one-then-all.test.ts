@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { PACE_LABEL, type ServiceSpec } from '../../../model/index.ts';
-import { MAX_SLOTS_TOGETHER } from './pace.ts';
+import { STRATEGY_LABEL, type ServiceSpec } from '../../../model/index.ts';
+import { MAX_SLOTS_TOGETHER } from './one-then-all.ts';
 
 const START_MS = 2_000;
 const startFirst = { Parallelism: 1, Order: 'start-first' } as const;
@@ -27,7 +27,7 @@ function release({ replicas = 6, nodes = 3, spec = {}, container = checked, isBr
     web(replicas, {
       UpdateConfig: startFirst,
       ...spec,
-      Labels: { [PACE_LABEL]: 'one-then-all', ...spec.Labels },
+      Labels: { [STRATEGY_LABEL]: 'one-then-all', ...spec.Labels },
       TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Image } },
     });
   const { ID } = world.createService(version('web:1'));
@@ -64,7 +64,7 @@ test('limits the tasks that start together', () => {
 
 test.each<[string, Setup]>([
   ['no check', { container: {} }],
-  ['the steady pace', { spec: { Labels: { [PACE_LABEL]: 'steady' } } }],
+  ['the rolling strategy', { spec: { Labels: { [STRATEGY_LABEL]: 'rolling' } } }],
   ['a delay', { spec: { UpdateConfig: { ...startFirst, Delay: 1e9 } } }],
   ['stop-first', { spec: { UpdateConfig: { Parallelism: 1 } } }],
   ['a writable mount', { container: { ...checked, Mounts: [{ Type: 'bind', Source: '/srv', Target: '/data' }] } }],
@@ -78,7 +78,7 @@ test('the stable tasks beside a canary do not prove the new version', () => {
   const version = (Image: string, Labels = {}) =>
     web(6, {
       UpdateConfig: startFirst,
-      Labels: { [PACE_LABEL]: 'one-then-all', ...Labels },
+      Labels: { [STRATEGY_LABEL]: 'one-then-all', ...Labels },
       TaskTemplate: { ContainerSpec: { ...checked, Image } },
     });
   const { ID } = world.createService(version('web:0'));
