@@ -168,6 +168,15 @@ export class ImageReplicas {
     };
   }
 
+  /**
+   * Starts to get a copy like `ensure`, and returns a source that reads it as it arrives. The source throws the errors of `ensure`.
+   * It also yields the blobs of other images, so it must not be served to a peer.
+   */
+  async arrivingSource(id: string, signal: AbortSignal, onProgress: OnCopyProgress): Promise<ImageSource> {
+    const store = await this.store();
+    return store.arrivingSource(id, this.ensure(id, 'cluster', signal, onProgress));
+  }
+
   /** Streams this node's copy as an archive for `docker load`. */
   async *archive(id: string, signal: AbortSignal): AsyncGenerator<Buffer> {
     const source = this.source(id);

@@ -10,7 +10,7 @@ export { ManagerImageResolver } from './image-resolver.ts';
 export { transferFailure } from './image-search.ts';
 export { ImageUploads } from './image-uploads.ts';
 export { ImageVolumes } from './image-volumes.ts';
-export { loadLayers, serveLayers } from './layer-transfer.ts';
+export { type LayerLoader, loadLayers, serveLayers } from './layer-transfer.ts';
 export { managerSource } from './manager-source.ts';
 export { queryRegistryCredentials, serveRegistryCredentials } from './registry-credentials.ts';
 export { fetchWholeArchive, serveWholeArchives } from './whole-archives.ts';

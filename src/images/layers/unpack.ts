@@ -25,6 +25,12 @@ export interface UnpackOptions {
   readonly onBytes?: (sizeBytes: number) => void;
 }
 
+/** An archive that is not complete yet. `chunks` must throw instead of ending if the content is not the expected one. */
+export interface ArrivingArchive {
+  readonly chunks: AsyncIterable<Buffer>;
+  readonly sizeBytes: number;
+}
+
 export interface UnpackedLayer extends Readonly<LayerInfo> {
   /** Digest of the uncompressed archive, as listed in `diff_ids` in the image config. */
   readonly diffId: Digest;
@@ -37,8 +43,12 @@ export interface UnpackedLayer extends Readonly<LayerInfo> {
  * tar runs in a jail and receives the sanitized stream from `rewriteLayer`. On failure, the caller must remove the partially unpacked
  * directory.
  */
-export async function unpackLayer(archive: string, directory: string, options: UnpackOptions): Promise<UnpackedLayer> {
-  const compressedBytes = (await stat(archive)).size;
+export async function unpackLayer(
+  archive: string | ArrivingArchive,
+  directory: string,
+  options: UnpackOptions,
+): Promise<UnpackedLayer> {
+  const compressedBytes = typeof archive === 'string' ? (await stat(archive)).size : archive.sizeBytes;
   // As in Docker, the root has mode 0755 unless the layer has an entry for it.
   await mkdir(directory);
   await chmod(directory, 0o755);
@@ -51,7 +61,7 @@ export async function unpackLayer(archive: string, directory: string, options: U
   };
   const tar = startTar(directory, options.signal);
   const piped = pipeline(
-    createReadStream(archive, { highWaterMark: READ_BYTES }),
+    typeof archive === 'string' ? createReadStream(archive, { highWaterMark: READ_BYTES }) : archive.chunks,
     (source: AsyncIterable<Buffer>) => reportProgress(source, options.onBytes),
     (source: AsyncIterable<Buffer>) => decompress(source, (found) => (compression = found)),
     (source: AsyncIterable<Buffer>) => hashAndCheckRatio(source, addToHash, compressedBytes, options.limits),

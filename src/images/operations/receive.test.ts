@@ -1,8 +1,8 @@
 // @slow
-import { mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import { glob, mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { buildArchive, dockerSaveArchive, inChunks } from '../../../test/support/images/archive.ts';
 import { neverAborted as signal, type TestStore, testStore } from '../../../test/support/images/store.ts';
@@ -16,6 +16,13 @@ const layer = (body: string) => buildArchive([{ name: 'file', body }]);
 const [base, top] = [layer('base'), layer('one')];
 const saved = dockerSaveArchive(['app:v1'], [base, top]);
 const id = parseDigest(saved.id, 'the test');
+const LAST_FILE = 'x'.repeat(2 * 1024 * 1024);
+const LAST_BYTES = 8192;
+const large = buildArchive([
+  { name: 'first', body: 'one' },
+  { name: 'last', body: LAST_FILE },
+]);
+const savedLarge = dockerSaveArchive(['app:v2'], [base, large]);
 
 let store: TestStore;
 let images: Images;
@@ -111,6 +118,65 @@ test.each([
   await addReplica();
   await expect(receive(remoteSource(() => forged))).rejects.toThrow(message);
   expect([await images.resolve(id), await readdir(join(store.directory, 'tmp'))]).toEqual([undefined, []]);
+});
+
+/** Returns a source that pauses before the end of the top layer, until the file in that layer has been unpacked. */
+function pausingSource(source: ImageSource, rest: () => Buffer): ImageSource {
+  const isUnpacked = async () => (await Array.fromAsync(glob(join(store.directory, 'tmp/*/first')))).length > 0;
+  return {
+    sizes: source.sizes,
+    async *read(digest) {
+      if (digest !== computeDigest(large)) return yield* source.read(digest, signal);
+      yield large.subarray(0, -LAST_BYTES);
+      await expect.poll(isUnpacked, { timeout: 20_000 }).toBe(true);
+      yield rest();
+    },
+  };
+}
+
+describe('a layer that is still arriving', () => {
+  const largeId = parseDigest(savedLarge.id, 'the test');
+  const genuine = () => large.subarray(-LAST_BYTES);
+  const forged = () => Buffer.alloc(LAST_BYTES, 'y');
+  let origin: ImageSource;
+  beforeEach(async () => {
+    const directory = join(store.directory, 'origin');
+    await mkdir(directory);
+    const other = await ReplicaStore.open({ directory, clock, hasSpace: async () => true, onDamaged: () => undefined });
+    await other.addArchive(largeId, () => inChunks(savedLarge.archive), signal);
+    origin = other.source(largeId);
+  });
+  const receiveLarge = async (source: ImageSource) =>
+    images.receive({ source, contents: await readContents(source, largeId, signal), signal });
+  const lastFile = async () => readFile(join((await images.resolve(largeId))?.layers[0] ?? '', 'last'), 'utf8');
+  const copy = (rest: () => Buffer) => replicas.copyFrom(pausingSource(origin, rest), largeId, signal);
+
+  test('is unpacked during its download', async () => {
+    await receiveLarge(pausingSource(origin, genuine));
+    expect(await lastFile()).toBe(LAST_FILE);
+  });
+
+  test('leaves no files if it turns out to be forged', async () => {
+    await expect(receiveLarge(pausingSource(origin, forged))).rejects.toThrow('verification failed');
+    expect([await images.resolve(largeId), await readdir(join(store.directory, 'tmp'))]).toEqual([undefined, []]);
+  });
+
+  test('is unpacked while a manager copies it, and is stored once', async () => {
+    await receiveLarge(replicas.arrivingSource(largeId, copy(genuine)));
+    expect(await lastFile()).toBe(LAST_FILE);
+    expect(await inodeOf(engineFile(large))).toBe(await inodeOf(replicaFile(large)));
+  });
+
+  test('is unpacked again if the manager had to turn to another source', async () => {
+    const copies = copy(forged).catch(() => replicas.copyFrom(origin, largeId, signal));
+    await receiveLarge(replicas.arrivingSource(largeId, copies));
+    expect(await lastFile()).toBe(LAST_FILE);
+  });
+
+  test("fails with the error of the manager's copy", async () => {
+    await expect(receiveLarge(replicas.arrivingSource(largeId, copy(forged)))).rejects.toThrow('verification failed');
+    expect([await images.resolve(largeId), await readdir(join(store.directory, 'tmp'))]).toEqual([undefined, []]);
+  });
 });
 
 test('a file that was written to after its verification is not shared', async () => {

@@ -1,10 +1,14 @@
-import { rm } from 'node:fs/promises';
 import { type Clock, wallTime } from '../../base/index.ts';
 import { imageError } from '../errors.ts';
 import { type BlobInfo, type ImageContents, type ImageSource, totalSize } from '../replicas/image-source.ts';
 import type { ContentStore } from '../store/content.ts';
+import type { GrowingFile } from '../store/growing-file.ts';
 import { createMemoryLock } from '../store/keyed-lock.ts';
+import type { Lease } from '../store/lease.ts';
 import { withNamedImage } from './find.ts';
+
+/** A smaller layer has usually arrived before the program that unpacks it has started. */
+const MIN_FOLLOWED_BYTES = 1024 * 1024;
 
 export interface ReceiveRequest {
   readonly source: ImageSource;
@@ -12,6 +16,11 @@ export interface ReceiveRequest {
   readonly signal: AbortSignal;
   /** The total leaves out the layers that the store already has. */
   readonly onProgress?: ((copiedBytes: number, totalBytes: number) => void) | undefined;
+}
+
+interface LayerOptions {
+  readonly lease: Lease;
+  readonly onBytes: (sizeBytes: number) => void;
 }
 
 /** Adds images from the managers' copies. It links the layers of a copy on this host, and downloads and verifies all others. */
@@ -41,10 +50,7 @@ export class ImageReceiver {
         const earlierBytes = totalSize(missing.slice(0, at));
         const onBytes = (sizeBytes: number) => onProgress?.(earlierBytes + sizeBytes, totalBytes);
         await this.#layerLocks.withLock(layer.digest, signal, async () => {
-          if (!isMissing(layer)) return;
-          await this.#storeBlob(request, layer, onBytes);
-          const source = { blob: layer.digest, diffId: layer.digest };
-          await content.ensureLayer(source, { lease, signal, onBytes: () => undefined });
+          if (isMissing(layer)) await this.#addLayer(request, layer, { lease, onBytes });
         });
       }
       const id = await content.blobs.put(contents.config);
@@ -56,23 +62,36 @@ export class ImageReceiver {
     }
   }
 
+  /** Unpacks a layer while its blob arrives. */
+  async #addLayer(request: ReceiveRequest, layer: BlobInfo, { lease, onBytes }: LayerOptions): Promise<void> {
+    const { digest, sizeBytes } = layer;
+    const started = Promise.withResolvers<GrowingFile>();
+    const onStart = sizeBytes < MIN_FOLLOWED_BYTES ? undefined : started.resolve;
+    const stored = this.#storeBlob(request, layer, onBytes, onStart);
+    try {
+      const file = await Promise.race([started.promise, stored.then(() => undefined)]);
+      const source = { blob: digest, diffId: digest, ...(file && { arrival: { file, sizeBytes, stored } }) };
+      await this.#content.ensureLayer(source, { lease, signal: request.signal, onBytes: () => undefined });
+    } finally {
+      // The transfer must not outlive the lease, and its failure is the cause of any other.
+      await stored;
+    }
+  }
+
   async #storeBlob(
     { source, signal }: ReceiveRequest,
-    layer: BlobInfo,
+    { digest, sizeBytes: limitBytes }: BlobInfo,
     onBytes: (sizeBytes: number) => void,
+    onStart: ((file: GrowingFile) => void) | undefined,
   ): Promise<void> {
     const { blobs } = this.#content;
-    const { digest, sizeBytes: limitBytes } = layer;
-    const localFile = await source.verifiedFile?.(digest, signal);
+    const localFile = await source.verifiedFile?.(digest, signal, onStart);
     if (localFile !== undefined && (await blobs.link(localFile))) return onBytes(localFile.sizeBytes);
 
     const checkSize = (sizeBytes: number) => {
       if (sizeBytes > limitBytes) throw imageError('image-blob-too-large', { digest, limitBytes });
       onBytes(sizeBytes);
     };
-    const file = await blobs.spool(source.read(digest, signal), { signal, onBytes: checkSize });
-    if (file.digest === digest) return await blobs.commit(file.path, digest, file.sizeBytes);
-    await rm(file.path);
-    throw imageError('image-digest-mismatch', { what: 'layer', expected: digest, actual: file.digest });
+    await blobs.add(digest, source.read(digest, signal), { signal, onBytes: checkSize, onStart });
   }
 }

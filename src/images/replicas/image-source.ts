@@ -9,6 +9,7 @@ import { platformName } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
 import { type ArchiveImage, encodeManifest, writeArchive } from '../operations/archive-writer.ts';
 import type { SpooledFile } from '../store/blobs.ts';
+import type { GrowingFile } from '../store/growing-file.ts';
 
 /** The platform is text from an image, and it is stored in the cluster state and shown to users. */
 const PLATFORM_NAME = /^[\w.-]{1,32}\/[\w.-]{0,32}(\/[\w.-]{1,32})?$/;
@@ -29,8 +30,12 @@ export interface ImageSizes {
 export interface ImageSource {
   sizes(signal: AbortSignal): Promise<ImageSizes>;
   read(digest: Digest, signal: AbortSignal): AsyncIterable<Buffer>;
-  /** Returns the file of a blob, which the source has verified. Only a store on this host has this method. */
-  verifiedFile?(digest: Digest, signal: AbortSignal): Promise<SpooledFile>;
+  /**
+   * Returns the file of a blob, which the source has verified. Only a store on this host has this method.
+   *
+   * @param onArrival Called if the store is still receiving the blob.
+   */
+  verifiedFile?(digest: Digest, signal: AbortSignal, onArrival?: (file: GrowingFile) => void): Promise<SpooledFile>;
 }
 
 /** An image whose configuration matches its ID. */

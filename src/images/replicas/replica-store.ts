@@ -1,3 +1,4 @@
+import { EventEmitter, once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, RucheError } from '../../base/index.ts';
@@ -6,14 +7,16 @@ import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts
 import { imageError, invalidArchive } from '../errors.ts';
 import { decompress } from '../layers/decompress.ts';
 import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
-import { BlobStore, isBlobDamage, type SpooledFile } from '../store/blobs.ts';
+import { type AddOptions, BlobStore, isBlobDamage, type SpooledFile } from '../store/blobs.ts';
 import { emptyDirectory } from '../store/files.ts';
+import type { GrowingFile } from '../store/growing-file.ts';
 import { createMemoryLock } from '../store/keyed-lock.ts';
 import { Lease, Pins } from '../store/lease.ts';
 import { readTar } from '../tar/reader.ts';
 import {
   type BlobInfo,
   type ImageContents,
+  type ImageSizes,
   type ImageSource,
   platformOf,
   readContents,
@@ -45,6 +48,10 @@ export class ReplicaStore {
   readonly #blobs: BlobStore;
   readonly #pins = new Pins();
   readonly #layerCopies = createMemoryLock();
+  /** The images and the layers that `copyFrom` is receiving. Each change of either, and the end of each copy, emits `change`. */
+  readonly #arrivingImages = new Map<string, ImageSizes>();
+  readonly #arrivingLayers = new Map<Digest, GrowingFile>();
+  readonly #arrivals = new EventEmitter().setMaxListeners(0);
   /** The parsed configurations. Their content is immutable, so an entry is valid for as long as its blob exists. */
   readonly #configs = new Map<Digest, { readonly platform: string; readonly diffIds: readonly Digest[] }>();
 
@@ -112,6 +119,45 @@ export class ReplicaStore {
     };
   }
 
+  /**
+   * Like `source`, but for an image that may still be arriving. Each method waits only for what it returns.
+   *
+   * @param copy Settles when the image is complete, or cannot be obtained. It may make several calls of `copyFrom`.
+   */
+  arrivingSource(id: string, copy: Promise<void>): Required<ImageSource> {
+    let hasEnded = false;
+    const onEnd = () => {
+      hasEnded = true;
+      this.#arrivals.emit('change');
+    };
+    copy.then(onEnd, onEnd);
+    const until = async (isDone: () => boolean, signal: AbortSignal) => {
+      while (!isDone()) {
+        if (hasEnded) return await copy;
+        await once(this.#arrivals, 'change', { signal });
+      }
+    };
+    const complete = this.source(id);
+    const hasBlob = (digest: Digest) => this.hasBlob(digest);
+    return {
+      sizes: async (signal) => {
+        await until(() => this.#arrivingImages.has(id), signal);
+        return this.#arrivingImages.get(id) ?? (await complete.sizes(signal));
+      },
+      async *read(digest, signal) {
+        await until(() => hasBlob(digest), signal);
+        yield* complete.read(digest, signal);
+      },
+      verifiedFile: async (digest, signal, onArrival) => {
+        await until(() => hasBlob(digest) || this.#arrivingLayers.has(digest), signal);
+        const file = this.#arrivingLayers.get(digest);
+        if (file !== undefined) onArrival?.(file);
+        await until(() => hasBlob(digest), signal);
+        return await complete.verifiedFile(digest, signal);
+      },
+    };
+  }
+
   /** Copies the blobs of an image that this store lacks. The blobs that arrive before a failure are kept for a retry. */
   async copyFrom(
     source: ImageSource,
@@ -123,6 +169,8 @@ export class ReplicaStore {
     await this.#withLease(async (lease) => {
       for (const digest of [id, ...layers.map((layer) => layer.digest)]) lease.pin(digest);
       await this.addConfig(config);
+      const layerBytes = layers.map(({ sizeBytes }) => sizeBytes);
+      using _arrival = this.#announce(this.#arrivingImages, id, { configBytes: config.length, layerBytes });
       const missing = layers.filter(({ digest }) => !this.hasBlob(digest));
       const totalBytes = totalSize(missing);
       let copiedBytes = 0;
@@ -136,9 +184,24 @@ export class ReplicaStore {
       // The copy of another image may be adding the same layer. If that fails, this one uses its own source.
       for (const layer of layers)
         await this.#layerCopies.withLock(layer.digest, signal, async () => {
-          if (!this.hasBlob(layer.digest)) await this.#add(layer, read(layer.digest), signal);
+          if (this.hasBlob(layer.digest)) return;
+          using arrival = new DisposableStack();
+          const onStart = (file: GrowingFile) => arrival.use(this.#announce(this.#arrivingLayers, layer.digest, file));
+          await this.#add(layer, read(layer.digest), { signal, onStart });
         });
     });
+  }
+
+  /** Lists something as arriving until the result is disposed. */
+  #announce<Key, Value>(arriving: Map<Key, Value>, key: Key, value: Value): Disposable {
+    arriving.set(key, value);
+    this.#arrivals.emit('change');
+    return {
+      [Symbol.dispose]: () => {
+        arriving.delete(key);
+        this.#arrivals.emit('change');
+      },
+    };
   }
 
   /**
@@ -209,7 +272,7 @@ export class ReplicaStore {
         yield chunk;
       }
     }
-    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, content(), signal);
+    await this.#add({ digest: diffId, sizeBytes: DEFAULT_LAYER_LIMITS.maxBytes }, content(), { signal });
   }
 
   /** Stores an image configuration, and returns the image ID. */
@@ -289,11 +352,8 @@ export class ReplicaStore {
   }
 
   /** @param expected Its size is an upper bound. */
-  async #add(expected: BlobInfo, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
-    const { path, digest, sizeBytes } = await this.#spool(chunks, expected.digest, expected.sizeBytes, signal);
-    if (digest === expected.digest) return await this.#blobs.commit(path, digest, sizeBytes);
-    await rm(path);
-    throw imageError('image-digest-mismatch', { what: 'layer', expected: expected.digest, actual: digest });
+  #add({ digest, sizeBytes }: BlobInfo, chunks: AsyncIterable<Buffer>, options: AddOptions): Promise<void> {
+    return this.#blobs.add(digest, this.#withinLimits(chunks, digest, sizeBytes), options);
   }
 
   #spool(chunks: AsyncIterable<Buffer>, digest: Digest, limitBytes: number, signal: AbortSignal): Promise<SpooledFile> {

@@ -8,6 +8,7 @@ import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 import { explainDiskFull } from './files.ts';
+import { GrowingFile } from './growing-file.ts';
 
 /** Each chunk passes through several threads, and waits for a CPU each time on a busy host. It must also fit in one RPC message. */
 const READ_BYTES = 512 * 1024;
@@ -30,6 +31,11 @@ export interface IngestOptions {
   readonly signal: AbortSignal;
   /** Called with the bytes written so far. */
   readonly onBytes?: (sizeBytes: number) => void;
+}
+
+export interface AddOptions extends IngestOptions {
+  /** Called before the first byte is written. */
+  readonly onStart?: ((file: GrowingFile) => void) | undefined;
 }
 
 /**
@@ -188,9 +194,38 @@ export class BlobStore {
     return digest;
   }
 
+  /**
+   * Stores a layer whose digest is known in advance.
+   *
+   * @throws {RucheError} `image-digest-mismatch` if the stream has other content.
+   */
+  async add(expected: Digest, source: AsyncIterable<Uint8Array>, options: AddOptions): Promise<void> {
+    const file = new GrowingFile(this.temporaryPath());
+    const onBytes = (sizeBytes: number) => {
+      options.onBytes?.(sizeBytes);
+      file.grow(sizeBytes);
+    };
+    options.onStart?.(file);
+    try {
+      const { digest, sizeBytes } = await this.#write(file.path, source, { signal: options.signal, onBytes });
+      if (digest !== expected) {
+        await rm(file.path);
+        throw imageError('image-digest-mismatch', { what: 'layer', expected, actual: digest });
+      }
+      await this.commit(file.path, digest, sizeBytes);
+      file.end('verified');
+    } catch (error) {
+      file.end('failed');
+      throw error;
+    }
+  }
+
   /** Writes a stream to a temporary file, which the caller must commit or delete. */
-  async spool(source: AsyncIterable<Uint8Array>, options: IngestOptions): Promise<SpooledFile> {
-    const path = this.temporaryPath();
+  spool(source: AsyncIterable<Uint8Array>, options: IngestOptions): Promise<SpooledFile> {
+    return this.#write(this.temporaryPath(), source, options);
+  }
+
+  async #write(path: string, source: AsyncIterable<Uint8Array>, options: IngestOptions): Promise<SpooledFile> {
     return await this.#cleanUpOnError(path, async () => {
       const handle = await open(path, 'wx', 0o600);
       const hash = createHash('sha256');

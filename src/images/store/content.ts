@@ -7,9 +7,10 @@ import type { Digest } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { imageError } from '../errors.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from '../layers/limits.ts';
-import { type UnpackedLayer, unpackLayer } from '../layers/unpack.ts';
+import { type UnpackedLayer, type UnpackOptions, unpackLayer } from '../layers/unpack.ts';
 import { BlobStore } from './blobs.ts';
 import { emptyDirectory, explainDiskFull } from './files.ts';
+import type { GrowingFile } from './growing-file.ts';
 import { createFileLock, type KeyedLock, noopLock } from './keyed-lock.ts';
 import { Lease, Pins } from './lease.ts';
 import { type LayerRecord, Metadata, type StoreState } from './metadata.ts';
@@ -39,6 +40,13 @@ export interface LayerSource {
   readonly blob: Digest;
   /** The expected digest of the uncompressed archive. Undefined for an import, where it is not known in advance. */
   readonly diffId: Digest | undefined;
+  /** Set if the blob is not stored yet. */
+  readonly arrival?: {
+    readonly file: GrowingFile;
+    readonly sizeBytes: number;
+    /** Resolves when the blob is in this store. */
+    readonly stored: Promise<void>;
+  };
 }
 
 export interface EnsureOptions {
@@ -231,9 +239,7 @@ export class ContentStore {
     if (source.diffId !== undefined && this.state.layers.has(source.diffId)) return source.diffId;
     const directory = this.blobs.temporaryPath();
     try {
-      const verifiedDigest = (await this.blobs.isVerified(source.blob)) ? source.blob : undefined;
-      const options = { limits: this.limits, verifiedDigest, signal, onBytes: report };
-      const unpacked = await unpackLayer(this.blobs.pathOf(source.blob), directory, options);
+      const unpacked = await this.#unpackInto(directory, source, { limits: this.limits, signal, onBytes: report });
       if (source.diffId === undefined || source.diffId === unpacked.diffId)
         await this.#commitLayer(directory, source, unpacked);
       return unpacked.diffId;
@@ -242,6 +248,20 @@ export class ContentStore {
     } finally {
       await removeTree(directory);
     }
+  }
+
+  /** Resolves only when the blob is stored too, because the record of a layer refers to it. */
+  async #unpackInto(directory: string, { blob, arrival }: LayerSource, options: UnpackOptions): Promise<UnpackedLayer> {
+    if (arrival !== undefined) {
+      const archive = { chunks: arrival.file.read(options.signal), sizeBytes: arrival.sizeBytes };
+      const [early] = await Promise.allSettled([unpackLayer(archive, directory, { ...options, verifiedDigest: blob })]);
+      await arrival.stored;
+      if (early.status === 'fulfilled') return early.value;
+      // The blob has arrived in another transfer than the one that was followed. If the layer itself is at fault, it fails again below.
+      await removeTree(directory);
+    }
+    const verifiedDigest = (await this.blobs.isVerified(blob)) ? blob : undefined;
+    return await unpackLayer(this.blobs.pathOf(blob), directory, { ...options, verifiedDigest });
   }
 
   async #commitLayer(

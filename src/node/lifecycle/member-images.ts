@@ -8,6 +8,7 @@ import {
   ImageUploads,
   ImageVolumes,
   isMiss,
+  type LayerLoader,
   loadLayers,
   ManagerImageResolver,
   managerSource,
@@ -80,7 +81,7 @@ export class MemberImages implements ImagesPort {
       uploadRejection,
       prefersLocalImages: context.configuration.preferLocalImages,
       view: () => this.#view(),
-      replicate: (id, signal) => this.replicate(id, signal),
+      replicate: (...args) => this.replicate(...args),
       listImages: async (reference, architectures, credentials, signal) => {
         // A simulated engine has no registry.
         if (node.layers === undefined) return [];
@@ -174,8 +175,8 @@ export class MemberImages implements ImagesPort {
     return this.#volumes.changedPaths(...args);
   }
 
-  replicate(id: string, signal: AbortSignal): Promise<void> {
-    return this.#replicator.replicate(id, signal);
+  replicate(...args: Parameters<ImagesPort['replicate']>): Promise<void> {
+    return this.#replicator.replicate(...args);
   }
 
   async *exportImage(id: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -213,12 +214,12 @@ export class MemberImages implements ImagesPort {
     const id = parseImageId(reference);
     if (id === undefined || node.layers === undefined) return await wholeArchive();
     try {
-      const source =
+      const loader = { ...node, layers: node.layers, log };
+      const loadedId =
         manager === nodeId
-          ? await this.#ownSource(id, signal, onProgress)
-          : managerSource({ peers, clock }, manager, id);
-      const loader = { ...node, layers: node.layers, log, onProgress };
-      return { isAvailable: true, id: await loadLayers(loader, source, id, signal) };
+          ? await this.#loadOwnCopy(loader, id, signal, onProgress)
+          : await loadLayers({ ...loader, onProgress }, managerSource({ peers, clock }, manager, id), id, signal);
+      return { isAvailable: true, id: loadedId };
     } catch (error) {
       signal.throwIfAborted();
       const code = error instanceof RucheError ? error.code : undefined;
@@ -229,6 +230,18 @@ export class MemberImages implements ImagesPort {
       if (error instanceof Error && code === 'image-transfer-failed') return { isAvailable: false, failure: error };
       return transferFailure({ from: manager, to: nodeId }, error);
     }
+  }
+
+  /** The embedded engine unpacks each layer while this manager copies it. A Docker Engine gets an archive of the complete copy. */
+  async #loadOwnCopy(
+    loader: LayerLoader,
+    id: string,
+    signal: AbortSignal,
+    onProgress: OnCopyProgress,
+  ): Promise<string> {
+    if (loader.layers.store === undefined)
+      return await loadLayers({ ...loader, onProgress }, await this.#ownSource(id, signal, onProgress), id, signal);
+    return await loadLayers(loader, await this.#replicas.arrivingSource(id, signal, onProgress), id, signal);
   }
 
   /** The connected managers come first, because a dead one costs a timeout. */
