@@ -7,16 +7,15 @@ import { PHASES, type PhaseTimes, timeRelease } from '../release/phases.ts';
 import { COMMAND_TIMEOUT_MS, type Platform, startCluster, startCompose } from '../release/platforms.ts';
 import { type ProjectShape, writeProject } from '../release/project.ts';
 import { type Client, type Scenario, scenariosOf } from '../release/scenarios.ts';
-import type { Bench, BenchOptions } from '../runner/bench.ts';
+import { type Bench, type BenchOptions, takeRounds } from '../runner/bench.ts';
 import { type Result, summarize } from '../runner/statistics.ts';
 
 const RELEASE = '0.6.0';
 const FULL = { rounds: 3, megabytes: 300 };
 const QUICK = { rounds: 1, megabytes: 30 };
-/** The first change can pay for something that later ones reuse. */
-const CASES = ['first', 'change', 'next change'] as const;
+const CASES = ['first', 'change'] as const;
 
-type Round = Readonly<Record<(typeof CASES)[number], PhaseTimes>>;
+type Round = Readonly<Record<(typeof CASES)[number], readonly PhaseTimes[]>>;
 
 interface Side {
   readonly name: string;
@@ -29,7 +28,8 @@ export const bench: Bench = {
   name: 'release',
   description: `build and release a project on three nodes; baselines: version ${RELEASE}, and Compose on one machine`,
   async *run(options) {
-    const { args, quick, only = '', progress } = options;
+    const { quick, only = '', progress } = options;
+    const { rounds, others: args } = takeRounds(options.args, (quick ? QUICK : FULL).rounds);
     const scenarios = scenariosOf((quick ? QUICK : FULL).megabytes);
     const unknown = args.find((name) => !scenarios.has(name));
     if (unknown !== undefined) throw new Error(`unknown scenario ${unknown}; use ${[...scenarios.keys()].join(', ')}`);
@@ -55,7 +55,10 @@ export const bench: Bench = {
         project: platform.hosts.length === 1 ? { ...project, replicas: 1 } : project,
       }));
       if (variant !== undefined) baselines.push({ ...variant, platform: current });
-      yield* compare(name, scenario, { name: 'this version', platform: current, project }, baselines, options);
+      yield* compare(name, scenario, { name: 'this version', platform: current, project }, baselines, {
+        ...options,
+        rounds,
+      });
     }
   },
 };
@@ -65,9 +68,8 @@ async function* compare(
   { client }: Scenario,
   current: Side,
   baselines: readonly Side[],
-  { quick, progress, signal }: BenchOptions,
+  { rounds, progress, signal }: BenchOptions & { readonly rounds: number },
 ): AsyncGenerator<Result> {
-  const { rounds } = quick ? QUICK : FULL;
   const sides = [current, ...baselines];
   const results = new Map<Side, Round[]>();
   for (let round = 0; round < rounds; round++)
@@ -79,7 +81,8 @@ async function* compare(
   for (const baseline of baselines)
     for (const release of CASES)
       for (const phase of PHASES) {
-        const samples = (side: Side) => (results.get(side) ?? []).map((round) => round[release][phase]);
+        const samples = (side: Side) =>
+          (results.get(side) ?? []).flatMap((round) => round[release].map((times) => times[phase]));
         const row = { bench: 'release', case: `${name}, ${baseline.name}: ${release}, ${phase}`, unit: 'ms' } as const;
         yield summarize(row, samples(current), samples(baseline));
       }
@@ -95,7 +98,7 @@ async function runRound({ platform, project }: Side, client: Client, signal: Abo
   };
   try {
     await writeProject(directory, project);
-    const round = { first: await measure(), change: await measure(), 'next change': await measure() };
+    const round = { first: [await measure()], change: [await measure(), await measure()] };
     await command.remove(directory);
     return round;
   } finally {

@@ -5,7 +5,7 @@ import type { LedgerState } from '../../src/volumes/index.ts';
 import { commandsOn } from '../../test/support/backups.ts';
 import { succeed, waitFor } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
-import type { Bench } from '../runner/bench.ts';
+import { type Bench, takeRounds } from '../runner/bench.ts';
 import { cpuMsOf } from '../runner/host-cpu.ts';
 import { summarize } from '../runner/statistics.ts';
 
@@ -20,7 +20,8 @@ done; sync --file-system .`;
 export const bench: Bench = {
   name: 'small-files',
   description: "The CPU time of a standby's first sync of many small files, beside a plain move of as many",
-  async *run({ quick, progress }) {
+  async *run({ args, quick, progress }) {
+    const { rounds } = takeRounds(args, quick ? 1 : 3);
     const files = quick ? 20_000 : 100_000;
     const swarm = await LabSwarm.up('bench-small-files', { managers: 1, workers: 2, heartbeat: 'long' });
     try {
@@ -51,7 +52,7 @@ export const bench: Bench = {
 
       await docker('node update --availability pause node1');
       const [syncs, moves]: [number[], number[]] = [[], []];
-      for (let round = 1; round <= (quick ? 1 : 3); round++) {
+      for (let round = 1; round <= rounds; round++) {
         progress(`round ${round}: move`);
         await createService(`moved${round}`);
         const move = () => ruche(`volume move moved${round} node3 --yes --detach`);

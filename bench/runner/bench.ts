@@ -52,3 +52,10 @@ export async function alternate(
   }
   return { samples, baseline };
 }
+
+/** Separates an argument such as `rounds=5` from the others. */
+export function takeRounds(args: readonly string[], defaultRounds: number): { rounds: number; others: string[] } {
+  const isRounds = (arg: string) => /^rounds=[1-9]\d*$/.test(arg);
+  const given = args.findLast(isRounds)?.replace('rounds=', '');
+  return { rounds: Number(given ?? defaultRounds), others: args.filter((arg) => !isRounds(arg)) };
+}
