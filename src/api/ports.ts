@@ -201,8 +201,8 @@ export interface ImagesPort {
   ): Promise<void>;
   /** Stores the images with these configurations, if the stack has all of their layers on this manager. */
   addImages(stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress>;
-  /** Copies an image to the other managers. Resolves when there is a second copy, or after a bounded wait. */
-  replicate(id: string, signal: AbortSignal): Promise<void>;
+  /** Copies an image to the other managers. Resolves when it has that many copies, which is two by default, or after a bounded wait. */
+  replicate(id: string, signal: AbortSignal, copies?: 1 | 2): Promise<void>;
   /** Streams an image without a registry as an archive for `docker load`. It gets a copy first if this manager has none. */
   exportImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Verifies and stores the result of `exportImage`. */

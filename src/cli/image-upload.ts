@@ -25,6 +25,8 @@ export interface ImageUploadOptions extends UploadSource {
   readonly name: string;
   /** The stack that sees the name. Without one, all stacks see it, which requires the privilege `images`. */
   readonly stack: string | undefined;
+  /** Whether a deployment follows, which waits for the copy on a second manager itself. */
+  readonly isForDeployment?: boolean;
   readonly signal: AbortSignal;
   /** Called as a layer is read, and last with `readBytes` equal to the size of the layer. */
   readonly onProgress?: (layer: SavedLayer, readBytes: number) => void;
@@ -51,11 +53,12 @@ export async function uploadImage(daemon: DaemonAddress, options: ImageUploadOpt
   const { name, stack, images, signal } = options;
   const Configs = images.map(({ config }) => config.toString('base64'));
   const body: UploadRequest = { Name: name, ...(stack !== undefined && { Stack: stack }), Configs };
+  const query = { 'background-copy': options.isForDeployment };
   const requestOptions = { signal, timeoutMs: REQUEST_TIMEOUT_MS };
   const layers = new Map(images.flatMap((image) => image.layers.map((layer) => [layer.diffId as string, layer])));
   const sentLayers: SavedLayer[] = [];
   for (let round = 0; ; round++) {
-    const { Missing, Images } = await fetchApi(daemon, v1('POST /images', { body }), requestOptions);
+    const { Missing, Images } = await fetchApi(daemon, v1('POST /images', { body, query }), requestOptions);
     if (Missing.length === 0) return { images: Images, sentLayers };
     if (round === MAX_ROUNDS) throw cliError('upload-not-accepted', { name });
     const missing = (await options.readLayers?.(Missing)) ?? Missing.flatMap((diffId) => layers.get(diffId) ?? []);

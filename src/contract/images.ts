@@ -2,7 +2,7 @@
 
 import * as Type from 'typebox';
 import { CREDENTIAL_HELPER_NAME, type ImageDescription, STACK_NAME } from '../model/index.ts';
-import { emptySchema, list, text } from './fields.ts';
+import { emptySchema, flag, list, text } from './fields.ts';
 import type { Operations } from './operation.ts';
 
 /** More platforms than any real image has. */
@@ -121,6 +121,9 @@ export const imageOperations = {
     summary: 'Give a name to one image for each platform, or find out which layers must be sent first',
     permission: ['imageUpload', 'create'],
     deadline: 'unbounded',
+    query: {
+      'background-copy': flag('With `true`, the response does not wait for a second manager to copy the images.'),
+    },
     request: uploadRequestSchema,
     response: uploadResponseSchema,
   },

@@ -9,7 +9,6 @@
  */
 
 export {
-  availableManagers,
   type CopyReport,
   clusterCredentials,
   currentImages,
@@ -21,8 +20,6 @@ export {
   imagesOfStack,
   imagesToReplicate,
   imageUses,
-  isReplicationSettled,
-  managersWithCopy,
   neededImages,
   recordCopy,
   registryLoginCreation,
@@ -228,6 +225,7 @@ export { isCompletedOneShot, jobsToRepeat, jobsUndoneIn, jobWarnings } from './r
 export {
   type AttachmentRequest,
   attach,
+  availableManagers,
   awaitsPreStop,
   checkedPorts,
   describeAttachment,
@@ -235,13 +233,16 @@ export {
   extraDrainMs,
   hasStaleVolume,
   isPrimary,
+  isReplicationSettled,
   isSoleWriter,
   isTiedToData,
   longestDrainMs,
+  managersWithCopy,
   nodeFencedAt,
   releaseCheckOf,
   requireAttachable,
   roleOf,
+  SECOND_COPY_WAIT_MS,
   STOP_WAIT_MS,
   slotKeyOf,
   taskRouting,

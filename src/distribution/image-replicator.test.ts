@@ -10,13 +10,14 @@ import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { buildArchive, dockerSaveArchive, inChunks, readMembers } from '../../test/support/images/archive.ts';
 import { idOf, tlsCluster } from '../../test/support/rpc/tls-cluster.ts';
 import { clusterObject, nodeObject, put, serviceObject, taskObject, write } from '../../test/support/store/fixtures.ts';
-import { uploadCreation } from '../control/index.ts';
+import { SECOND_COPY_WAIT_MS, uploadCreation } from '../control/index.ts';
 import { createLog } from '../daemon/log.ts';
 import { computeDigest, digestHex, type ImageSource, parseDigest, ReplicaStore } from '../images/index.ts';
+import { LEVEL_0_7 } from '../model/index.ts';
 import type { Peers } from '../rpc/index.ts';
 import { Store } from '../store/index.ts';
 import { ImageReplicas, UNUSED_COPY_GRACE_MS } from './image-replicas.ts';
-import { type CatalogManager, ImageReplicator, SECOND_COPY_WAIT_MS, SWEEP_INTERVAL_MS } from './image-replicator.ts';
+import { type CatalogManager, ImageReplicator, SWEEP_INTERVAL_MS } from './image-replicator.ts';
 import { ImageUploads, UNFINISHED_UPLOAD_MS } from './image-uploads.ts';
 import { loadLayers, serveLayers } from './layer-transfer.ts';
 import { managerSource } from './manager-source.ts';
@@ -301,6 +302,14 @@ test('reports an image that no node has, and finds it after it has been loaded',
 test('replicate resolves when a second manager has a copy', async () => {
   await managers.b.replicator.replicate(v1.id, signal);
   expect(entry(v1.id)?.Copies.length).toBeGreaterThanOrEqual(2);
+});
+
+test('replicate for a deployment resolves when the catalog has the first copy', async () => {
+  const swarm = clusterObject();
+  write(store, [put('cluster', { ...swarm, Internal: { ...swarm.Internal, FeatureLevel: LEVEL_0_7 } })]);
+  await Promise.all([managers.b.replicator.stop(), managers.c.replicator.stop()]);
+  await managers.a.replicator.replicate(v1.id, signal, 1);
+  expect(entry(v1.id)?.Copies).toEqual([idOf('a')]);
 });
 
 test('replicate waits only once for a slow copy, so that two services with one image meet one deadline', async () => {

@@ -16,10 +16,11 @@ import {
   imagesToReplicate,
   isReplicationSettled,
   recordCopy,
+  SECOND_COPY_WAIT_MS,
   uploadExpiry,
 } from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
-import { localImageIds, type NodeId } from '../model/index.ts';
+import { hasFeatureLevel, LEVEL_0_7, localImageIds, type NodeId } from '../model/index.ts';
 import type { Changed, Commit, Transaction } from '../store/index.ts';
 import type { ImageReplicas } from './image-replicas.ts';
 
@@ -28,9 +29,7 @@ export const SWEEP_INTERVAL_MS = 15_000;
 /** A demoted manager queries the others about each of its copies, so it does that less often. */
 const WORKER_SWEEP_INTERVAL_MS = 300_000;
 const RETRY_BACKOFF = { initialMs: 5_000, maxMs: 120_000 };
-/** A deployment waits at most this long for a second copy. The copying then continues, and the status shows it. */
-export const SECOND_COPY_WAIT_MS = 30_000;
-/** After that wait has timed out, further callers do not wait for the same image for this long. It outlasts an API request. */
+/** After a wait for a second copy has timed out, further callers do not wait for the same image for this long. It outlasts an API request. */
 const SECOND_COPY_COOLDOWN_MS = 60_000;
 /** Managers report at the same moment, and each conflict means that another one has succeeded. */
 const MAX_REPORT_ATTEMPTS = 10;
@@ -100,8 +99,10 @@ export class ImageReplicator {
    *
    * One request can call this several times in a row, such as for two services with one image. Only the first call waits
    * for a slow copy, because the sum of the waits would exceed the request's own deadline.
+   *
+   * @param copies With 1, it waits only until the catalog has the image. From then on, a deployment waits for the second copy itself.
    */
-  async replicate(id: string, signal: AbortSignal): Promise<void> {
+  async replicate(id: string, signal: AbortSignal, copies: 1 | 2 = 2): Promise<void> {
     const { clock, replicas } = this.#options;
     const manager = this.#options.manager();
     replicas.retain(id);
@@ -109,7 +110,11 @@ export class ImageReplicator {
     if (manager === undefined || availableManagers(manager.view()).length < 2) return;
     for (const [image, until] of this.#slowCopies) if (clock.now() >= until) this.#slowCopies.delete(image);
     if (this.#slowCopies.has(id)) return;
-    const condition = () => isReplicationSettled(manager.view(), id);
+    const needsOnlyEntry = copies === 1 && hasFeatureLevel(manager.view(), LEVEL_0_7);
+    const condition = () =>
+      needsOnlyEntry
+        ? manager.view().get('replicatedImage', id) !== undefined
+        : isReplicationSettled(manager.view(), id);
     const watch = (check: () => void) => manager.watch(check);
     await waitUntil({ clock, signal, timeoutMs: SECOND_COPY_WAIT_MS, condition, watch });
     if (!signal.aborted && !condition()) this.#slowCopies.set(id, clock.now() + SECOND_COPY_COOLDOWN_MS);

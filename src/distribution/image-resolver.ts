@@ -43,8 +43,8 @@ export interface ManagerImageResolverOptions {
   readonly uploadRejection: (view: View, upload: ImageUpload, spec: ServiceSpec) => string | undefined;
   /** Returns the local manager's store. It throws if this node is not a running manager. */
   readonly view: () => View;
-  /** Resolves when a second manager has a copy of the image with this ID, or after a bounded wait. */
-  readonly replicate: (id: string, signal: AbortSignal) => Promise<void>;
+  /** See `ImageReplicator.replicate`. */
+  readonly replicate: (id: string, signal: AbortSignal, copies: 1 | 2) => Promise<void>;
   /** Reads from the registry which images a reference with a digest has for these architectures. */
   readonly listImages: (
     reference: string,
@@ -91,7 +91,9 @@ export class ManagerImageResolver implements ImageResolver {
 
   async resolve(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
     const pin = await this.#resolve(query, signal);
-    if (pin.Source === 'cluster') await Promise.all(pin.Images.map(({ ID }) => this.#options.replicate(ID, signal)));
+    if (pin.Source !== 'cluster') return pin;
+    const copies = query.isForDeployment ? 1 : 2;
+    await Promise.all(pin.Images.map(({ ID }) => this.#options.replicate(ID, signal, copies)));
     return pin;
   }
 

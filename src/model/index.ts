@@ -784,9 +784,9 @@ export {
 export {
   mayHaveOverriddenOrder,
   mayReplaceTogether,
-  STRATEGY_LABEL,
   ROLLOUT_BLOCKS,
   type RolloutBlock,
+  STRATEGY_LABEL,
   sharedWritableMount,
 } from './service/overlap.ts';
 export { cleanPath, type PayloadFile, payloadFiles, payloadPath } from './service/payload-files.ts';

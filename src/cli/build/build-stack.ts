@@ -490,7 +490,7 @@ async function upload({ cluster, stack, signal, log }: Session, name: string, so
     showLayerProgress(layer, readBytes);
   };
   if (log.isTransient) log.write(`Uploading ${name}.\n`);
-  const result = await uploadImage(cluster, { ...source, name, stack, signal, onProgress });
+  const result = await uploadImage(cluster, { ...source, name, stack, signal, onProgress, isForDeployment: true });
   const layerCount = new Set(source.images.flatMap(({ config }) => parseImageConfig(config).diffIds)).size;
   const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const sent = `${result.sentLayers.length} of ${plural(layerCount, 'layer')} (${formatBytes(sentBytes)})`;

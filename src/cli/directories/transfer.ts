@@ -36,6 +36,7 @@ export async function uploadDirectories(daemon: DaemonAddress, { stack, director
       name: `${projectImageName(path)}:${hash('sha256', key).slice(0, 8)}`,
       stack: stack.name,
       images: [image],
+      isForDeployment: true,
       signal: new AbortController().signal,
       onProgress: (layer, readBytes) => layer.sizeBytes >= MIN_PROGRESS_BYTES && showLayerProgress(layer, readBytes),
     });

@@ -12,6 +12,7 @@ import { commit, consistentView, requireManager } from '../../manager/manager-ac
 import { uploadLimitBytes } from '../../manager/stack-limits.ts';
 import type { ApiPorts, ImagesPort } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { booleanParameter } from '../stacks/submit.ts';
 
 export function imageHandlers(ports: ApiPorts) {
   return {
@@ -55,11 +56,12 @@ async function requireUploads({ swarm, imageCopies }: ApiPorts, { signal }: Exch
   return port;
 }
 
-async function upload(ports: ApiPorts, exchange: Exchange, body: UploadRequest) {
+async function upload(ports: ApiPorts, exchange: Exchange<'background-copy'>, body: UploadRequest) {
   const { signal, identity } = exchange;
   const { Stack, Configs, ...request } = body;
   const Name = parseName(request.Name);
   const id = imageUploadId(Stack, Name);
+  const copies = booleanParameter(exchange, 'background-copy') ? 1 : 2;
   exchange.subject = { id, name: Name };
   const port = await requireUploads(ports, exchange);
   const configs = Configs.map((config) => Buffer.from(config, 'base64'));
@@ -71,7 +73,7 @@ async function upload(ports: ApiPorts, exchange: Exchange, body: UploadRequest) 
   const uploader = isRestricted ? { Name: identity.user.Spec.Name, Grants: identity.permissions.grants } : undefined;
   await commit(ports.swarm, signal, 'the image', (view, now) => uploadCreation(view, spec, uploader, now));
   exchange.subject = { id: progress.images.map(({ ID }) => ID).join(','), name: Name };
-  await Promise.all(progress.images.map(({ ID }) => port.replicate(ID, signal)));
+  await Promise.all(progress.images.map(({ ID }) => port.replicate(ID, signal, copies)));
   const view = requireManager(ports.swarm).view();
   const Images = describeUpload(view, spec, visibleUses(view, identity?.permissions));
   return json({ Missing: [], Images });

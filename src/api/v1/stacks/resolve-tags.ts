@@ -15,7 +15,7 @@ import { apiError } from '../../errors.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 
-/** How long a request waits for all its tags, in milliseconds. It leaves time to copy a new build to a second manager. */
+/** How long a request waits for all its tags, in milliseconds. It leaves time for a manager to copy a new build. */
 const RESOLVE_TIMEOUT_MS = 45_000;
 const MAX_CONCURRENT_LOOKUPS = 32;
 
@@ -106,7 +106,7 @@ async function pinFor(
     if (error instanceof RucheError && error.code === 'image-origin-unavailable') return undefined;
     throw error;
   });
-  // Only `resolve` makes sure that a second manager has a copy of a build.
+  // Only `resolve` has the managers copy a build.
   if (inCluster !== undefined) return resolver.resolve(query, signal);
   // An upload that the lookup no longer returns may be an operator's, which the new spec is too privileged to run.
   if (isDeployed && !isUploadPin(query.lastPin)) return query.lastPin;

@@ -1,11 +1,5 @@
 import { compareText, type Instant, sanitizeLine } from '../../../base/index.ts';
-import {
-  equalCanonical,
-  type ImageDescription,
-  type Node,
-  type NodeId,
-  type ReplicatedImage,
-} from '../../../model/index.ts';
+import { equalCanonical, type ImageDescription, type NodeId } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
@@ -43,28 +37,4 @@ export function recordCopy(
     preconditions: [stored ? unchanged('replicatedImage', stored) : { kind: 'absent', table: 'replicatedImage', id }],
     changes: [{ kind: 'put', table: 'replicatedImage', object }],
   };
-}
-
-/** Returns the managers that are expected to respond, as the leader last recorded it. */
-export function availableManagers(view: View): Node[] {
-  return [...view.find('node', 'has', 'managerStatus')].filter(
-    ({ ManagerStatus }) => ManagerStatus?.Reachability !== 'unreachable',
-  );
-}
-
-/** Returns the available managers that have a copy of an image. */
-export function managersWithCopy(view: View, image: ReplicatedImage | undefined): Node[] {
-  return availableManagers(view).filter(({ ID }) => image?.Spec.Copies.includes(ID));
-}
-
-/**
- * Reports whether there is no reason to wait for more copies of an image: it survives the loss of one manager, or every
- * available manager has either a copy or a failure.
- */
-export function isReplicationSettled(view: View, id: string): boolean {
-  const image = view.get('replicatedImage', id);
-  if (image === undefined) return false;
-  if (managersWithCopy(view, image).length >= 2) return true;
-  const reported = [...image.Spec.Copies, ...image.Spec.Failures.map(({ NodeID }) => NodeID)];
-  return availableManagers(view).every(({ ID }) => reported.includes(ID));
 }

@@ -1,5 +1,5 @@
 /** Decisions about images without a registry, their copies on the managers, and the cluster's registry credentials. */
-export { availableManagers, type CopyReport, isReplicationSettled, managersWithCopy, recordCopy } from './copies.ts';
+export { type CopyReport, recordCopy } from './copies.ts';
 export { currentImages } from './current.ts';
 export { essentialImageUses, expireOldestRevision, expireUploadedBuilds } from './low-space.ts';
 export { clusterCredentials, credentialRefreshJob, registryLoginCreation } from './registry-logins.ts';

@@ -54,6 +54,16 @@ export {
 } from './restart-policy.ts';
 export { checkedPorts, hasOpenRoutePorts, taskRouting } from './routes.ts';
 export {
+  availableManagers,
+  awaitsSecondCopy,
+  currentVersion,
+  isReplicationSettled,
+  managersWithCopy,
+  SECOND_COPY_MESSAGE,
+  SECOND_COPY_WAIT_MS,
+  secondCopyDeadline,
+} from './second-copy.ts';
+export {
   isGlobal,
   isGlobalJob,
   isInCurrentIteration,

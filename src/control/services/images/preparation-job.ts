@@ -1,4 +1,4 @@
-import { messageOf, sanitizeLine } from '../../../base/index.ts';
+import { type Instant, messageOf, sanitizeLine } from '../../../base/index.ts';
 import {
   type NodeExamination,
   type NodeId,
@@ -10,7 +10,13 @@ import {
   type TaskTemplate,
 } from '../../../model/index.ts';
 import type { Commit, View } from '../../../store/index.ts';
-import { currentPreparation, replaceTask, withPreparation } from '../../replicas/tasks/index.ts';
+import {
+  awaitsSecondCopy,
+  currentPreparation,
+  replaceTask,
+  secondCopyDeadline,
+  withPreparation,
+} from '../../replicas/tasks/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { MAX_CONCURRENT_PREFETCHES, PREFETCH_TIMEOUT_MS } from './prefetch-job.ts';
 
@@ -41,6 +47,8 @@ interface Input {
   /** The running task, if the order depends on whether it listens. */
   readonly examined?: { readonly nodeId: NodeId; readonly taskId: TaskId };
   readonly since: number;
+  /** Set while an image lacks its second copy. The input changes when that arrives, which starts the next attempt at once. */
+  readonly copyDeadline?: Instant;
 }
 
 interface Result {
@@ -58,7 +66,7 @@ export function preparationJob(fetch: FetchForTask, examine: Examine): LeaderJob
     keys: (view) => fetchingTasks(view).map(({ ID }) => ID),
     changedKeys,
     input,
-    dueAt: () => 0,
+    dueAt: (view, key, lastSuccessAt) => (lastSuccessAt === undefined ? 0 : (input(view, key)?.copyDeadline ?? 0)),
     async perform({ request, examined }, signal) {
       const obstacle = request && (await fetch(request, signal));
       if (obstacle?.isTemporary) throw new Error(obstacle.message);
@@ -76,6 +84,9 @@ export function preparationJob(fetch: FetchForTask, examine: Examine): LeaderJob
       const task = view.get('task', key);
       const preparation = task && currentPreparation(view, task);
       if (task === undefined || preparation?.State !== 'fetching') return undefined;
+      const template = input(view, key)?.request?.template;
+      const isFetched = outcome.kind === 'succeeded' && outcome.result.obstacle === undefined;
+      if (isFetched && template !== undefined && awaitsSecondCopy(view, template, now)) return undefined;
       const next = afterAttempt(view, preparation, outcome, now);
       return next === preparation ? undefined : replaceTask(task, withPreparation(task, next));
     },
@@ -109,7 +120,9 @@ function input(view: View, key: string): Input | undefined {
   const running = nodeId === task.NodeID ? view.template(task.ServiceID, task.Internal.SpecVersion) : undefined;
   const needsExamination = overlapsOnlyIfListening(view.get('service', task.ServiceID)?.Spec ?? {});
   const examined = needsExamination && task.NodeID !== undefined && { nodeId: task.NodeID, taskId: task.ID };
-  return { request: { nodeId, template, running }, ...(examined && { examined }), since };
+  const copyDeadline = secondCopyDeadline(view, template);
+  const request = { nodeId, template, running };
+  return { request, ...(examined && { examined }), since, ...(copyDeadline !== undefined && { copyDeadline }) };
 }
 
 function afterAttempt(
@@ -133,6 +146,8 @@ function afterAttempt(
 function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
   for (const { table, id, before, after } of changes)
     if (table === 'task' && (before?.Internal.Preparation ?? after?.Internal.Preparation) !== undefined) yield id;
-  const mayAffectOthers = changes.some(({ table }) => table === 'node' || table === 'service' || table === 'template');
+  const mayAffectOthers = changes.some(({ table }) =>
+    ['node', 'service', 'template', 'replicatedImage'].includes(table),
+  );
   if (mayAffectOthers) yield* fetchingTasks(view).map(({ ID }) => ID);
 }

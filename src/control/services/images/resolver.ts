@@ -13,6 +13,8 @@ export interface ImageQuery {
   readonly credentials: PullCredentials | undefined;
   /** The service's last pin for this tag. With it, the loss of a manager cannot turn the tag into an older image. */
   readonly lastPin?: ImagePin | undefined;
+  /** Whether the pin is for a deployment, which waits for the second copy of an image itself. */
+  readonly isForDeployment?: boolean;
 }
 
 /** Resolves image tags on a manager. It changes no service. The messages of its errors are shown to users. */
@@ -25,7 +27,7 @@ export interface ImageResolver {
   findInCluster(query: ImageQuery, signal: AbortSignal): Promise<ImagePin | undefined>;
   /**
    * Returns the cluster's image of this name, or else the registry's. It can take minutes if the registry hangs. It
-   * returns a cluster's image when a second manager has a copy of it, or after a bounded wait.
+   * returns a cluster's image when a second manager has a copy of it, or after a bounded wait. For a deployment, one copy is enough.
    *
    * @throws {RucheError} If no manager can resolve the tag.
    */

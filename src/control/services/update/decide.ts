@@ -2,7 +2,16 @@ import type { Instant } from '../../../base/index.ts';
 import type { Service } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from '../../replicas/budget/index.ts';
-import { isDirty, isLive, isRolling, parseSlotKey, type SlotKey, tasksInSlot } from '../../replicas/tasks/index.ts';
+import {
+  awaitsSecondCopy,
+  currentVersion,
+  isDirty,
+  isLive,
+  isRolling,
+  parseSlotKey,
+  type SlotKey,
+  tasksInSlot,
+} from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../../runtime/worklist.ts';
 import { chooseNextSlot, isForced, recordObstacle } from './budget.ts';
@@ -47,12 +56,12 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const dirty = rollout.waiting.size + rollout.overlapping.size;
   const hasStarted = isRolling(service) && isSpecProcessed(service);
   const hasEnded = !isRolling(service) && isSpecProcessed(service) && service.UpdateStatus !== undefined;
-  if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
+  if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout, context.now) };
   const { Canary } = service.Internal;
   const budget = AvailabilityBudget.of(view, service, context.now);
   // A canary must reach its wait again after a write that replaces no task.
   if (!hasStarted && (dirty > 0 || Canary !== undefined)) {
-    const slots = finishSlots(view, service, rollout);
+    const slots = finishSlots(view, service, rollout, context.now);
     if (disconnectionWait(view, service, dirty) === undefined)
       slots.push(...replaceSlots(view, service, rollout, { slots: dirty, budget }, context));
     return { transactions: [startRollout(service, dirty, rollout.unassigned.size, context), ...slots] };
@@ -90,11 +99,11 @@ function continueUpdate(
   const pollAt = earliest(budget && context.now + BUDGET_POLL_MS, slowdownPollAt(context));
   const slots = service.Internal.Rollout?.Slots ?? dirty;
   const transactions = [
-    ...finishSlots(view, service, rollout),
+    ...finishSlots(view, service, rollout, context.now),
     ...replaceSlots(view, service, rollout, { slots, budget }, context),
   ];
   const unfinished = rollout.waiting.size + (toleratesAllFailures(service) ? 0 : rollout.unmonitored.size);
-  if (transactions.length > 0 || unfinished > 0)
+  if (transactions.length > 0 || unfinished > 0 || keepsOldTasks(view, service, rollout, context.now))
     return {
       transactions,
       recheckAt: earliest(nextReleaseAt, progress.nextDeadline, rollout.preparationDeadline, pollAt),
@@ -110,16 +119,22 @@ function continueUpdate(
  * Resolves slots with overlapping tasks while an update is paused. A new task that eventually runs takes over its slot.
  * Otherwise both tasks would be restarted indefinitely.
  */
-export function resolveOverlaps(view: View, service: Service, rollout: Rollout, committed: View): Decision {
-  rollout.refresh(view, service, committed);
-  return { transactions: finishSlots(view, service, rollout) };
+export function resolveOverlaps(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
+  rollout.refresh(view, service, context.committed ?? view);
+  return { transactions: finishSlots(view, service, rollout, context.now) };
 }
 
 function slowdownPollAt({ now, rolloutSlowdown = 1 }: LoopContext): Instant | undefined {
   return rolloutSlowdown > 1 ? now + SLOWDOWN_POLL_MS : undefined;
 }
 
-function finishSlots(view: View, service: Service, rollout: Rollout): Transaction[] {
+/** Reports whether old tasks must keep running beside their replacements, because only one manager has the new image. */
+export function keepsOldTasks(view: View, service: Service, rollout: Rollout, now: Instant): boolean {
+  return rollout.overlapping.size > 0 && awaitsSecondCopy(view, currentVersion(service), now);
+}
+
+function finishSlots(view: View, service: Service, rollout: Rollout, now: Instant): Transaction[] {
+  if (keepsOldTasks(view, service, rollout, now)) return [];
   const transactions: Transaction[] = [];
   for (const key of rollout.takeChangedOverlaps()) {
     const { slotRef } = parseSlotKey(key);
@@ -136,7 +151,7 @@ function replaceSlots(
   { slots, budget }: { readonly slots: number; readonly budget: AvailabilityBudget | undefined },
   context: LoopContext,
 ): Transaction[] {
-  if (awaitsStableReplica(view, service)) return [];
+  if (awaitsStableReplica(view, service) || keepsOldTasks(view, service, rollout, context.now)) return [];
   const { parallelism } = rolloutPolicy(service);
   // An update with unlimited parallelism is never slowed, because its versions may be unable to run side by side.
   const slowed = parallelism >= slots ? parallelism : Math.ceil(parallelism / (context.rolloutSlowdown ?? 1));

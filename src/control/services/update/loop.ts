@@ -1,6 +1,7 @@
 import type { NodeId, Service, ServiceId } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
 import {
+  currentVersion,
   isGlobal,
   isLarge,
   isPaused,
@@ -9,6 +10,7 @@ import {
   isShutdownReverted,
   placementChanged,
   ServiceSurvey,
+  secondCopyDeadline,
   slotKey,
   slotKeyOf,
 } from '../../replicas/tasks/index.ts';
@@ -17,7 +19,7 @@ import { keyedLoop } from '../../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { budgetShare, type Decision, earliest, settled, Worklist } from '../../runtime/worklist.ts';
-import { decideUpdate, resolveOverlaps } from './decide.ts';
+import { decideUpdate, keepsOldTasks, resolveOverlaps } from './decide.ts';
 import { failedTaskIn } from './failure.ts';
 import { decideFallback } from './fallback.ts';
 import { expectsRoom } from './one-then-all.ts';
@@ -34,6 +36,8 @@ export function updateLoop(): Loop {
   const rollouts = new Map<ServiceId, Rollout>();
   /** The `SpecVersion` of each large service whose tasks are up to date. Replica and label changes keep it valid. */
   const upToDateVersions = new Map<ServiceId, number>();
+  /** The services whose old tasks wait for a second copy of the new image. */
+  const awaitingCopy = new Set<ServiceId>();
   /** Set only during the initial scan after a leader election. */
   let survey: ServiceSurvey | undefined;
 
@@ -74,6 +78,7 @@ export function updateLoop(): Loop {
     // Drop the cached state first, so that everything is read again if this function throws.
     rollouts.delete(id);
     upToDateVersions.delete(id);
+    awaitingCopy.delete(id);
     if (service === undefined || !(isReplicated(service) || isGlobal(service))) return settled;
     if (service.UpdateStatus === undefined && upToDateVersion === service.Internal.SpecVersion) {
       upToDateVersions.set(id, upToDateVersion);
@@ -90,14 +95,25 @@ export function updateLoop(): Loop {
       return { transactions: [], more: true, scanned };
     }
     const decision = isPaused(service)
-      ? resolveOverlaps(view, service, rollout, context.committed ?? view)
+      ? resolveOverlaps(view, service, rollout, context)
       : advance(view, service, rollout, context);
     const isInProgress =
       rollout.overlapping.size > 0 || (!isPaused(service) && (isRolling(service) || decision.transactions.length > 0));
     if (isInProgress) rollouts.set(id, rollout);
     else if (isLarge(service) && rollout.isSettled && !hasCanary)
       upToDateVersions.set(id, service.Internal.SpecVersion);
-    return { ...decision, scanned };
+    return {
+      ...decision,
+      scanned,
+      recheckAt: earliest(decision.recheckAt, watchCopy(view, service, rollout, context)),
+    };
+  };
+
+  /** Registers an update that waits for a second copy of its image, and returns when that wait ends at the latest. */
+  const watchCopy = (view: View, service: Service, rollout: Rollout, { now }: LoopContext) => {
+    if (!keepsOldTasks(view, service, rollout, now)) return undefined;
+    awaitingCopy.add(service.ID);
+    return secondCopyDeadline(view, currentVersion(service));
   };
 
   function* initialScan(view: View) {
@@ -119,10 +135,16 @@ export function updateLoop(): Loop {
     start(view) {
       rollouts.clear();
       upToDateVersions.clear();
+      awaitingCopy.clear();
       survey = undefined;
       return initialScan(view);
     },
-    mark: markChanged,
+    mark(changed) {
+      // The wait also ends when the other managers become unreachable.
+      if (changed.table === 'replicatedImage' || changed.table === 'node')
+        for (const id of awaitingCopy) services.mark(id);
+      markChanged(changed);
+    },
     decide,
   });
 }

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { STRATEGY_LABEL, type ServiceSpec } from '../../../model/index.ts';
+import { type ServiceSpec, STRATEGY_LABEL } from '../../../model/index.ts';
 import { MAX_SLOTS_TOGETHER } from './one-then-all.ts';
 
 const START_MS = 2_000;

@@ -29,7 +29,16 @@ import {
   replicasOf,
   slotsOf,
 } from '../../../replicas/state/index.ts';
-import { describeMissingPrimary, isGlobal, isPaused, isRolling, newestOf } from '../../../replicas/tasks/index.ts';
+import {
+  awaitsSecondCopy,
+  currentVersion,
+  describeMissingPrimary,
+  isGlobal,
+  isPaused,
+  isRolling,
+  newestOf,
+  SECOND_COPY_MESSAGE,
+} from '../../../replicas/tasks/index.ts';
 import { awaitsStableReplica, describeFailedUpdate, updateObstacle } from '../../../services/update/index.ts';
 
 /** How long a crash counts against a replica, in milliseconds. An older one says nothing about its present state. */
@@ -87,7 +96,10 @@ export function observeService(view: View, service: Service, observation: Observ
   if (pause !== undefined) return { ...counts, state: 'pending', ...pause };
   if (desired === 0 && isGlobal(service) && hasHttpRoutes(service.Spec.Labels))
     return { ...counts, state: 'pending', message: 'no node is eligible, so its routes have no task' };
-  return { ...counts, ...commonStage(view, service, replicas, desired) };
+  const stage = commonStage(view, service, replicas, desired);
+  if (hasReached(stage.state, 'ready') && awaitsSecondCopy(view, currentVersion(service), observation.now))
+    return { ...counts, state: 'ready', message: SECOND_COPY_MESSAGE };
+  return { ...counts, ...stage };
 }
 
 /**
@@ -124,7 +136,7 @@ function commonStage(
   service: Service,
   replicas: readonly ReplicaState[],
   desired: number,
-): Pick<Readiness, 'state' | 'message' | 'taskId'> {
+): Pick<Readiness, 'message' | 'taskId'> & { readonly state: Stage } {
   const stage = stages.findLast((proposed) => countAt(replicas, proposed) >= desired) ?? 'pending';
   const missingPrimary = hasReached(stage, 'ready') ? describeMissingPrimary(view, service) : undefined;
   if (missingPrimary !== undefined) return { state: 'started', message: missingPrimary };

@@ -13,6 +13,7 @@ import {
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { findDisconnections } from '../../../replicas/state/index.ts';
+import { awaitsSecondCopy } from '../../../replicas/tasks/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOf } from '../revisions/lookup.ts';
 import type { Readiness } from '../revisions/readiness.ts';
 import { desiredMembers } from './operation-members.ts';
@@ -151,4 +152,12 @@ export function isTransferDue({ view, live, now }: RolloutState, name: string): 
 /** Reports whether a service that was already failing still gets time to recover. */
 export function mayRecover({ stack, now }: RolloutState, { StartedAt = 0 }: ServiceProgress): boolean {
   return now < StartedAt + Math.min(RECOVERY_WAIT_MS, stack.Deployment.TimeoutMs / 2);
+}
+
+/** Reports whether only one manager has an image of the new revision. The deployment then stops no service to make way for it. */
+export function lacksSecondCopy({ view, desired, now }: RolloutState): boolean {
+  return [...desired.values()].some(({ Spec, Pin }) => {
+    const Image = Pin && ({ State: 'pinned', Pin } as const);
+    return awaitsSecondCopy(view, { Spec: Spec.TaskTemplate ?? {}, ...(Image && { Image }) }, now);
+  });
 }

@@ -41,6 +41,7 @@ import {
   isOptional,
   isTransferDue,
   isUnfinished,
+  lacksSecondCopy,
   type MutableRolloutState,
   readRolloutState,
 } from './rollout-state.ts';
@@ -156,6 +157,7 @@ export class RolloutStep {
 
   #wait(entry: ServiceProgress, { message = '', services = [], prerequisites = [] }: Wait): void {
     this.#set({ ...withState(entry, 'waiting', { message }), ...(services.length > 0 && { WaitsFor: services }) });
+    if (prerequisites.length > 0 && lacksSecondCopy(this.#state)) return;
     for (const prerequisite of prerequisites) if (!this.#batch.isFull) this.#fulfill(prerequisite);
   }
 

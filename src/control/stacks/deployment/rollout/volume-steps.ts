@@ -9,12 +9,14 @@ import {
   type VolumeSteps,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
+import { SECOND_COPY_MESSAGE } from '../../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { findOperation } from '../../../volumes/records/index.ts';
 import { latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { failDeployment } from './fail-deployment.ts';
 import { withDeployment, withPause } from './progress.ts';
 import { planSnapshots } from './release-snapshots.ts';
+import { lacksSecondCopy, readRolloutState } from './rollout-state.ts';
 import type { Batch } from './write-batch.ts';
 
 /** Returns the creation of the volume operation `id`, or `undefined` if the step has nothing left to do. Throws a `RucheError` if it is impossible. */
@@ -41,6 +43,7 @@ export function advanceVolumeSteps(stack: StoredStack, steps: VolumeSteps, conte
 
 function startStep(stack: StoredStack, steps: VolumeSteps, step: VolumeStep, context: Context): StoredStack {
   const { view, batch, now } = context;
+  if (lacksSecondCopy(readRolloutState(view, stack, now))) return withPause(stack, SECOND_COPY_MESSAGE);
   // After an election, the state of a node is unknown until it reconnects or counts as down.
   const nodeIds = [step.NodeID ?? [], ...step.Approved.Volumes.map(({ Name }) => nodesWithVolume(view, Name))].flat();
   if (nodeIds.some((nodeId) => view.get('node', nodeId)?.Status.State === 'unknown'))

@@ -32,7 +32,8 @@ export function tagLookups(view: View, { stack, services, pullPolicies }: Accept
     const live = liveServices.get(service);
     const liveTag = live && tagOfReference(imageReferenceOf(live.Spec));
     const credentials = Credentials ?? (live && reusableCredentials(live, spec));
-    const query = { reference, stack, spec, credentials, lastPin: live && lastPinOfTag(live, reference) };
+    const lastPin = live && lastPinOfTag(live, reference);
+    const query = { reference, stack, spec, credentials, lastPin, isForDeployment: true };
     const isDeployed = liveTag !== undefined && normalImageTag(liveTag) === normalImageTag(reference);
     return { service, policy: pullPolicies.get(service) ?? 'always', query, isDeployed };
   });

@@ -11,10 +11,10 @@ import {
   mayHaveOverriddenOrder,
   mayReplaceTogether,
   OVERLAP_LABEL,
-  STRATEGY_LABEL,
   ROLLOUT_BLOCKS,
   type RolloutBlock,
   type ServiceSpec,
+  STRATEGY_LABEL,
   serviceModeKind,
   sharedWritableMount,
 } from '../../../../../model/index.ts';
