@@ -5,6 +5,7 @@
  * `defineErrors`. A violated invariant is a bug, and `assert` reports it as `AssertionFailed`.
  */
 
+import { Advice, type AnyRemedy, remediesIn } from './advice.ts';
 import { formatMs } from './format.ts';
 
 const ERROR_KINDS = [
@@ -41,7 +42,7 @@ export interface ErrorDefinition<Params = never> {
   /** See `RucheError.retryable`. The default is false. */
   readonly retryable?: boolean;
   /** Formats the message without the gRPC prefix. The type of its argument declares the parameters of the error. */
-  readonly message: (params: Params) => string;
+  readonly message: (params: Params) => string | Advice;
 }
 
 /** Each `errors.ts` file adds its codes here, so that the compiler checks comparisons with `RucheError.code`. */
@@ -74,14 +75,21 @@ export class RucheError extends Error implements ErrorFields {
   readonly retryable: boolean;
   /** The values that the message was formatted from. They are empty for an error from another thread or node. */
   readonly params: ErrorParams;
+  /** What the message recommends. Like the parameters, the remedies stay in the thread that raised the error. */
+  readonly remedies: readonly AnyRemedy[];
 
-  constructor({ code, kind, retryable, message }: ErrorFields, params: ErrorParams = {}) {
+  constructor(
+    { code, kind, retryable, message }: ErrorFields,
+    params: ErrorParams = {},
+    remedies: readonly AnyRemedy[] = [],
+  ) {
     super(message, 'cause' in params ? { cause: params.cause } : undefined);
     this.name = 'RucheError';
     this.code = code;
     this.kind = kind;
     this.retryable = retryable;
     this.params = params;
+    this.remedies = remedies;
   }
 }
 
@@ -94,11 +102,14 @@ interface Cause {
   readonly cause?: unknown;
 }
 
+/** A caller can give the parameter `reason` as advice. The definition then gets its text. */
+type WithAdvice<Params> = { [Key in keyof Params]: Key extends 'reason' ? Params[Key] | Advice : Params[Key] };
+
 /** The parameter object is required if the message has a required parameter. It can always include a `cause`. */
-type ParamsArgument<Definition> = [Definition] extends [{ readonly message: (params: infer Params) => string }]
+type ParamsArgument<Definition> = [Definition] extends [{ readonly message: (params: infer Params) => string | Advice }]
   ? Record<never, never> extends Params
-    ? [params?: Params & Cause]
-    : [params: Params & Cause]
+    ? [params?: WithAdvice<Params> & Cause]
+    : [params: WithAdvice<Params> & Cause]
   : never;
 
 export interface ErrorFactory<Definitions> {
@@ -125,12 +136,17 @@ export interface ErrorFactory<Definitions> {
 export function defineErrors<Definitions extends Readonly<Record<string, ErrorDefinition>>>(
   definitions: Definitions,
 ): ErrorFactory<Definitions> {
-  const create = (code: string, params: unknown = {}): RucheError => {
+  const create = (code: string, passed: unknown = {}): RucheError => {
     // The signature of ErrorFactory guarantees that the code is defined and that the parameters match it.
     const { kind, rpc, retryable = false, message } = definitions[code] as ErrorDefinition<unknown>;
     const prefix = rpc === undefined ? '' : `rpc error: code = ${rpc} desc = `;
-    const fields = { code: code as ErrorCode, kind, retryable, message: prefix + message(params) };
-    return new RucheError(fields, params as ErrorParams);
+    const given = passed as ErrorParams;
+    const { reason } = given;
+    const params = reason instanceof Advice ? { ...given, reason: reason.text } : given;
+    const explanation = message(params);
+    const remedies = [...(reason instanceof Advice ? reason.remedies : []), ...remediesIn(explanation)];
+    const fields = { code: code as ErrorCode, kind, retryable, message: `${prefix}${explanation}` };
+    return new RucheError(fields, params, remedies);
   };
   return Object.assign(create, { definitions });
 }

@@ -1,5 +1,6 @@
 /** Clocks, randomness, errors and async helpers. This package imports no other, and performs no I/O. */
 
+export { Advice, remediesIn } from './advice.ts';
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { poll } from './async/poll.ts';
 export { Semaphore } from './async/semaphore.ts';

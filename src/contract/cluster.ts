@@ -32,7 +32,7 @@ const stack = optional(text('The stack that the object belongs to.'));
 const version = integer('Changes with the spec. It is `Version.Index` in the Docker API.');
 const resources = named('Resources', { NanoCPUs: integer(), MemoryBytes: integer() });
 
-export const errorSchema = named('Error', { message: text() });
+export const errorSchema = named('Error', { message: text(), Remedies: remediesSchema });
 
 const nodeCondition = named('NodeCondition', {
   Type: oneOf(...conditionTypes),

@@ -3,6 +3,7 @@
  * `request.ts` builds the requests of all clients, and `wording/` has the text that they share.
  */
 
+export { COMMAND, commandOf, quoteCommand, type Remedy } from '../model/index.ts';
 export {
   type CredentialInfo,
   type EndpointInfo,
@@ -114,7 +115,6 @@ export type {
   VolumeProtection,
 } from './protection.ts';
 export type { ClusterRestoreInfo, ClusterRestoreRequest, RecoveryPlan, RecoveryProgress } from './recovery.ts';
-export type { Remedy } from './remedies.ts';
 export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
@@ -159,7 +159,6 @@ export { describeCircumstances, describeIncomplete, describeLog } from './wordin
 export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
 export { describeDataLoss, describeStandby, formatCopyAge } from './wording/protection.ts';
 export { describeReplacement, nodeAddCommand } from './wording/recovery.ts';
-export { commandOf, quoteCommand } from './wording/remedies.ts';
 export { describeSplitRisk } from './wording/services.ts';
 export {
   changedServices,

@@ -1,5 +1,6 @@
 /** The requests and responses for recovering from the loss of one node or of all nodes. */
 import * as Type from 'typebox';
+import { COMMAND } from '../model/index.ts';
 import { emptySchema, flag, integer, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { repositoryRequestSchema, strict } from './volumes.ts';
@@ -16,7 +17,7 @@ const clusterRestoreRequestSchema = Type.Object(
     Sftp,
     Rest,
     Passphrase: Type.Optional(text("the repository's password when the state was saved, if it has changed since")),
-    AdvertiseAddr: text('the address of this node, as for "ruche init"'),
+    AdvertiseAddr: text(`the address of this node, as for "${COMMAND.init}"`),
     Cluster: Type.Optional(text('the ID of the cluster, or a prefix of it')),
     Before: Type.Optional(text('a time in RFC 3339 format, from which on snapshots are ignored')),
     IsRehearsal: flag('true for a copy that cannot affect the original'),

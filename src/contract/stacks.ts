@@ -1,6 +1,7 @@
 /** The requests and responses under `/ruche/v1/stacks`. A browser application can import their types. */
 import * as Type from 'typebox';
 import {
+  COMMAND,
   checkoutRecordSchema,
   dependencyConditions,
   deploymentStates,
@@ -97,7 +98,7 @@ const summaryFields = {
 const stackSummarySchema = named(
   'StackSummary',
   summaryFields,
-  'A stack that only `docker stack deploy` has deployed has no revisions.',
+  `A stack that only \`${COMMAND.dockerStackDeploy}\` has deployed has no revisions.`,
 );
 export type StackSummary = Type.Static<typeof stackSummarySchema>;
 

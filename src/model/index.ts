@@ -146,6 +146,10 @@ export {
   checkInitRequest,
   initialSwarmSpec,
 } from './cluster/validate.ts';
+export { advise, type Explanation } from './commands/advise.ts';
+export { COMMAND, commandLine } from './commands/names.ts';
+export { type Remedy, remedySchema } from './commands/remedy.ts';
+export { commandOf, quoteCommand } from './commands/render.ts';
 export {
   acceptConfigSpec,
   type Config,

@@ -26,7 +26,8 @@ import { formerManagerAddresses } from './stranded-workers.ts';
 type Rule = (view: View, id: string) => Remedy[];
 
 type HostCommand = 'check-host' | 'read-pool-log' | 'read-space-log';
-type ServiceKind = Exclude<Extract<Remedy, { Service: string }>['Kind'], 'read-run-logs'> | 'back-up';
+type ServiceKind =
+  'back-up' | 'cancel-canary' | 'explain' | 'read-logs' | 'reset-schedule' | 'run-job' | 'scale-to-one';
 
 /** The page of a node has its usage, and moves its tasks and data. The command looks for the cause on the machine. */
 export function inspectNode(node: Node | undefined, Kind: HostCommand): Remedy[] {

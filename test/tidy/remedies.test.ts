@@ -4,11 +4,16 @@ import { globSync, readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/program.ts';
-import { commandOf, type Remedy } from '../../src/contract/index.ts';
-import { remedySchema } from '../../src/contract/remedies.ts';
+import { COMMAND, commandOf, type Remedy, remedySchema } from '../../src/model/index.ts';
 
 /** A name that a shell would split and expand. */
 const NAME = "a b's $HOME";
+
+/** What a user would type for the placeholders whose values the parser checks. */
+const FILLED_IN = new Map([
+  ['TIME', '10m'],
+  ['NAME', 'pr-12'],
+]);
 
 interface Schema {
   readonly type?: string;
@@ -21,6 +26,7 @@ interface Variant {
 }
 
 function sampleOf(field: string, { type }: Schema): unknown {
+  if (field === 'Memory') return '4g';
   if (field === 'RemovedAt') return '2030-01-31T08:00:00.123Z';
   return { string: NAME, integer: 3, boolean: true, array: [NAME, 'other'] }[type ?? ''];
 }
@@ -66,31 +72,76 @@ test.each([...new Set(samples.map(commandOf))])('%s is a valid command', async (
   const commands = split(line);
   expect(commands.length).toBeGreaterThan(0);
   for (const [program, ...words] of commands) {
-    expect(words.filter((word) => /a b|b's|HOME/.test(word) && !word.startsWith(NAME))).toEqual([]);
-    if (program === 'ruche') await parse(words);
+    expect(words.filter((word) => /a b|b's|HOME/.test(word) && !word.includes(NAME))).toEqual([]);
+    if (program === 'ruche') await parse(words.map((word) => FILLED_IN.get(word) ?? word));
   }
 });
 
-/** The code whose advice is data. Other messages still spell out their commands, and `documented-commands.test.ts` checks those. */
-const CONVERTED = [
-  'src/status/**/*.ts',
-  'src/cli/stack/{format-plan,operation,progress,submit,wait}.ts',
-  'src/control/stacks/deployment/rollout/{fail-deployment,health-baseline,release-checks}.ts',
-  'src/control/volumes/records/{problems,rejoined}.ts',
-  'web/data/findings.ts',
+function subcommandOf(words: readonly string[]): Command | undefined {
+  const childOf = (parent: Command | undefined, word: string) =>
+    parent?.commands.find((child) => child.name() === word);
+  return words.reduce<Command | undefined>(childOf, createProgram());
+}
+
+test('every command that a text can mention exists', () => {
+  const names = Object.values(COMMAND).filter((name) => name.startsWith('ruche '));
+  expect(names.filter((name) => subcommandOf(name.split(' ').slice(1)) === undefined)).toEqual([]);
+});
+
+const RENDERER = 'src/model/commands/';
+const HELP = 'src/cli/help/';
+
+/** A "docker context" is also a thing, so only its subcommands count. */
+const DOCKER_COMMANDS =
+  `attach build commit compose config container context.(create|inspect|ls|rm|use) cp create events
+  exec export image images import info inspect kill load login logout logs network node pause plugin ps pull push restart
+  rm rmi run save search secret service stack start stats stop swarm system tag unpause update volume`.split(/\s+/);
+
+const RUCHE_COMMANDS = createProgram().commands.flatMap((command) =>
+  /^[a-z]/.test(command.name()) ? command.name() : [],
+);
+
+const SPELLED_OUT = [
+  new RegExp(String.raw`(?<![\w./-])ruche (${RUCHE_COMMANDS.join('|')})\b`),
+  new RegExp(String.raw`(?<![\w./-])docker (${DOCKER_COMMANDS.join('|')})\b`),
+  /(?<![\w./-])(ruche|docker) \$\{\w+\} (create|ls|rm|rotate)\b/,
+  // Ruche also runs these programs itself, so they count only as advice.
+  /(: |")(systemctl|journalctl) /,
 ];
 
-test('the status and the results of deployments leave the spelling of commands to commandOf', () => {
-  const names = createProgram().commands.map((command) => command.name());
-  const spelled = new RegExp(
-    `\\b(ruche (${names.join('|')})|docker (service|node|swarm|kill)|systemctl|journalctl)\\b`,
-  );
-  const files = globSync(CONVERTED).filter((file) => !file.endsWith('.test.ts'));
-  const lines = files.flatMap((file) =>
-    readFileSync(file, 'utf8')
-      .split('\n')
-      .map((text) => ({ file, text })),
-  );
-  expect(files.length).toBeGreaterThan(40);
-  expect(lines.filter(({ text }) => !/^\s*(\/\/|\/?\*)/.test(text) && spelled.test(text))).toEqual([]);
+const spellsOutCommand = (code: string) => SPELLED_OUT.some((pattern) => pattern.test(code));
+
+/** Returns the lines of the source outside the renderer and the help, except for comments. */
+function sourceLines(): string[] {
+  const files = globSync('{src,web}/**/*.{ts,tsx}', { exclude: ['**/*.test.ts', '**/node_modules'] });
+  const others = files.filter((file) => !file.startsWith(RENDERER) && !file.startsWith(HELP));
+  return others.flatMap((file) => {
+    const lines = readFileSync(file, 'utf8').split('\n');
+    return lines.filter((line) => !/^\s*(\/\/|\{?\/?\*)/.test(line)).map((line) => `${file}  ${line.trim()}`);
+  });
+}
+
+test.each([
+  ["'see: ruche volume ls'", true],
+  ['<code>ruche ingress enable</code>', true],
+  [`run "docker service rm \${name}"`, true],
+  [`ruche \${kind} rotate`, true],
+  ["'then run: systemctl restart ruche'", true],
+  ["'add x-ruche config to the file'", false],
+  ["'the docker context does not exist'", false],
+])('%s spells out a command: %s', (code, expected) => {
+  expect(spellsOutCommand(code)).toBe(expected);
+});
+
+test('only the renderer and the help spell out commands', () => {
+  const lines = sourceLines();
+  expect(lines.length).toBeGreaterThan(100_000);
+  expect(lines.filter(spellsOutCommand)).toEqual([]);
+});
+
+// Operators choose the names in the cluster's advice, and administrators paste it.
+test('the cluster passes arguments to a command only through a remedy, which quotes them', () => {
+  const isOfClient = (line: string) => /^(web|src\/(cli|client|lab|migrate|provision))\//.test(line);
+  const addsArguments = (line: string) => /commandLine\(COMMAND|COMMAND\.\w+\}( --[\w-]+)* \$\{/.test(line);
+  expect(sourceLines().filter((line) => !isOfClient(line) && addsArguments(line))).toEqual([]);
 });

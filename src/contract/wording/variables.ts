@@ -1,5 +1,6 @@
 /** What `ruche env` and the dashboard share. This file runs in a browser. */
 import { formatList } from '../../base/index.ts';
+import { COMMAND } from '../../model/index.ts';
 import { TEMPLATE_TEXT } from '../../model/wording/index.ts';
 import type { RequestOf } from '../operations.ts';
 import type { DeployedCheckout, ListedVariable } from '../stacks.ts';
@@ -17,8 +18,8 @@ export const VARIABLE_STATES = {
 } as const;
 
 export const VARIABLE_SOURCES = {
-  stored: 'ruche env',
-  copy: 'ruche env (0.5 copy)',
+  stored: COMMAND.env,
+  copy: `${COMMAND.env} (0.5 copy)`,
   kept: 'deployed .env',
 } as const;
 
@@ -26,7 +27,7 @@ export const VARIABLE_SOURCES = {
 export function describeCopies(variables: readonly ListedVariable[]): string | undefined {
   const names = variables.filter(({ Sources }) => Sources.includes('copy')).map(({ Name }) => Name);
   if (names.length === 0) return undefined;
-  return `Version 0.5 has copied ${formatList(names)} from .env, and a copy overrides that file. To use the file again, remove the copy with "ruche env rm", and deploy from a checkout that has the file.`;
+  return `Version 0.5 has copied ${formatList(names)} from .env, and a copy overrides that file. To use the file again, remove the copy with "${COMMAND.envRm}", and deploy from a checkout that has the file.`;
 }
 
 /**
@@ -52,7 +53,7 @@ export function describeVariableUpdate(
   if (unchanged.length > 0) lines.push(`Already set, and not changed: ${formatList(unchanged)}`);
   if (Changed.length > 0)
     lines.push(
-      `${verb} ${formatList(Changed)} in stack ${stack}. The change takes effect with the next "ruche deploy".`,
+      `${verb} ${formatList(Changed)} in stack ${stack}. The change takes effect with the next "${COMMAND.deploy}".`,
     );
   return lines;
 }

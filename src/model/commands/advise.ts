@@ -1,0 +1,29 @@
+import { Advice } from '../../base/index.ts';
+import type { Remedy } from './remedy.ts';
+import { commandOf } from './render.ts';
+
+/** A message that may recommend remedies. Errors and findings accept one, and pass its remedies on to the clients. */
+export type Explanation = string | Advice<Remedy>;
+
+type Part = Explanation | Remedy | number | undefined;
+
+/**
+ * A template tag that writes each remedy as its command, and also keeps it as data. The text and the remedies of a
+ * message therefore cannot disagree.
+ *
+ * @example
+ * throw impossible(advise`${Service} has no task; run: ${{ Kind: 'restart', Service }}`);
+ */
+export function advise(literals: TemplateStringsArray, ...parts: readonly Part[]): Advice<Remedy> {
+  const advice = parts.map(adviceOf);
+  const text = String.raw({ raw: literals }, ...advice);
+  return new Advice(
+    text,
+    advice.flatMap(({ remedies }) => remedies),
+  );
+}
+
+function adviceOf(part: Part): Advice<Remedy> {
+  if (part instanceof Advice) return part;
+  return typeof part === 'object' ? new Advice(commandOf(part), [part]) : new Advice(String(part), []);
+}
