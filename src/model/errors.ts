@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
+import { quoteCommand } from './commands/render.ts';
 import type { LabelScope } from './labels/rule.ts';
 
 const whereToSetLabels: Readonly<Record<LabelScope, string>> = {
@@ -376,7 +377,7 @@ export const modelError = defineErrors({
   'swarm-locked': {
     kind: 'unavailable',
     message: () =>
-      'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.',
+      `Swarm is encrypted and needs to be unlocked before it can be used. Please use ${quoteCommand({ Kind: 'unlock-manager' })} to unlock it.`,
   },
 });
 

@@ -1,3 +1,4 @@
+import { commandOf } from '../commands/render.ts';
 import { ENCRYPTION_LABEL, PATH_MTU_LABEL } from '../labels/encryption-labels.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { NetworkSpec } from '../network/network.ts';
@@ -34,7 +35,7 @@ const MIN_AUTOMATIC_PATH_MTU = 1_280;
 export function probedMtuProblem(spec: SwarmSpec, probedBytes: number): string | undefined {
   const bytes = Math.max(MIN_DATA_PATH_MTU, probedBytes);
   if (bytes >= Math.min(MIN_AUTOMATIC_PATH_MTU, pathMtuOf(spec) ?? DEFAULT_DATA_PATH_MTU)) return undefined;
-  return `it receives only packets of up to ${bytes} bytes; repair its network, or lower the MTU of the whole cluster with: ruche cluster update --label-add ${PATH_MTU_LABEL}=${bytes}`;
+  return `it receives only packets of up to ${bytes} bytes; repair its network, or lower the MTU of the whole cluster with: ${commandOf({ Kind: 'set-cluster-label', Label: PATH_MTU_LABEL, Value: String(bytes) })}`;
 }
 
 /** Lowers the path MTU to a result that has no `probedMtuProblem`. Returns the same spec if nothing changes. */
@@ -82,9 +83,7 @@ export interface PortProber {
 /** The names of the two participants when a host joins. */
 export const JOIN_PROBE_NAMES = { manager: 'manager', newNode: 'new node' } as const;
 
-export const WIREGUARD_MISSING =
-  'it has no WireGuard; install wireguard-tools and, if the kernel has no WireGuard, wireguard-go, and then run: systemctl restart ruche';
+export const WIREGUARD_MISSING = `it has no WireGuard; install wireguard-tools and, if the kernel has no WireGuard, wireguard-go, and then run: ${commandOf({ Kind: 'restart-daemon' })}`;
 
 /** A restore cannot know whether encryption was turned on after its backup. */
-export const UNENCRYPTED_BACKUP_WARNING =
-  'the cluster did not encrypt the traffic between its nodes at the time of the backup, so the restored one does not either; to encrypt it, run when the nodes are ready: ruche cluster update --encryption';
+export const UNENCRYPTED_BACKUP_WARNING = `the cluster did not encrypt the traffic between its nodes at the time of the backup, so the restored one does not either; to encrypt it, run when the nodes are ready: ${commandOf({ Kind: 'enable-encryption' })}`;

@@ -1,6 +1,7 @@
 /** The DNS zone that the ingress nodes serve. See docs/design/domain-failover.md#the-dns-zone. */
 import { formatList } from '../../base/index.ts';
 import type { SwarmSpec } from '../cluster/cluster.ts';
+import { commandOf } from '../commands/render.ts';
 import { modelError } from '../errors.ts';
 import type { NodeId } from '../ids.ts';
 import { labelValue } from '../labels/lookup.ts';
@@ -136,6 +137,6 @@ function chooseNameServers(before: SwarmSpec, after: SwarmSpec, nodes: readonly 
 
 function unusableServers(problem: string): Error {
   return modelError('spec-unusable', {
-    reason: `${problem}: a name server must be an ingress node with a public address. If it advertises a private one, run: ruche node update --label-add ${PUBLIC_ADDRESS_LABEL}=ADDRESS NODE`,
+    reason: `${problem}: a name server must be an ingress node with a public address. If it advertises a private one, run: ${commandOf({ Kind: 'set-node-label', Label: PUBLIC_ADDRESS_LABEL, Value: 'ADDRESS', Node: 'NODE' })}`,
   });
 }

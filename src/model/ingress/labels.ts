@@ -1,4 +1,5 @@
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
+import { COMMAND } from '../commands/names.ts';
 import { sizeType } from '../labels/option-types.ts';
 import { booleanType, choiceType } from '../labels/value-types.ts';
 import {
@@ -153,7 +154,7 @@ export const ingressLabels = {
     ...setting,
     type: booleanType,
     default: 'false',
-    description: 'Runs the HTTP proxy. The command ruche ingress enable sets this label and the following ones.',
+    description: `Runs the HTTP proxy. The command ${COMMAND.ingressEnable} sets this label and the following ones.`,
   },
   'ruche.ingress.node-label': {
     ...setting,
@@ -240,7 +241,6 @@ export const ingressLabels = {
     ...setting,
     type: accessLogType,
     defaultText: 'on',
-    description:
-      "Keeps each request for `ruche logs --access`, unless it is off. It can also send them to the node's syslog socket or journal (local), or to a syslog server.",
+    description: `Keeps each request for \`${COMMAND.logs} --access\`, unless it is off. It can also send them to the node's syslog socket or journal (local), or to a syslog server.`,
   },
 } as const;

@@ -1,4 +1,5 @@
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
+import { COMMAND } from '../commands/names.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, type LabelType } from './value-types.ts';
 
@@ -19,8 +20,7 @@ export const encryptionLabels = {
     ...setting,
     type: booleanType,
     default: 'false',
-    description:
-      'Encrypts all overlay networks, the routing mesh and the connections of the proxies. A new cluster gets it by default, and ruche cluster update --encryption sets it later.',
+    description: `Encrypts all overlay networks, the routing mesh and the connections of the proxies. A new cluster gets it by default, and ${COMMAND.clusterUpdate} --encryption sets it later.`,
   },
   [ENCRYPTION_UNAVAILABLE_LABEL]: {
     ...setting,

@@ -1,4 +1,5 @@
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
+import { COMMAND } from '../commands/names.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, positiveDurationType, textType } from './value-types.ts';
 
@@ -60,7 +61,7 @@ export const lifecycleLabels = {
     isInternal: true,
     privilege: 'none',
     type: textType,
-    description: 'Names the data directory of a PostgreSQL, MariaDB or MySQL server. The command ruche deploy sets it.',
+    description: `Names the data directory of a PostgreSQL, MariaDB or MySQL server. The command ${COMMAND.deploy} sets it.`,
   },
   'ruche.hook.post-start': {
     ...common,
@@ -90,8 +91,7 @@ export const lifecycleLabels = {
     isInternal: true,
     type: booleanType,
     default: 'false',
-    description:
-      'Keeps a task from being restarted if it exits with code 0 by itself and has never been healthy. The command ruche deploy sets it for a service without a restart policy, a route or a published port.',
+    description: `Keeps a task from being restarted if it exits with code 0 by itself and has never been healthy. The command ${COMMAND.deploy} sets it for a service without a restart policy, a route or a published port.`,
   },
   'ruche.startup': {
     ...common,
@@ -99,8 +99,7 @@ export const lifecycleLabels = {
     isInternal: true,
     type: choiceType(['swarm', 'compose']),
     default: 'swarm',
-    description:
-      'With compose, a new task is checked within seconds, is not stopped by its health check until it has been healthy, and reaches itself by the name of its service. The command ruche deploy sets it.',
+    description: `With compose, a new task is checked within seconds, is not stopped by its health check until it has been healthy, and reaches itself by the name of its service. The command ${COMMAND.deploy} sets it.`,
   },
   'ruche.run.placeholder': {
     scope: 'service',
@@ -108,7 +107,7 @@ export const lifecycleLabels = {
     privilege: 'none',
     type: booleanType,
     default: 'false',
-    description: 'Marks a service that ruche run has set up without tasks, before its first deployment.',
+    description: `Marks a service that ${COMMAND.run} has set up without tasks, before its first deployment.`,
   },
   'ruche.update.overlap': {
     scope: 'service',
@@ -124,7 +123,6 @@ export const lifecycleLabels = {
     privilege: 'none',
     type: choiceType(['rolling', 'one-then-all']),
     default: 'rolling',
-    description:
-      'With one-then-all, a start-first update with a parallelism of 1 and no delay replaces the other tasks together once its first new task has passed a check. The command ruche deploy sets it if the file has no parallelism.',
+    description: `With one-then-all, a start-first update with a parallelism of 1 and no delay replaces the other tasks together once its first new task has passed a check. The command ${COMMAND.deploy} sets it if the file has no parallelism.`,
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

@@ -1,4 +1,5 @@
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
+import { COMMAND } from '../commands/names.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, wholeNumberType } from './value-types.ts';
 
@@ -51,8 +52,7 @@ export const portLabels = {
     type: portRangesType,
     level: LEVEL_0_7,
     privilege: 'none',
-    description:
-      'Lets the docker CLI publish these target ports, although they bypass the password, allowlist or forward authentication of a route. For `ruche deploy`, give the port an address instead.',
+    description: `Lets the docker CLI publish these target ports, although they bypass the password, allowlist or forward authentication of a route. For \`${COMMAND.deploy}\`, give the port an address instead.`,
   },
   'ruche.ports.yield': {
     scope: 'service',

@@ -1,5 +1,6 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
+import { COMMAND } from '../commands/names.ts';
 import { findViolation } from '../json/validate.ts';
 import { VOLUME_NAME } from '../volume/volume-reference.ts';
 import type { LabelRule } from './rule.ts';
@@ -31,7 +32,7 @@ export type ProjectDirectory = Readonly<Type.Static<typeof directorySchema>>;
 
 const directoriesType: LabelType<readonly ProjectDirectory[]> = {
   name: 'JSON',
-  expected: `a JSON list of up to ${MAX_DIRECTORIES} directories, as ruche deploy writes it`,
+  expected: `a JSON list of up to ${MAX_DIRECTORIES} directories, as ${COMMAND.deploy} writes it`,
   parse(text) {
     let value: unknown;
     try {
@@ -49,15 +50,13 @@ export const projectLabels = {
     isInternal: true,
     type: directoriesType,
     privilege: 'none',
-    description:
-      'Names the uploaded files of the relative bind mounts of a Compose project. The command ruche deploy sets it.',
+    description: `Names the uploaded files of the relative bind mounts of a Compose project. The command ${COMMAND.deploy} sets it.`,
   },
   [UNTRACKED_FILES_LABEL]: {
     scope: 'service',
     isInternal: true,
     type: textType,
     privilege: 'none',
-    description:
-      'Lists the volumes that got files which Git does not track, so that a checkout without those files does not delete them. The command ruche deploy sets it.',
+    description: `Lists the volumes that got files which Git does not track, so that a checkout without those files does not delete them. The command ${COMMAND.deploy} sets it.`,
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

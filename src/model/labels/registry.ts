@@ -1,5 +1,6 @@
 import { backupLabels } from '../backup/labels.ts';
 import { HOLD_LABEL, LEVEL_0_7 } from '../cluster/feature-level.ts';
+import { COMMAND } from '../commands/names.ts';
 import { ingressLabels } from '../ingress/labels.ts';
 import { cronType, timeZoneType } from '../schedule/cron.ts';
 import { affinityTargetsType, placementNodeType } from '../service/affinity-label.ts';
@@ -183,8 +184,7 @@ export const labelRegistry = {
     scope: 'service',
     type: placementNodeType,
     privilege: 'none',
-    description:
-      'Keeps the service and its group on this node, or with auto on one that the scheduler chooses. Unlike a constraint, it lets the group follow its data after a move or a restore. An entry of ruche.placement.with is then only a preference until the other service names this one too. The command ruche deploy sets it for services that assume one machine. With any, that command groups the service only for shared volumes.',
+    description: `Keeps the service and its group on this node, or with auto on one that the scheduler chooses. Unlike a constraint, it lets the group follow its data after a move or a restore. An entry of ruche.placement.with is then only a preference until the other service names this one too. The command ${COMMAND.deploy} sets it for services that assume one machine. With any, that command groups the service only for shared volumes.`,
   },
   'ruche.placement.with': {
     scope: 'service',
@@ -198,8 +198,7 @@ export const labelRegistry = {
     type: choiceType(['manual', 'auto', 'never']),
     privilege: 'none',
     default: 'manual',
-    description:
-      'Controls when running tasks move to restore their spread. With manual, only ruche rebalance moves them. With auto, they also move once a node has been available for 5 minutes. With never, they stay.',
+    description: `Controls when running tasks move to restore their spread. With manual, only ${COMMAND.rebalance} moves them. With auto, they also move once a node has been available for 5 minutes. With never, they stay.`,
   },
   'ruche.unreachable.action': {
     scope: 'service',
@@ -229,16 +228,14 @@ export const labelRegistry = {
     type: promotionType,
     privilege: 'none',
     default: 'manual',
-    description:
-      'Sets when a canary is promoted: only by ruche rollout promote (manual), or also once all its tasks have run for this long without a failure.',
+    description: `Sets when a canary is promoted: only by ${COMMAND.rolloutPromote} (manual), or also once all its tasks have run for this long without a failure.`,
   },
   'ruche.update.compare': {
     scope: 'service',
     type: booleanType,
     privilege: 'none',
     default: 'true',
-    description:
-      'Makes ruche deploy fail a release that no longer listens, responds at its routes and published ports, or serves its visitors as the previous one did.',
+    description: `Makes ${COMMAND.deploy} fail a release that no longer listens, responds at its routes and published ports, or serves its visitors as the previous one did.`,
   },
   'ruche.update.deadline': {
     scope: 'service',
@@ -323,7 +320,6 @@ export const labelRegistry = {
     type: booleanType,
     privilege: 'none',
     default: 'false',
-    description:
-      'Keeps the feature level from rising, so that an upgrade can be undone. The command ruche cluster hold sets it.',
+    description: `Keeps the feature level from rising, so that an upgrade can be undone. The command ${COMMAND.clusterHold} sets it.`,
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

@@ -1,3 +1,6 @@
+import { COMMAND } from '../commands/names.ts';
+import { quoteCommand } from '../commands/render.ts';
+
 /** How the cluster treats one type of node condition. See docs/checklists/new-node-condition.md. */
 interface ConditionTraits {
   /** A short noun phrase, such as `disk pressure`. */
@@ -23,7 +26,7 @@ const traits = {
   },
   'disk-pressure': {
     label: 'disk pressure',
-    fix: 'Run "docker system df" on the node and "ruche volume ls --trash", and remove what you do not need.',
+    fix: `Run "${COMMAND.dockerSystemDf}" on the node and "${COMMAND.volumeLs} --trash", and remove what you do not need.`,
     mayStartTasks: true,
   },
   'limit-reached': {
@@ -38,7 +41,7 @@ const traits = {
   },
   'network-failing': {
     label: 'failing network setup',
-    fix: 'Run "ruche doctor" on the node.',
+    fix: `Run ${quoteCommand({ Kind: 'check-host' })} on the node.`,
     mayStartTasks: false,
   },
   'dns-failing': {
@@ -48,7 +51,7 @@ const traits = {
   },
   'data-path-unreachable': {
     label: 'unreachable data path',
-    fix: 'Allow the data path ports (UDP 4789 to 4791 by default) between the nodes, and run "ruche network doctor" on the node.',
+    fix: `Allow the data path ports (UDP 4789 to 4791 by default) between the nodes, and run ${quoteCommand({ Kind: 'check-network' })} on the node.`,
     mayStartTasks: true,
     affectsOnlyNetworks: true,
   },

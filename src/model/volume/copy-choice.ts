@@ -11,6 +11,7 @@
  */
 import { formatTimestamp } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
+import { commandOf } from '../commands/render.ts';
 import type { Timestamp } from '../meta.ts';
 import { describeCopyOrigin, isSetAside } from '../wording/index.ts';
 import type { Branch } from './branches.ts';
@@ -111,7 +112,7 @@ export function describeUnverified({ Hostname }: BackupSnapshot): string {
 
 /** Returns the command that restores some copies in one operation. */
 export function restoreCommand(ids: readonly string[]): string {
-  return `ruche volume restore ${ids.map((id) => `--snapshot ${id.slice(0, 8)}`).join(' ')}`;
+  return commandOf({ Kind: 'restore-snapshots', SnapshotIDs: ids.map((id) => id.slice(0, 8)) });
 }
 
 /** Lists the last copy of each generation, with the command that restores it. Each line starts with a line break. */

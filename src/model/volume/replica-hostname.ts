@@ -1,5 +1,7 @@
 /** The hostnames under which replicas have written to a volume. See docs/design/volumes.md. */
 
+import { COMMAND } from '../commands/names.ts';
+
 /** The hostname of one replica. It stays with the data after the replica's service is gone. */
 export interface ReplicaHostname {
   /** The name of the service without its stack, and the slot if it has one, such as `queue.1`. */
@@ -37,4 +39,4 @@ export function parseReplicaHostnames(text: string): ReplicaHostname[] {
 }
 
 /** Data from elsewhere does not say under which hostname it was written. */
-export const COMPOSE_HOSTNAME_ADVICE = `If a server files this data under its hostname, as RabbitMQ does, set the service's "hostname" to that of the old container: docker inspect -f '{{.Config.Hostname}}' CONTAINER`;
+export const COMPOSE_HOSTNAME_ADVICE = `If a server files this data under its hostname, as RabbitMQ does, set the service's "hostname" to that of the old container: ${COMMAND.dockerInspect} -f '{{.Config.Hostname}}' CONTAINER`;

@@ -1,7 +1,8 @@
 /** Moves, failovers, restores and imports. All times are store times. See docs/design/volume-operations.md. */
 import * as Type from 'typebox';
-import { assert, fnv1a64, formatShellArgument, type Instant } from '../../base/index.ts';
+import { assert, fnv1a64, type Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
+import { commandOf } from '../commands/render.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -249,8 +250,8 @@ export function removalsOf(copies: ReadonlyArray<Omit<OldCopy, 'IsTrashed'> & { 
   const groups = Map.groupBy(copies, ({ Hostname, IsTrashed = false }) => `${Hostname} ${IsTrashed}`);
   return Array.from(groups.values(), (group) => {
     const { Hostname = '', IsTrashed = false } = group[0] ?? {};
-    const names = group.map(({ Name }) => formatShellArgument(Name)).join(' ');
-    const command = `ruche volume rm ${IsTrashed ? '--purge ' : ''}${names} --node ${Hostname}`;
+    const Volumes = group.map(({ Name }) => Name);
+    const command = commandOf({ Kind: IsTrashed ? 'purge-volumes' : 'remove-copy', Volumes, Node: Hostname });
     return { hostname: Hostname, isTrashed: IsTrashed, command };
   });
 }
@@ -259,7 +260,7 @@ export function removalsOf(copies: ReadonlyArray<Omit<OldCopy, 'IsTrashed'> & { 
 export function undoCommandOf(operation: VolumeOperation): string | undefined {
   const { Source } = operation.Spec;
   const { UndoSnapshots, OldCopies = [] } = operation.Status;
-  if (Source.Kind === 'node') return `ruche volume move ${formatShellArgument(Source.Replica)} ${Source.Hostname}`;
+  if (Source.Kind === 'node') return commandOf({ Kind: 'move-data', Replica: Source.Replica, Node: Source.Hostname });
   // If the data in use was on another node, the target has kept something else.
   if (changesNode(Source) || Source.Kind === 'conversion' || OldCopies.length > 0) return undefined;
   const ids = UndoSnapshots ?? trashedVolumesOf(operation).map((name) => keptCopyId(name, operation.ID));

@@ -1,7 +1,9 @@
 /** The identity of data on a node. See docs/design/volumes.md. */
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import { formatShellArgument, type Instant, unreachable } from '../../base/index.ts';
+import { type Instant, unreachable } from '../../base/index.ts';
+import { COMMAND } from '../commands/names.ts';
+import { commandOf, quoteCommand } from '../commands/render.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -160,16 +162,16 @@ export function claimKey({ NodeID }: Pick<VolumeRecord, 'NodeID'>, { ServiceID, 
 /** Says why a volume cannot be used, and what the user can do. `node` is a hostname or a phrase such as "this node". */
 export function describeVolumeProblem(name: string, node: string, problem: VolumeProblem): string {
   const volume = describeVolumes([name]);
-  const reset = `ruche volume reset ${formatShellArgument(name)}`;
+  const reset = commandOf({ Kind: 'accept-volume', Volume: name });
   switch (problem) {
     case 'missing':
       return `${volume} is missing on ${node}; restore it, or start without its data: ${reset}`;
     case 'replaced':
-      return `${volume} on ${node} is not the one that had the data; restore a copy from "ruche volume snapshot ls ${formatShellArgument(name)}", or accept it as it is: ${reset}`;
+      return `${volume} on ${node} is not the one that had the data; restore a copy from ${quoteCommand({ Kind: 'search-snapshots', Name: name })}, or accept it as it is: ${reset}`;
     case 'superseded':
-      return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "ruche volume rm", choose the copy to use with "${reset} --to NODE", or accept it as it is: ${reset}`;
+      return `${volume} on ${node} is an outdated copy from before a move or a restore; delete it with "${COMMAND.volumeRm}", choose the copy to use with ${quoteCommand({ Kind: 'use-copy', Volumes: [name], Node: 'NODE' })}, or accept it as it is: ${reset}`;
     case 'diverged':
-      return `${volume} on ${node} lacks writes that its standby has, as after its disk was restored from an image; to choose the copy that continues, see: ruche status`;
+      return `${volume} on ${node} lacks writes that its standby has, as after its disk was restored from an image; to choose the copy that continues, see: ${commandOf({ Kind: 'show-status' })}`;
     default:
       return unreachable(problem);
   }
