@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, formatBytes, type RucheError } from '../base/index.ts';
+import { COMMAND } from '../model/index.ts';
 
 /** Image and registry errors of the embedded engine. */
 export const imageError = defineErrors({
@@ -42,7 +43,7 @@ export const imageError = defineErrors({
   'image-too-many-layers': {
     kind: 'invalid',
     message: ({ limit }: { limit: number }) =>
-      `max depth exceeded: an image can have ${limit} layers; flatten it with docker export and docker import`,
+      `max depth exceeded: an image can have ${limit} layers; flatten it with ${COMMAND.dockerExport} and ${COMMAND.dockerImport}`,
   },
   'image-layer-too-large': {
     kind: 'invalid',
@@ -76,7 +77,7 @@ export const imageError = defineErrors({
   'image-id-not-config': {
     kind: 'invalid',
     message: ({ id }: { id: string }) =>
-      `${id} is not the digest of an image configuration; if Docker uses the containerd image store, add the image with "ruche image upload"`,
+      `${id} is not the digest of an image configuration; if Docker uses the containerd image store, add the image with "${COMMAND.imageUpload}"`,
   },
   'image-disk-low': {
     kind: 'unavailable',
@@ -98,7 +99,7 @@ export const imageError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ directory }: { directory: string }) =>
-      `no space left on device: free up space in ${directory}, for example with docker image prune`,
+      `no space left on device: free up space in ${directory}, for example with ${COMMAND.dockerImagePrune}`,
   },
   'image-store-unreadable': {
     kind: 'internal',
@@ -143,14 +144,14 @@ export const imageError = defineErrors({
   'registry-denied': {
     kind: 'notFound',
     message: ({ repository, reason }: { repository: string; reason: string; status: 403 | 404 }) =>
-      `pull access denied for ${repository}, repository does not exist or may require 'docker login': ${reason}`,
+      `pull access denied for ${repository}, repository does not exist or may require '${COMMAND.dockerLogin}': ${reason}`,
   },
   /** Like `registry-denied`, but for distribution inspect requests. Docker returns 403 for those and 404 for a pull. */
   'distribution-denied': { kind: 'forbidden', message: ({ reason }: { reason: string }) => reason },
   'registry-push-denied': {
     kind: 'forbidden',
     message: ({ repository, reason }: { repository: string; reason: string }) =>
-      `push access denied for ${repository}, check the name and run 'docker login': ${reason}`,
+      `push access denied for ${repository}, check the name and run '${COMMAND.dockerLogin}': ${reason}`,
   },
   'registry-unauthorized': {
     kind: 'unauthorized',

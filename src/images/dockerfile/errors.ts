@@ -1,11 +1,12 @@
 import { type CodeOf, defineErrors, formatBytes, messageOf, RucheError } from '../../base/index.ts';
+import { COMMAND } from '../../model/index.ts';
 
 /** Errors of `docker build` on the embedded engine. */
 export const buildError = defineErrors({
   'build-unsupported': {
     kind: 'notImplemented',
     message: ({ what }: { what: string }) =>
-      `${what} is not supported by the embedded engine's builder: omit it, or build with Docker on the client, which ruche deploy uses if it is running`,
+      `${what} is not supported by the embedded engine's builder: omit it, or build with Docker on the client, which ${COMMAND.deploy} uses if it is running`,
   },
   'build-dockerfile-missing': {
     kind: 'invalid',

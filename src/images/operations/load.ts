@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { type Clock, formatBytes, wallTime } from '../../base/index.ts';
+import { COMMAND } from '../../model/index.ts';
 import { type Digest, parseDigest, shortId } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { invalidDocument, list, parseDocument, struct, text, textMap, texts } from '../documents/json.ts';
@@ -61,7 +62,7 @@ async function listArchivedImages(files: ArchiveFiles, platform: Platform): Prom
   if (files.find('manifest.json') !== undefined) return await listDockerImages(files);
   if (files.find('index.json') !== undefined) return await listOciImages(files, platform);
   throw invalidArchive(
-    'it has neither manifest.json nor index.json; use docker import to create an image from a file system archive',
+    `it has neither manifest.json nor index.json; use ${COMMAND.dockerImport} to create an image from a file system archive`,
   );
 }
 

@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { COMMAND } from '../../model/index.ts';
 import type { Digest } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { invalidArchive } from '../errors.ts';
@@ -57,7 +58,7 @@ export async function withSavedImages<T>(
       const names = new Set([...(images.get(image.id)?.names ?? []), ...image.names]);
       images.set(image.id, { ...image, names: [...names] });
     }
-    if (images.size === 0) throw invalidArchive('it contains no image; create it with docker save');
+    if (images.size === 0) throw invalidArchive(`it contains no image; create it with ${COMMAND.dockerSave}`);
     return await use([...images.values()]);
   } finally {
     await rm(directory, { recursive: true, force: true });
