@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, formatBytes } from '../base/index.ts';
+import { advise, COMMAND } from '../model/index.ts';
 
 export const distributionError = defineErrors({
   'image-not-assigned': {
@@ -25,7 +26,7 @@ export const distributionError = defineErrors({
   'image-upload-limit': {
     kind: 'forbidden',
     message: ({ stack, usedBytes, maxBytes }: { stack: string; usedBytes: number; maxBytes: number }) =>
-      `the images of stack ${stack} take ${formatBytes(usedBytes)}, and this layer would exceed the limit of ${formatBytes(maxBytes)}; remove unused images with "ruche image rm", or ask an administrator to run: ruche cluster update --label-add ruche.limits.stack-uploads=SIZE`,
+      advise`the images of stack ${stack} take ${formatBytes(usedBytes)}, and this layer would exceed the limit of ${formatBytes(maxBytes)}; remove unused images with "${COMMAND.imageRm}", or ask an administrator to run: ${{ Kind: 'set-cluster-label', Label: 'ruche.limits.stack-uploads', Value: 'SIZE' }}`,
   },
   'credential-helper-failed': {
     kind: 'unavailable',
