@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { COMMAND, commandOf } from '../model/index.ts';
 
 /** Errors of the engine interface and the Docker client. `engine-returned-*` codes carry a message from Docker. */
 export const engineError = defineErrors({
@@ -9,7 +10,8 @@ export const engineError = defineErrors({
   },
   'container-paused': {
     kind: 'conflict',
-    message: ({ name }: { name: string }) => `Container ${name} is paused: unpause it first (docker unpause ${name})`,
+    message: ({ name }: { name: string }) =>
+      `Container ${name} is paused: unpause it first (${commandOf({ Kind: 'unpause-container', Container: name })})`,
   },
   'mount-target-unsafe': {
     kind: 'invalid',
@@ -68,7 +70,7 @@ export const engineError = defineErrors({
   'engine-in-swarm-mode': {
     kind: 'conflict',
     message: ({ address }: { address: string }) =>
-      `the Docker Engine at ${address} is already in swarm mode; run "docker swarm leave" on it (with --force on the last manager), or use the embedded engine; leaving deletes its services and secrets, so run "ruche migrate export" first`,
+      `the Docker Engine at ${address} is already in swarm mode; run "${COMMAND.dockerSwarmLeave}" on it (with --force on the last manager), or use the embedded engine; leaving deletes its services and secrets, so run "${COMMAND.migrateExport}" first`,
   },
   'engine-field-too-old': {
     kind: 'notImplemented',
@@ -96,7 +98,8 @@ export const engineError = defineErrors({
   },
   'engine-network-foreign': {
     kind: 'invalid',
-    message: () => 'only the swarm can create networks with this driver; use docker network create --driver overlay',
+    message: () =>
+      `only the swarm can create networks with this driver; use ${COMMAND.dockerNetworkCreate} --driver overlay`,
   },
   'endpoint-mac-address': {
     kind: 'invalid',

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../../base/index.ts';
+import { COMMAND } from '../../model/index.ts';
 
 /** Container errors of the embedded engine. Messages that Docker also has keep its wording. */
 export const embeddedError = defineErrors({
@@ -144,7 +145,7 @@ export const embeddedError = defineErrors({
   'container-network-of-task': {
     kind: 'forbidden',
     message: ({ name }: { name: string }) =>
-      `container ${name} belongs to a service: change its networks with \`docker service update\``,
+      `container ${name} belongs to a service: change its networks with \`${COMMAND.dockerServiceUpdate}\``,
   },
   'container-network-owner-stopped': {
     kind: 'conflict',
@@ -232,7 +233,7 @@ export const embeddedError = defineErrors({
   'container-path-virtual': {
     kind: 'invalid',
     message: ({ path }: { path: string }) =>
-      `cannot copy ${path} because it belongs to a kernel file system such as /proc or /sys: use docker exec instead`,
+      `cannot copy ${path} because it belongs to a kernel file system such as /proc or /sys: use ${COMMAND.dockerExec} instead`,
   },
   'container-archive-capabilities': {
     kind: 'invalid',

@@ -24,6 +24,7 @@ import {
   splitStages,
   variablesOf,
 } from '../../../images/index.ts';
+import { commandOf } from '../../../model/index.ts';
 import { inspectEnvironment } from '../spec/environment.ts';
 import type { BuildOptions } from './options.ts';
 import { type FileStep, flagValues, parseCopy, parseRun, type RunStep, sourceNames } from './steps.ts';
@@ -147,7 +148,9 @@ class Planner {
       throw buildError('build-unsupported', { what: 'RUN --network=host in a build whose network is not "host"' });
     for (const mount of mounts)
       if (mount.kind === 'secret' && mount.isRequired && !secretIds.includes(mount.id))
-        throw new Error(`the secret ${mount.id} is required: add it to build.secrets, and build with ruche deploy`);
+        throw new Error(
+          `the secret ${mount.id} is required: add it to build.secrets, and build with ${commandOf({ Kind: 'deploy' })}`,
+        );
   }
 
   async #find(name: string, earlier: readonly StageSource[], platform = ''): Promise<Stage | Snapshot> {

@@ -5,7 +5,9 @@ import type { ContainerRecord } from './record.ts';
 
 /** Returns the ID of a predefined or config-only network. It depends only on the name. */
 export function localNetworkId(name: string): string {
-  return name === 'bridge' ? LOCAL_BRIDGE_ID : createHash('sha256').update(`ruche network ${name}`).digest('hex');
+  return name === 'bridge'
+    ? LOCAL_BRIDGE_ID
+    : createHash('sha256').update(['ruche', 'network', name].join(' ')).digest('hex');
 }
 
 interface ContainerNetwork extends JoinedNetwork {

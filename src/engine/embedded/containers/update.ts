@@ -1,3 +1,4 @@
+import { COMMAND } from '../../../model/index.ts';
 import type { HostConfig } from '../../interface/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -42,7 +43,7 @@ export function updateContainer(context: EngineContext, container: Container, up
     validateRestartPolicy(HostConfig);
     if (isTaskContainer(record) && restartPolicyName(HostConfig) !== 'no')
       throw embeddedError('container-restart-policy-invalid', {
-        reason: 'the service restarts its tasks; use docker service update --restart-condition',
+        reason: `the service restarts its tasks; use ${COMMAND.dockerServiceUpdate} --restart-condition`,
       });
     const { memory, cpu, pids = { limit: -1 } } = resolveResources(HostConfig, context.host);
     if (container.isRunning) await context.runc.update(record.id, { memory, cpu, pids });

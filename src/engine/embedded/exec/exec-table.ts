@@ -2,6 +2,7 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import { COMMAND } from '../../../model/index.ts';
 import { killNow, processArguments, readIfExists } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../interface/exec.ts';
@@ -71,7 +72,8 @@ export class ExecTable {
 
   create(container: Container, create: ExecCreate): ExecId {
     if (create.Cmd.length === 0) throw embeddedError('exec-no-command');
-    if (create.Privileged) throw embeddedError('container-field-unsupported', { field: 'docker exec --privileged' });
+    if (create.Privileged)
+      throw embeddedError('container-field-unsupported', { field: `${COMMAND.dockerExec} --privileged` });
     if (!container.isRunning) throw embeddedError('container-not-running', { id: container.record.id });
     if (container.isPaused) throw engineError('container-paused', { name: container.record.name });
     this.#evictOldest();

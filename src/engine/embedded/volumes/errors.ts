@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../../../base/index.ts';
+import { COMMAND } from '../../../model/index.ts';
 
 type PluginCall = { action: string; name: string; driver: string };
 
@@ -84,7 +85,7 @@ export const volumeError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ name, directory }: { name: string; directory: string }) =>
-      `failed to copy the image's content into volume ${name}: no space left on device; free up space in ${directory}, for example with docker volume prune`,
+      `failed to copy the image's content into volume ${name}: no space left on device; free up space in ${directory}, for example with ${COMMAND.dockerVolumePrune}`,
   },
   'volume-copy-failed': {
     kind: 'internal',
