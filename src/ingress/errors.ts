@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { quoteCommand } from '../model/index.ts';
 
 export const ingressError = defineErrors({
   'acme-failed': {
@@ -60,11 +61,12 @@ export const ingressError = defineErrors({
   'proxy-port-in-use': {
     kind: 'unavailable',
     message: ({ port }: { port: number }) =>
-      `another process uses port ${port}: stop it, or choose other ports or nodes with "ruche ingress enable"`,
+      `another process uses port ${port}: stop it, or choose other ports or nodes with ${quoteCommand({ Kind: 'enable-ingress' })}`,
   },
   'proxy-needs-overlay': {
     kind: 'unavailable',
-    message: () => 'the proxy cannot reach tasks, because the node has no overlay networks: run "ruche doctor" on it',
+    message: () =>
+      `the proxy cannot reach tasks, because the node has no overlay networks: run ${quoteCommand({ Kind: 'check-host' })} on it`,
   },
 });
 

@@ -8,7 +8,7 @@ import type { Authorization, Client } from 'acme-client';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { newSigningRequest } from '../../ca/index.ts';
 import type { AcmeOrder } from '../../control/index.ts';
-import { type DnsChallenge, isInZone, type NodeId } from '../../model/index.ts';
+import { COMMAND, type DnsChallenge, isInZone, type NodeId, quoteCommand } from '../../model/index.ts';
 import { ingressError } from '../errors.ts';
 import { runLego } from './lego.ts';
 
@@ -137,7 +137,8 @@ function zoneValidation(
     },
     advice() {
       if (failures.length > 0) return `a name server of ${zone.name} has not accepted the challenge: ${failures[0]}`;
-      if (isOwn) return `the CA could not validate ${host}: check the delegation with "ruche ingress status"`;
+      if (isOwn)
+        return `the CA could not validate ${host}: check the delegation with ${quoteCommand({ Kind: 'inspect-ingress' })}`;
       return `the CA could not validate ${host}: add a CNAME record from _acme-challenge.${domain} to _acme-challenge.${zone.name}`;
     },
   };
@@ -215,7 +216,7 @@ async function completeOrder(
     const challenge = challenges.find(({ type }) => type === validation.type);
     if (challenge === undefined)
       throw ingressError('acme-validation-failed', {
-        advice: `${host} needs the DNS provider of "ruche ingress enable --dns-provider"`,
+        advice: `${host} needs the DNS provider of "${COMMAND.ingressEnable} --dns-provider"`,
         detail: `no ${validation.type.toUpperCase()} challenge`,
       });
     await validation.prepare?.(await client.getChallengeKeyAuthorization(challenge));

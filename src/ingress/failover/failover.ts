@@ -2,7 +2,13 @@ import { mkdir } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, messageOf, poll, sleep } from '../../base/index.ts';
-import { type DnsChallenge, type FloatingReport, ZONE_WITHDRAWAL_MS, type ZoneReport } from '../../model/index.ts';
+import {
+  type DnsChallenge,
+  type FloatingReport,
+  quoteCommand,
+  ZONE_WITHDRAWAL_MS,
+  type ZoneReport,
+} from '../../model/index.ts';
 import { readRoutes } from '../../os/index.ts';
 import { ingressError } from '../errors.ts';
 import { NameServer } from '../zone/name-server.ts';
@@ -18,8 +24,7 @@ const SHUTDOWN_NOTICE_MS = 10_000;
 const RELEASE_TIMEOUT_MS = 4_500;
 const RELEASE_POLL_MS = 100;
 
-const ISOLATED =
-  'its health URL fails, because no other node responds: run "ruche network doctor" on it, or remove the nodes that will not return';
+const ISOLATED = `its health URL fails, because no other node responds: run ${quoteCommand({ Kind: 'check-network' })} on it, or remove the nodes that will not return`;
 
 export interface FailoverOptions {
   /** The result of `proxyDirectory`. */
