@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, RucheError } from '../base/index.ts';
+import { quoteCommand } from '../model/index.ts';
 
 export const volumeDataError = defineErrors({
   /** The operation has changed nothing, and it would fail again. */
@@ -26,7 +27,7 @@ export const volumeDataError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ name }: { name: string }) =>
-      `volume ${name} is in a volume pool that is missing or not mounted; see "ruche status"`,
+      `volume ${name} is in a volume pool that is missing or not mounted; see ${quoteCommand({ Kind: 'show-status' })}`,
   },
   'stored-file-damaged': {
     kind: 'conflict',
@@ -46,7 +47,7 @@ export const volumeDataError = defineErrors({
   'restic-damaged': {
     kind: 'conflict',
     message: ({ id, reason }: { id: string; reason: string }) =>
-      `snapshot ${id.slice(0, 8)} is damaged (${reason}); choose another one, and find all damaged ones with "ruche backup verify"`,
+      `snapshot ${id.slice(0, 8)} is damaged (${reason}); choose another one, and find all damaged ones with ${quoteCommand({ Kind: 'verify-backups' })}`,
   },
   'restic-unreadable': {
     kind: 'unavailable',

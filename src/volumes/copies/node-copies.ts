@@ -10,9 +10,9 @@
  */
 
 import type { Log } from '../../base/index.ts';
-import { formatShellArgument } from '../../base/index.ts';
 import {
   type CopyReview,
+  commandOf,
   isStandbyHolder,
   keptCopyId,
   MIN_TRASH_MS,
@@ -178,7 +178,7 @@ export class NodeCopies {
     const mark = await marks.markOf(name, signal);
     if (mark?.Trash !== undefined)
       throw refused(
-        `volume ${name} is in the trash; to delete it now, run: ruche volume rm --purge ${formatShellArgument(mark.Trash.Volume)}`,
+        `volume ${name} is in the trash; to delete it now, run: ${commandOf({ Kind: 'purge-volumes', Volumes: [mark.Trash.Volume] })}`,
       );
     if (decideDeletion({ cause: 'removal', hasRecord: isKnown || mark !== undefined }) !== 'trash') return false;
 

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Clock, type Log, type Random, wallTime } from '../../base/index.ts';
 import { volumeError } from '../../engine/index.ts';
-import { STACK_LABEL } from '../../model/index.ts';
+import { COMMAND, STACK_LABEL } from '../../model/index.ts';
 import { refused } from '../errors.ts';
 import type { HostEngines } from '../host/directories.ts';
 import { isTrashed, type VolumeMark, type VolumeMarks } from '../host/marks.ts';
@@ -83,6 +83,6 @@ async function requireAccess(name: string, directory: string): Promise<void> {
   const allVolumes = dirname(dirname(directory));
   if (process.getuid?.() === 0 && (await identityOf(allVolumes)) !== undefined) return;
   throw refused(
-    `volume ${name} cannot be moved to the trash, because the daemon has no access to ${directory}; to delete it permanently, run "docker volume rm" on that Docker Engine itself`,
+    `volume ${name} cannot be moved to the trash, because the daemon has no access to ${directory}; to delete it permanently, run "${COMMAND.dockerVolumeRm}" on that Docker Engine itself`,
   );
 }

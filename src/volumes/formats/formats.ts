@@ -1,6 +1,12 @@
 /** The versions and the schemas of the files in which a node describes its volumes and their copies. */
 import * as Type from 'typebox';
-import { type AncestryPosition, projectEntrySchema, SNAPSHOT_REASONS, type StandbyEntry } from '../../model/index.ts';
+import {
+  type AncestryPosition,
+  COMMAND,
+  projectEntrySchema,
+  SNAPSHOT_REASONS,
+  type StandbyEntry,
+} from '../../model/index.ts';
 import type { TrashEntry, TrashStart, VolumeMark } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
 import type { FileListing } from '../project/file-set.ts';
@@ -55,8 +61,7 @@ export const markFormat = new StoredFormat<VolumeMark>({
     DivergedFrom: Optional(count),
     Trash: Optional(trashEntry),
   },
-  remedy:
-    'Move it away. Within a minute, "ruche status" reports the volume, and "ruche volume reset" accepts it as it is',
+  remedy: `Move it away. Within a minute, "${COMMAND.status}" reports the volume, and "${COMMAND.volumeReset}" accepts it as it is`,
 });
 
 export const snapshotFormat = new StoredFormat<LocalSnapshot>({

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { access, constants, mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
+import { quoteCommand } from '../../model/index.ts';
 import { measureDisk, undefinedIfNotFound } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import {
@@ -172,7 +173,7 @@ export class VolumePool {
   listSnapshots(): LocalSnapshot[] {
     if (!this.#isLoaded && this.#file?.exists === false) return [];
     if (!this.#isLoaded && this.#problem !== undefined)
-      throw failed('the volume pool is not mounted; see "ruche status"');
+      throw failed(`the volume pool is not mounted; see ${quoteCommand({ Kind: 'show-status' })}`);
     return this.snapshots.list();
   }
 
@@ -210,7 +211,8 @@ export class VolumePool {
       const { device } = await this.#mount();
       const missingBytes = await this.#capacity.missingBytes(sizeBytes);
       if (missingBytes > 0) {
-        if (await this.#file?.isGone(device)) throw refused('the file of the volume pool is gone; see "ruche status"');
+        if (await this.#file?.isGone(device))
+          throw refused(`the file of the volume pool is gone; see ${quoteCommand({ Kind: 'show-status' })}`);
         // The file does not grow for data that would not fit anyway.
         if (missingBytes > (await this.#capacity.hostSpareBytes(0))) throw lackOfSpace(missingBytes);
         await this.#capacity.grow(device, sizeBytes, 0);
@@ -346,7 +348,7 @@ export class VolumePool {
       return `it is damaged or has had I/O errors; move its volumes away, and see "btrfs device stats ${this.#mountPoint}"`;
     if (!isAllocated) return 'its file is sparse, and the disk has no space for all of it; free up disk space';
     if ((await this.#measureShortage(0)) > 0)
-      return 'it is nearly full, and deleting snapshots would not help; delete data, see "ruche volume ls --trash", or enlarge the disk';
+      return `it is nearly full, and deleting snapshots would not help; delete data, see ${quoteCommand({ Kind: 'list-trash' })}, or enlarge the disk`;
     const failure = [...this.snapshots.failures.values()].find(({ until }) => clock.now() < until);
     if (failure !== undefined) return failure.message;
     if (this.#file !== undefined && configuration.volumePool !== '')
