@@ -1,11 +1,12 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { advise, COMMAND } from '../model/index.ts';
 
 export const controlError = defineErrors({
   'volume-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-conflict': {
     kind: 'conflict',
     message: ({ kind, id }: { kind: 'restore' | 'move'; id: string }) =>
-      `${kind} ${id} is changing the same volume or service; wait for it, or run: ruche volume ${kind} --cancel ${id}`,
+      advise`${kind} ${id} is changing the same volume or service; wait for it, or run: ${{ Kind: `cancel-${kind}`, OperationID: id }}`,
   },
   'node-demote-last-manager': {
     kind: 'invalid',
@@ -16,7 +17,7 @@ export const controlError = defineErrors({
     kind: 'invalid',
     rpc: 'FailedPrecondition',
     message: ({ unavailable }: { unavailable: string }) =>
-      `can't remove member from the raft: this would result in a loss of quorum. These managers are not available: ${unavailable}. Wait until "ruche node ls" no longer shows them as unreachable, or demote them first`,
+      `can't remove member from the raft: this would result in a loss of quorum. These managers are not available: ${unavailable}. Wait until "${COMMAND.nodeLs}" no longer shows them as unreachable, or demote them first`,
   },
   'node-promote-version': {
     kind: 'invalid',
@@ -38,7 +39,7 @@ export const controlError = defineErrors({
   'node-has-data': {
     kind: 'conflict',
     message: ({ node, id, data }: { node: string; id: string; data: string }) =>
-      `node ${node} has the data in ${data}; continue from the backups with "ruche node replace ${id}", or use --force to leave the data behind`,
+      advise`node ${node} has the data in ${data}; continue from the backups with "${{ Kind: 'replace-node', NodeID: id }}", or use --force to leave the data behind`,
   },
   'node-may-write': {
     kind: 'conflict',
@@ -111,7 +112,7 @@ export const controlError = defineErrors({
   'wildcard-needs-dns': {
     kind: 'invalid',
     message: ({ host }: { host: string }) =>
-      `ACME cannot validate the wildcard ${host} without a DNS provider: set ruche.http.tls to secret:NAME or internal, or use "ruche ingress enable" with --dns-zone or --dns-provider`,
+      advise`ACME cannot validate the wildcard ${host} without a DNS provider: set ruche.http.tls to secret:NAME or internal, or use "${{ Kind: 'enable-ingress' }}" with --dns-zone or --dns-provider`,
   },
   'route-secret-in-use': {
     kind: 'invalid',
@@ -226,7 +227,7 @@ export const controlError = defineErrors({
   'too-many-uploads': {
     kind: 'conflict',
     message: ({ limit }: { limit: number }) =>
-      `a stack can have at most ${limit} uploaded image names: remove some with "ruche image rm"`,
+      `a stack can have at most ${limit} uploaded image names: remove some with "${COMMAND.imageRm}"`,
   },
   'destination-name-taken': {
     kind: 'conflict',
@@ -235,12 +236,12 @@ export const controlError = defineErrors({
   'too-many-destinations': {
     kind: 'conflict',
     message: ({ limit }: { limit: number }) =>
-      `a cluster can have at most ${limit} destinations: remove some with "ruche notify rm"`,
+      `a cluster can have at most ${limit} destinations: remove some with "${COMMAND.notifyRm}"`,
   },
   'too-many-registry-logins': {
     kind: 'conflict',
     message: ({ limit }: { limit: number }) =>
-      `a stack can have at most ${limit} registry logins: remove some with "ruche registry logout"`,
+      `a stack can have at most ${limit} registry logins: remove some with "${COMMAND.registryLogout}"`,
   },
   'forecast-unsettled': {
     kind: 'internal',
@@ -253,17 +254,17 @@ export const controlError = defineErrors({
   'rollout-not-blocked': {
     kind: 'conflict',
     message: ({ service }: { service: string }) =>
-      `no update or drain of service ${service} waits for ruche.max-unavailable; see: ruche explain ${service}`,
+      advise`no update or drain of service ${service} waits for ruche.max-unavailable; see: ${{ Kind: 'explain', Service: service }}`,
   },
   'canary-absent': {
     kind: 'conflict',
     message: ({ service }: { service: string }) =>
-      `service ${service} has no canary; after a promotion, you can roll back to the previous version with: docker service rollback ${service}`,
+      advise`service ${service} has no canary; after a promotion, you can roll back to the previous version with: ${{ Kind: 'roll-back', Service: service }}`,
   },
   'canary-paused': {
     kind: 'conflict',
     message: ({ service, status }: { service: string; status: string }) =>
-      `the canary of ${service} has failed (${status}); update the service again, or run: ruche rollout cancel ${service}`,
+      advise`the canary of ${service} has failed (${status}); update the service again, or run: ${{ Kind: 'cancel-canary', Service: service }}`,
   },
   'canary-impossible': {
     kind: 'invalid',
@@ -313,23 +314,23 @@ export const controlError = defineErrors({
   'run-immutable': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
-      `service ${name} is a one-off task of "ruche run", so it cannot be updated; to stop it, remove it`,
+      `service ${name} is a one-off task of "${COMMAND.run}", so it cannot be updated; to stop it, remove it`,
   },
   'stack-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'operation-in-progress': {
     kind: 'conflict',
     message: ({ kind, hasStack }: { kind: string; hasStack: boolean }) =>
-      `a ${kind} is still in progress: ${hasStack ? 'wait for it with "ruche stack wait", or end it with "ruche stack cancel"' : 'wait for it, and try again'}`,
+      `a ${kind} is still in progress: ${hasStack ? `wait for it with "${COMMAND.stackWait}", or end it with "${COMMAND.stackCancel}"` : 'wait for it, and try again'}`,
   },
   'stack-busy': {
     kind: 'conflict',
     message: ({ name, revision }: { name: string; revision: number }) =>
-      `revision ${revision} of stack ${name} is still in progress: wait for it with "ruche stack wait ${name}", or end it with "ruche stack cancel ${name}"`,
+      advise`revision ${revision} of stack ${name} is still in progress: wait for it with "${{ Kind: 'follow-deployment', Stack: name }}", or end it with "${{ Kind: 'cancel-deployment', Stack: name }}"`,
   },
   'stack-has-canary': {
     kind: 'conflict',
     message: ({ name, revision, service }: { name: string; revision: number; service: string }) =>
-      `revision ${revision} of stack ${name} is still in progress, and ${service} has a canary: continue with "ruche rollout promote ${service}", or end it with "ruche stack cancel ${name}"`,
+      advise`revision ${revision} of stack ${name} is still in progress, and ${service} has a canary: continue with "${{ Kind: 'promote-canary', Service: service }}", or end it with "${{ Kind: 'cancel-deployment', Stack: name }}"`,
   },
   'stack-revision-unknown': {
     kind: 'notFound',

@@ -1,5 +1,6 @@
 import type { Instant, Random } from '../../base/index.ts';
-import { clockOffsetMs, type Timestamp, timestamp } from '../../model/index.ts';
+import { remediesIn } from '../../base/index.ts';
+import { clockOffsetMs, type Explanation, type Remedy, type Timestamp, timestamp } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 
 /** The inputs of a write other than the store view and the request. A `LoopContext` is a valid `WriteContext`. */
@@ -80,21 +81,24 @@ export interface Finding {
   /** The name of the service, network, volume, image or stack, or else `cluster`. */
   readonly subject: string;
   readonly message: string;
+  /** What the message recommends, if anything. */
+  readonly remedies?: readonly Remedy[];
   readonly isWarning?: true;
 }
 
 /** A note that clients emphasize, because the request may not do what the user expects. */
 export type Warning = Finding & { readonly severity: 'note'; readonly isWarning: true };
 
-export type WarningMessages = Partial<Record<Finding['code'], readonly string[]>>;
+export type WarningMessages = Partial<Record<Finding['code'], readonly Explanation[]>>;
 
 export function finding<S extends Severity>(
   severity: S,
   code: Finding['code'],
   subject: string,
-  message: string,
+  message: Explanation,
 ): Finding & { readonly severity: S } {
-  return { severity, code, subject, message };
+  const remedies = remediesIn(message);
+  return { severity, code, subject, message: String(message), ...(remedies.length > 0 && { remedies }) };
 }
 
 /** Returns a finding for each message, in the order of the keys. */
@@ -103,7 +107,7 @@ export function findingsAbout<S extends Severity>(severity: S, subject: string, 
   return codes.flatMap((code) => (messages[code] ?? []).map((message) => finding(severity, code, subject, message)));
 }
 
-export function warning(code: Finding['code'], subject: string, message: string): Warning {
+export function warning(code: Finding['code'], subject: string, message: Explanation): Warning {
   return { ...finding('note', code, subject, message), isWarning: true };
 }
 
@@ -118,7 +122,7 @@ export function refusal(code: Finding['code'], subject: string, reason: string, 
 }
 
 export function warningsAbout(subject: string, messages: WarningMessages): Warning[] {
-  return findingsAbout('note', subject, messages).map(({ code, message }) => warning(code, subject, message));
+  return findingsAbout('note', subject, messages).map((note) => ({ ...note, isWarning: true }));
 }
 
 /** Puts the subject before the message, for a list that covers several objects. */

@@ -1,5 +1,11 @@
 import type { Instant } from '../../../base/index.ts';
-import { type ClusterProblem, coversStack, type Destination, destinationId } from '../../../model/index.ts';
+import {
+  type ClusterProblem,
+  coversStack,
+  type Destination,
+  destinationId,
+  quoteCommand,
+} from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
@@ -25,7 +31,7 @@ export function deliveryProblems(view: View, now: Instant): ClusterProblem[] {
     const what = Format === 'heartbeat' ? 'heartbeats' : 'notifications';
     return {
       Key: deliveryProblemKey(Name),
-      Message: `${what} to ${Name} are failing, because ${Failure.Reason}: see "ruche notify ls"`,
+      Message: `${what} to ${Name} are failing, because ${Failure.Reason}: see ${quoteCommand({ Kind: 'list-destinations' })}`,
     };
   });
 }

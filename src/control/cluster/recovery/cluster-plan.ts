@@ -1,7 +1,10 @@
-import { formatShellArgument, formatTimestamp } from '../../../base/index.ts';
+import { formatTimestamp } from '../../../base/index.ts';
 import {
+  advise,
   type BackupSnapshot,
   type ClusterRestore,
+  COMMAND,
+  commandOf,
   isClusterEncrypted,
   isHostPath,
   isJob,
@@ -135,7 +138,7 @@ function unusedSnapshotWarnings(
       warning(
         'data-not-restored',
         name,
-        `the backups of ${name} are not restored automatically; see: ruche volume snapshot ls ${formatShellArgument(name)}`,
+        advise`the backups of ${name} are not restored automatically; see: ${{ Kind: 'search-snapshots', Name: name }}`,
       ),
     );
 }
@@ -160,7 +163,7 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
       yield warning(
         'placement',
         Name,
-        `${Name} has the constraint ${pin}; if no new machine matches it, remove it with: docker service update --constraint-rm`,
+        `${Name} has the constraint ${pin}; if no new machine matches it, remove it with: ${COMMAND.dockerServiceUpdate} --constraint-rm`,
       );
   }
   for (const { Spec } of [...view.list('stack')].filter(isBeingDeployed))
@@ -174,21 +177,21 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
     yield warning(
       'setting',
       'cluster',
-      `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ruche ingress enable --floating-address ADDRESS`,
+      `the new machines take the floating address ${floatingAddress}; in a cloud, set their ingressTakeoverCommand, and in another subnet, run: ${COMMAND.ingressEnable} --floating-address ADDRESS`,
     );
   const zone = proxySettings(view.cluster()?.Spec)?.ZoneName;
   if (zone !== undefined && !isRehearsal)
     yield warning(
       'setting',
       'cluster',
-      `${zone} is delegated to the old machines; to choose new name servers and get their records, run: ruche ingress enable`,
+      advise`${zone} is delegated to the old machines; to choose new name servers and get their records, run: ${{ Kind: 'enable-ingress' }}`,
     );
   if (!isClusterEncrypted(view.cluster()?.Spec)) yield warning('setting', 'cluster', UNENCRYPTED_BACKUP_WARNING);
   if (view.cluster()?.Internal.UnlockKey !== undefined)
     yield warning(
       'setting',
       'cluster',
-      'autolock is enabled; before a manager restarts, save the output of: docker swarm unlock-key',
+      advise`autolock is enabled; before a manager restarts, save the output of: ${{ Kind: 'print-unlock-key' }}`,
     );
 }
 
@@ -208,7 +211,7 @@ export function withoutNewRuns(job: Service): Service {
 
 function globalJobWarning(job: Service): Warning {
   const name = nameOf('service', job);
-  const advice = `if they need it, run: ruche restart ${name}`;
+  const advice = `if they need it, run: ${commandOf({ Kind: 'restart', Service: name })}`;
   return warning(
     'job-not-repeated',
     name,

@@ -1,6 +1,7 @@
-import { formatBytes, formatShellArgument, formatTimestamp } from '../../../base/index.ts';
+import { formatBytes, formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  commandOf,
   describeSpread,
   describeVolumes,
   isHostPath,
@@ -172,7 +173,7 @@ function newerDumpWarnings(record: VolumeRecord, chosen: BackupSnapshot | undefi
   if (chosen === undefined || dump === undefined) return [];
   if (dump.ServiceID !== chosen.ServiceID || Date.parse(dump.Time) <= Date.parse(chosen.Time)) return [];
   return [
-    `the dump of ${dump.Service} from ${formatTimestamp(dump.Time)} is newer than the backup of ${record.Name}, but it may not cover that volume; see: ruche volume snapshot ls ${formatShellArgument(record.Name)}`,
+    `the dump of ${dump.Service} from ${formatTimestamp(dump.Time)} is newer than the backup of ${record.Name}, but it may not cover that volume; see: ${commandOf({ Kind: 'search-snapshots', Name: record.Name })}`,
   ];
 }
 
@@ -220,7 +221,7 @@ function branchWarnings(record: VolumeRecord, backup: BackupSnapshot | undefined
   if (backup === undefined || replacedAt === undefined || Date.parse(backup.Time) >= Date.parse(replacedAt)) return [];
   if (isInHistory(backup, [record], replacedAt)) return [];
   return [
-    `the backup of ${record.Name} has data that a restore, an import or a failover replaced at ${formatTimestamp(replacedAt)}; for earlier backups, see: ruche volume snapshot ls ${formatShellArgument(record.Name)}`,
+    `the backup of ${record.Name} has data that a restore, an import or a failover replaced at ${formatTimestamp(replacedAt)}; for earlier backups, see: ${commandOf({ Kind: 'search-snapshots', Name: record.Name })}`,
   ];
 }
 

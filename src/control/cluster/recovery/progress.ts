@@ -1,14 +1,17 @@
 /** What a recovery does next for each volume. The loop acts on it, and the status shows it, so it is not stored. */
 
-import { formatList, formatShellArgument, type Instant, RucheError } from '../../../base/index.ts';
+import { formatList, type Instant, RucheError } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  COMMAND,
+  commandOf,
   errorReasonOf,
   isHostPath,
   isJob,
   type LostVolume,
   type Node,
   nameOf,
+  quoteCommand,
   type Recovery,
   type Service,
   type Task,
@@ -79,16 +82,18 @@ function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeOperation, record: 
 function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record: VolumeRecord): VolumeProgress {
   const { Name, Snapshot, Attempt } = volume;
   if (Snapshot === undefined)
-    return blocked(`it has no backup; to start without its data, run: ruche volume reset ${formatShellArgument(Name)}`);
+    return blocked(
+      `it has no backup; to start without its data, run: ${commandOf({ Kind: 'accept-volume', Volume: Name })}`,
+    );
   const failed = Attempt && findOperation(view, Attempt.RestoreID);
   if ((Attempt?.Count ?? 0) >= MAX_ATTEMPTS)
     return blocked(
-      `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "ruche volume snapshot ls ${formatShellArgument(Name)}", and run: ruche volume restore ${formatShellArgument(Name)} --snapshot ID --node NODE`,
+      `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from ${quoteCommand({ Kind: 'search-snapshots', Name })}, and run: ${commandOf({ Kind: 'restore-on-node', Volume: Name })}`,
     );
 
   if (Snapshot.Kind === 'dump' && (isOfGlobalService(record) || isHostPath(Name)))
     return blocked(
-      `Ruche loads a dump only into a volume of a replicated service; save it with "ruche volume restore ${formatShellArgument(Snapshot.Service ?? '')} --snapshot ${Snapshot.ID.slice(0, 8)} --output FILE", and load it yourself after: ruche volume reset ${formatShellArgument(Name)}`,
+      `Ruche loads a dump only into a volume of a replicated service; save it with ${quoteCommand({ Kind: 'save-dump', Service: Snapshot.Service ?? '', SnapshotID: Snapshot.ID.slice(0, 8) })}, and load it yourself after: ${commandOf({ Kind: 'accept-volume', Volume: Name })}`,
     );
   const obstacle = Snapshot.Kind === 'dump' ? obstacleToDump(view, recovery, record, Snapshot) : undefined;
   if (obstacle !== undefined) return blocked(obstacle);
@@ -127,7 +132,9 @@ function chooseTarget(
     reason ??= obstacle;
   }
   return {
-    reason: reason ?? 'it needs an active node without another volume of that name; add one with: ruche node add',
+    reason:
+      reason ??
+      `it needs an active node without another volume of that name; add one with: ${commandOf({ Kind: 'add-node' })}`,
   };
 }
 
@@ -137,11 +144,13 @@ function obstacleOnNode(view: View, record: VolumeRecord, node: Node): string | 
   );
   if (excluded !== undefined) {
     const constraints = formatList(excluded.Spec.TaskTemplate?.Placement?.Constraints ?? []);
-    return `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "ruche node update --label-add", or run "docker service update --constraint-rm"`;
+    return `${nameOf('service', excluded)} needs a node with ${constraints}; label one with "${COMMAND.nodeUpdate} --label-add", or run "${COMMAND.dockerServiceUpdate} --constraint-rm"`;
   }
   const slots = record.Claims.map((claim) => slotOfClaim(record, claim));
   const obstacle = arrivalObstacle(view, node, slots);
-  return obstacle && `${obstacle}; add a node with "ruche node add", or make room with "docker service update"`;
+  return (
+    obstacle && `${obstacle}; add a node with "${COMMAND.nodeAdd}", or make room with "${COMMAND.dockerServiceUpdate}"`
+  );
 }
 
 /** Returns the records of the replicas that write to a record. */
@@ -170,7 +179,7 @@ function obstacleToDump(
     ({ RecordID, Snapshot }) => Snapshot?.ID === dump.ID && lost.some(({ ID }) => ID === RecordID),
   );
   return isAmbiguous
-    ? `the dump of ${dump.Service} may belong in this volume or in ${names}; for those that it does not cover, supply the data with "ruche volume import --node", or give it up with: ruche volume reset VOLUME`
+    ? `the dump of ${dump.Service} may belong in this volume or in ${names}; for those that it does not cover, supply the data with "${COMMAND.volumeImport} --node", or give it up with: ${COMMAND.volumeReset} VOLUME`
     : `its dump is loaded when the data in ${names} is back`;
 }
 

@@ -2,6 +2,7 @@
 import { formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  COMMAND,
   copyHolderOf,
   describeVolumes,
   type Node,
@@ -93,7 +94,7 @@ function planPromotion(
     return { refusal: `its copy is from ${formatTimestamp(copiedAt)}, and the backups are newer` };
   if (!group.records.every((record, at) => continuesCopy(record, copy.generations[at], copiedAt)))
     return {
-      refusal: `its copy is from ${formatTimestamp(copiedAt)}, before a restore or a move; to use it anyway, first run "ruche volume move --accept-data-loss"`,
+      refusal: `its copy is from ${formatTimestamp(copiedAt)}, before a restore or a move; to use it anyway, first run "${COMMAND.volumeMove} --accept-data-loss"`,
     };
   return { group, holder, failover, copiedAt };
 }

@@ -1,4 +1,4 @@
-import { type LostVolume, newId, type Recovery } from '../../../model/index.ts';
+import { commandOf, type LostVolume, newId, type Recovery } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
@@ -25,7 +25,7 @@ export function recoveryCreation(
     Slots: [...new Set(records.flatMap((record) => record.Claims.map((claim) => slotOfClaim(record, claim))))],
     ...(held === 'stack' && Stack !== undefined && { Stack }),
     AllowsLoading: true,
-    Reason: 'the recovery of lost data; see: ruche status',
+    Reason: `the recovery of lost data; see: ${commandOf({ Kind: 'show-status' })}`,
   } as const;
   return {
     preconditions: [],

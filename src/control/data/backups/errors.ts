@@ -1,10 +1,11 @@
 import { type CodeOf, defineErrors, messageOf, sanitizeLine } from '../../../base/index.ts';
+import { advise } from '../../../model/index.ts';
 
 export const backupError = defineErrors({
   'backup-repository-missing': {
     kind: 'conflict',
     message: () =>
-      'the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
+      advise`the cluster has no backup repository; an administrator can set one with: ${{ Kind: 'set-repository' }}`,
   },
   'backup-in-rehearsal': {
     kind: 'conflict',
@@ -17,7 +18,7 @@ export const backupError = defineErrors({
   'backup-already-requested': {
     kind: 'conflict',
     message: ({ service }: { service: string }) =>
-      `a backup of ${service} is already in progress; wait for it, or run: ruche backup now --cancel ${service}`,
+      advise`a backup of ${service} is already in progress; wait for it, or run: ${{ Kind: 'cancel-backup', Service: service }}`,
   },
   'backup-not-requested': {
     kind: 'conflict',
@@ -26,11 +27,12 @@ export const backupError = defineErrors({
   'backup-repair-refused': {
     kind: 'conflict',
     message: () =>
-      'a repair needs a check that has read the repository and has found damage; run: ruche backup verify --repair',
+      advise`a repair needs a check that has read the repository and has found damage; run: ${{ Kind: 'repair-backups' }}`,
   },
   'backup-verification-busy': {
     kind: 'conflict',
-    message: () => 'the repository is already being verified; wait for that, or run: ruche backup verify --cancel',
+    message: () =>
+      advise`the repository is already being verified; wait for that, or run: ${{ Kind: 'cancel-verification' }}`,
   },
 });
 

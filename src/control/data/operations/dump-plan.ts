@@ -1,6 +1,8 @@
 /** The parts of a restore's plan that only a dump needs. The functions throw `volume-operation-impossible`. */
+
 import { formatBytes, formatList } from '../../../base/index.ts';
 import {
+  advise,
   type BackupSnapshot,
   backupRecordId,
   type DumpSource,
@@ -25,7 +27,7 @@ import { impossible } from './errors.ts';
 const LABEL = 'ruche.backup.restore-command';
 const ALTERNATIVE = 'or save the dump to a file with --output';
 
-const commandOf = ({ service }: Replica) => labelValue(service.Spec, LABEL);
+const loadCommandOf = ({ service }: Replica) => labelValue(service.Spec, LABEL);
 
 export function findNamesake(
   replicas: readonly Replica[],
@@ -52,7 +54,10 @@ export function findLoader(
       records.every((record) => findClaim(record, key)),
   );
   const owner =
-    findNamesake(claimants, snapshot) ?? claimants.find(commandOf) ?? findNamesake(replicas, snapshot) ?? claimants[0];
+    findNamesake(claimants, snapshot) ??
+    claimants.find(loadCommandOf) ??
+    findNamesake(replicas, snapshot) ??
+    claimants[0];
   // The member that was dumped may have been scaled away.
   const member =
     owner ??
@@ -70,15 +75,19 @@ export function findLoader(
 
   const { service, slot: Slot } = replica;
   const name = nameOf('service', service);
-  const Command = commandOf(replica);
+  const Command = loadCommandOf(replica);
   if (Command === undefined)
     throw impossible(`${name} has no command that loads a dump; set the service label ${LABEL}, ${ALTERNATIVE}`);
   if (![...view.tasksOfSlot(service.ID, Slot)].some(isLive))
-    throw impossible(`${name} has no task to load the dump; scale it up, or run: ruche restart ${name}`);
+    throw impossible(
+      advise`${name} has no task to load the dump; scale it up, or run: ${{ Kind: 'restart', Service: name }}`,
+    );
   const { Phase = 'ended', VolumeSteps } = view.get('stack', stackId(Stack ?? ''))?.Deployment ?? {};
   // A deployment that waits for this dump does not change its loader meanwhile.
-  if (Phase !== 'ended' && nextLoader(VolumeSteps) !== name)
-    throw impossible(`the stack ${Stack} is being deployed; wait for that, or run: ruche stack cancel ${Stack}`);
+  if (Stack !== undefined && Phase !== 'ended' && nextLoader(VolumeSteps) !== name)
+    throw impossible(
+      advise`the stack ${Stack} is being deployed; wait for that, or run: ${{ Kind: 'cancel-deployment', Stack }}`,
+    );
   const { SpecVersion } = service.Internal;
   const Snapshot = { ID, Path, SizeBytes };
   return { replica, source: { Kind: 'dump', Snapshot, ServiceID: service.ID, Slot, SpecVersion, Command } };

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../../../base/index.ts';
+import type { Explanation } from '../../../model/index.ts';
 
 export const operationError = defineErrors({
   'volume-operation-impossible': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
@@ -13,7 +14,7 @@ export const operationError = defineErrors({
   },
 });
 
-export const impossible = (reason: string) => operationError('volume-operation-impossible', { reason });
+export const impossible = (reason: Explanation) => operationError('volume-operation-impossible', { reason });
 
 declare module '../../../base/index.ts' {
   interface ErrorCodes {

@@ -6,8 +6,9 @@
  * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
  * its node is connected to the managers. Store time is the clock that the managers share through Raft, in milliseconds.
  */
-import { formatList, formatMs, formatShellArgument, type Instant } from '../../../base/index.ts';
+import { formatList, formatMs, type Instant } from '../../../base/index.ts';
 import {
+  commandOf,
   isIgnoredMount,
   isJob,
   isShuttingDown,
@@ -240,7 +241,7 @@ export function findMissingData(view: View, group: FailoverGroup, standby: Node)
     const primary = view.get('node', group.nodeId);
     const isElsewhere = claimed.length > 0 && claimed.every(({ NodeID }) => NodeID !== group.nodeId);
     if (isElsewhere && primary !== undefined)
-      return `${problem}, which is on another node; run: ruche volume move ${formatShellArgument(name)} ${nameOf('node', primary)}`;
+      return `${problem}, which is on another node; run: ${commandOf({ Kind: 'move-data', Replica: name, Node: nameOf('node', primary) })}`;
     return `${problem}; mount it writable to give it one, or, if it needs none, list that path in the label ruche.volume.ignore`;
   }
   return undefined;

@@ -11,6 +11,7 @@
 import { assert, type Instant } from '../../../base/index.ts';
 import { commandOf, quoteCommand, type Remedy } from '../../../contract/index.ts';
 import {
+  advise,
   copyHolderOf,
   formerPrimariesOf,
   isExclusive,
@@ -132,9 +133,7 @@ export function planManualFailover(
   const group = record && findFailoverGroup(view, record);
   const holders = group?.records.flatMap(standbysOf) ?? [];
   if (group === undefined || !holders.includes(target.ID))
-    throw impossible(
-      `${nameOf('node', target)} is not the standby of ${name}; see: ${commandOf({ Kind: 'show-status' })}`,
-    );
+    throw impossible(advise`${nameOf('node', target)} is not the standby of ${name}; see: ${{ Kind: 'show-status' }}`);
   const plan = planFailover(view, group, target);
   if (!isPrimaryLost(view, group))
     return { ...plan, rejection: `the node with the data of ${name} is not down; move it without --accept-data-loss` };

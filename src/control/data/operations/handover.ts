@@ -6,6 +6,7 @@
  */
 import { formatList } from '../../../base/index.ts';
 import {
+  commandOf,
   type HandoverProgress,
   hasOperationEnded,
   isTerminal,
@@ -33,7 +34,8 @@ export function handoverProgress(view: View, nodeId: NodeId): HandoverProgress {
   const [group] = remaining;
   if (group === undefined) return { state: 'done', message: 'no service with a standby is left on this node' };
   const names = formatList(group.services.map((service) => nameOf('service', service)));
-  const reason = findDepartureObstacle(view, group) ?? 'no move is in progress; see: ruche volume history';
+  const reason =
+    findDepartureObstacle(view, group) ?? `no move is in progress; see: ${commandOf({ Kind: 'list-operations' })}`;
   return { state: 'blocked', message: `${names}: ${reason}` };
 }
 

@@ -2,7 +2,7 @@
  * Plans `ruche volume import`. A volume record is the entry in the cluster's store that tracks which node has the current
  * data of a volume.
  */
-import { type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
+import { COMMAND, type Node, nameOf, VOLUME_NAME, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
 import { warning } from '../../runtime/write-context.ts';
@@ -45,7 +45,7 @@ export function planImport(view: View, target: ImportTarget): RestorePlan {
   const plan = planReplacement(view, replicas, { source: { Kind: 'upload' }, node, origins, stack, volumes });
   const warnings = [...plan.warnings, ...jobWarnings(view, plan.services, 'foreign')];
   if (record !== undefined || stack !== undefined) return { ...plan, warnings };
-  const message = `${name} will belong to no stack, as an external volume does, so operators cannot see it and "ruche rollback --data" leaves it out; to give it to a stack, add --stack`;
+  const message = `${name} will belong to no stack, as an external volume does, so operators cannot see it and "${COMMAND.rollback} --data" leaves it out; to give it to a stack, add --stack`;
   return { ...plan, warnings: [...warnings, warning('volume', name, message)] };
 }
 
@@ -53,7 +53,7 @@ function chooseNode(view: View, { name, node }: ImportTarget, record: VolumeReco
   const home = record && view.get('node', record.NodeID);
   const isInUse = home?.Status.State === 'ready' && record !== undefined && record.Claims.length > 0;
   if (isInUse && node !== undefined && node.ID !== home.ID)
-    throw impossible(`${name} is in use on ${nameOf('node', home)}; omit --node, or first run: ruche volume move`);
+    throw impossible(`${name} is in use on ${nameOf('node', home)}; omit --node, or first run: ${COMMAND.volumeMove}`);
   const nodes = [...view.list('node')].filter(hasVolumeHost);
   const chosen = node ?? home ?? (nodes.length === 1 ? nodes[0] : undefined);
   if (chosen === undefined)

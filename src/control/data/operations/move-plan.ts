@@ -2,8 +2,11 @@
  * Plans the move of a replica and its volumes to another node. The whole group moves. A group is a set of services that
  * must run on one node, with their volumes there.
  */
+
 import { formatList, RucheError } from '../../../base/index.ts';
 import {
+  advise,
+  commandOf,
   dataMounts,
   dataNameOf,
   describeVolumes,
@@ -148,7 +151,9 @@ export function planMove(view: View, request: MoveRequest): MovePlan {
       `${service.Spec.Name} has several replicas with their own data; name one, such as ${nameOfReplica(named)}`,
     );
   if (source === undefined || group === undefined)
-    throw impossible(`the node with the data of ${nameOfReplica(named)} was removed; see: ruche volume snapshot ls`);
+    throw impossible(
+      advise`the node with the data of ${nameOfReplica(named)} was removed; see: ${{ Kind: 'search-snapshots' }}`,
+    );
 
   const usersOf = (replicas: readonly Replica[], node: Node, matches: (name: string) => boolean) =>
     replicas.filter((replica) => localMountsOn(replica, node).map(sourceOf).some(matches));
@@ -354,7 +359,9 @@ export function findDepartureObstacle(view: View, group: StandbyGroup): string |
 function sourceRejection(source: Node, { replicas }: Group): string | undefined {
   if (source.Status.State === 'ready') return undefined;
   const hasCopy = replicas.some(({ service }) => hasStandby(service.Spec));
-  const advice = hasCopy ? 'name its standby, and add --accept-data-loss' : 'see: ruche volume snapshot ls';
+  const advice = hasCopy
+    ? 'name its standby, and add --accept-data-loss'
+    : `see: ${commandOf({ Kind: 'search-snapshots' })}`;
   return `${nameOf('node', source)} has the data, but it is not ready; if it is lost, ${advice}`;
 }
 

@@ -8,10 +8,12 @@
  * A group is a set of services that must run on one node, with their volumes there.
  */
 
-import { formatList, formatShellArgument } from '../../../base/index.ts';
+import { formatList } from '../../../base/index.ts';
 import {
+  advise,
   areOfOneBackup,
   type BackupSnapshot,
+  COMMAND,
   describeVolumes,
   isJob,
   isSetAside,
@@ -377,7 +379,7 @@ export function planReplacement(view: View, replicas: readonly Replica[], replac
   // confirmed to its peers.
   if (replicating !== undefined)
     throw impossible(
-      `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name; to undo the restore of a dump, run "ruche stack rm", restore the copy of each replica, and run "ruche restore STACK --from-trash"`,
+      `${nameOf('service', replicating)} has the label ruche.volume.rebuild, so the files of one replica cannot be replaced; restore a dump, or use a volume with another name; to undo the restore of a dump, run "${COMMAND.stackRm}", restore the copy of each replica, and run "${COMMAND.restore} STACK --from-trash"`,
     );
   return plan;
 }
@@ -400,7 +402,7 @@ function planSwap(
     throw impossible(`${nameOf('node', node)} is not ready; choose a node with --node`);
   if (names.length > MAX_OPERATION_VOLUMES)
     throw impossible(
-      `one restore can replace at most ${MAX_OPERATION_VOLUMES} volumes, and this one has ${names.length}; restore them in parts with "ruche volume restore --snapshot"`,
+      `one restore can replace at most ${MAX_OPERATION_VOLUMES} volumes, and this one has ${names.length}; restore them in parts with "${COMMAND.volumeRestore} --snapshot"`,
     );
 
   const isRestored = ({ Source = '' }: Mount) => names.includes(Source);
@@ -515,7 +517,7 @@ function checkGroupStaysTogether(view: View, moved: readonly Replica[], node: No
     const name = nameOfReplica(replica);
     const problem = `${name} would leave ${describeVolumes(left.map(({ Name }) => Name))} of its group on ${hostnameOfData(view, first)}`;
     throw impossible(
-      `${problem}; keep the data on that node, restore the whole group, or move it first: ruche volume move ${formatShellArgument(name)} ${nameOf('node', node)}`,
+      advise`${problem}; keep the data on that node, restore the whole group, or move it first: ${{ Kind: 'move-data', Replica: name, Node: nameOf('node', node) }}`,
     );
   }
 }

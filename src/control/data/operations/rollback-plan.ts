@@ -1,5 +1,5 @@
 /** Plans the restore with which a rollback also brings back the data from before a release. */
-import { describeVolumes, STACK_LABEL, type TakenSnapshot, volumesOfSnapshot } from '../../../model/index.ts';
+import { COMMAND, describeVolumes, STACK_LABEL, type TakenSnapshot, volumesOfSnapshot } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
 import { isLeftBehind, replicasWithVolumes } from '../../volumes/records/index.ts';
@@ -32,6 +32,6 @@ export function planDataRollback(view: View, stack: string, snapshot: TakenSnaps
   }));
   const plan = planReplacement(view, replicasWithVolumes(view), { source, node, origins: [], stack, volumes });
   if (plan.services.some(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack))
-    throw impossible(`a service outside the stack uses ${subject}; see "ruche volume restore --help"`);
+    throw impossible(`a service outside the stack uses ${subject}; see "${COMMAND.volumeRestore} --help"`);
   return plan;
 }

@@ -1,11 +1,5 @@
-/**
- * Chooses the standby of each group, and stores it in the group's volume records.
- *
- * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
- * cluster's store that tracks which node has the current data of a volume.
- */
-import { formatShellArgument } from '../../../base/index.ts';
 import {
+  commandOf,
   copyHolderOf,
   hasSnapshots,
   isJob,
@@ -260,7 +254,7 @@ function findMisfit(
   const { Availability = 'active' } = node.Spec;
   if (Availability === 'active')
     return `cannot run ${nameOf('service', rejection.service)}: ${rejection.reasons.map(({ text }) => text).join('; ')}`;
-  const command = `ruche node update --availability active ${formatShellArgument(nameOf('node', node))}`;
+  const command = commandOf({ Kind: 'activate-node', NodeID: node.ID, Name: nameOf('node', node) });
   return `is ${Availability === 'drain' ? 'drained' : 'paused'}; to activate it, run: ${command}`;
 }
 

@@ -1,4 +1,4 @@
-import { type Network, type NetworkId, type NetworkSpec, STACK_LABEL } from '../../../model/index.ts';
+import { COMMAND, type Network, type NetworkId, type NetworkSpec, STACK_LABEL } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** Status message of a task that is waiting for allocation. The task's `Err` field gives the reason. */
@@ -35,7 +35,7 @@ export function enlargementAdvice({ Spec }: Network): string {
   if (Spec.Ingress !== true) return 'scale down, or move services to a network with a larger --subnet';
   return (
     'scale down services that publish ports, or remove all published ports and recreate the network with ' +
-    '"docker network create --driver overlay --ingress" and a larger --subnet'
+    `"${COMMAND.dockerNetworkCreate} --driver overlay --ingress" and a larger --subnet`
   );
 }
 

@@ -3,6 +3,7 @@ import {
   ACME_ACCOUNT_ID,
   type CertificateFailure,
   type CertificateSource,
+  COMMAND,
   certificateFailureId,
   certificateId,
   type HostCertificate,
@@ -184,7 +185,7 @@ export function certificateWarnings(view: View, spec: ServiceSpec, serviceId: Se
     const [source, ...overruled] = namedSources(tlsRoutes([spec, ...others.map(({ Spec }) => Spec)], host));
     if (source !== undefined) return overruled.length > 0 ? `${host}: ${describeOverruled(source, overruled)}` : [];
     if (!prefersAcme || canUseAcme(view, host)) return [];
-    const alternative = lacksDnsChallenge(view, host) ? ', or run "ruche ingress enable --dns-provider"' : '';
+    const alternative = lacksDnsChallenge(view, host) ? `, or run "${COMMAND.ingressEnable} --dns-provider"` : '';
     return `${host} gets a certificate from the internal CA, which browsers do not trust, because ACME cannot validate this name: set ruche.http.tls to internal or secret:NAME${alternative}`;
   });
 }

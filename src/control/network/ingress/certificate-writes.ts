@@ -1,9 +1,11 @@
 import { type Instant, messageOf, sanitizeLine } from '../../../base/index.ts';
 import {
+  advise,
   type CertificateFailure,
   certificateFailureId,
   certificateId,
   clockOffsetMs,
+  type Explanation,
   type HostCertificate,
   secretNameOf,
 } from '../../../model/index.ts';
@@ -90,9 +92,10 @@ function requestedDelayMs(error: unknown): number {
  * @throws {RucheError} `certificate-not-renewable`
  */
 export function certificateRenewal(view: View, host: string, now: Instant): Transaction {
-  const refuse = (reason: string) => controlError('certificate-not-renewable', { host, reason });
+  const refuse = (reason: Explanation) => controlError('certificate-not-renewable', { host, reason });
   const source = desiredCertificate(view, host)?.source;
-  if (source === undefined) throw refuse('no route with TLS has this host name; see "ruche ingress status"');
+  if (source === undefined)
+    throw refuse(advise`no route with TLS has this host name; see "${{ Kind: 'inspect-ingress' }}"`);
   if (secretNameOf(source) !== undefined) throw refuse('it comes from a secret; name a new secret in ruche.http.tls');
   const failure = removal(view, 'certificateFailure', certificateFailureId(host, source));
   const preconditions = [asRead(view, 'certificate', certificateId(host)), ...failure.preconditions];

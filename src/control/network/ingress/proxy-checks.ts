@@ -1,6 +1,8 @@
 import type { RucheError } from '../../../base/index.ts';
 import {
+  advise,
   DNS_PORT,
+  type Explanation,
   hasHttpRoutes,
   httpRoutes,
   type PortConfig,
@@ -82,9 +84,11 @@ export function checkProxyPortsFree(view: View, spec: SwarmSpec): readonly Preco
 }
 
 /** Returns a warning if no proxy serves the routes of a spec. */
-export function disabledIngressWarnings(view: View, spec: ServiceSpec): readonly string[] {
+export function disabledIngressWarnings(view: View, spec: ServiceSpec): readonly Explanation[] {
   if (!hasHttpRoutes(spec.Labels) || proxySettings(view.cluster()?.Spec) !== undefined) return [];
-  return ['the HTTP routes of this service are not served until an administrator runs "ruche ingress enable"'];
+  return [
+    advise`the HTTP routes of this service are not served until an administrator runs "${{ Kind: 'enable-ingress' }}"`,
+  ];
 }
 
 /** Returns a warning if clients would send passwords unencrypted. */

@@ -1,5 +1,5 @@
 import { formatList } from '../../../base/index.ts';
-import { conditionTraits, matchesConstraints, unmetNeeds } from '../../../model/index.ts';
+import { conditionTraits, matchesConstraints, quoteCommand, unmetNeeds } from '../../../model/index.ts';
 import { blockingConditions } from '../../replicas/tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
@@ -42,7 +42,8 @@ const onNodes = (description: string) => (nodes: number) =>
 const hostnames = (candidates: readonly Candidate[]) =>
   formatList(candidates.map(({ node }) => node.Description?.Hostname ?? node.ID).sort());
 
-const runDoctor = (rejected: readonly Candidate[]) => `run "ruche doctor" on ${hostnames(rejected)}`;
+const runDoctor = (rejected: readonly Candidate[]) =>
+  `run ${quoteCommand({ Kind: 'check-host' })} on ${hostnames(rejected)}`;
 
 /**
  * The filters, in SwarmKit's order and with its messages, which clients match. A node is attributed to the first filter

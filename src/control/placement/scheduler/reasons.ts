@@ -1,5 +1,12 @@
 import { formatBytes } from '../../../base/index.ts';
-import { describeConditions, fixConditions, matchesConstraints, selectGpus, unmetNeeds } from '../../../model/index.ts';
+import {
+  describeConditions,
+  fixConditions,
+  matchesConstraints,
+  quoteCommand,
+  selectGpus,
+  unmetNeeds,
+} from '../../../model/index.ts';
 import { blockingConditions } from '../../replicas/tasks/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
@@ -50,7 +57,7 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
   },
   plugin: (candidate, request) => `the node does not have ${missingPlugins(candidate, request).join(' and ')}`,
   encryption: () =>
-    "WireGuard is unavailable, but the service's encrypted network requires it (run `ruche doctor` on the node for instructions)",
+    `WireGuard is unavailable, but the service's encrypted network requires it (run ${quoteCommand({ Kind: 'check-host' })} on the node for instructions)`,
   networks: () => 'swarm networks are unavailable: they require nft and a daemon that runs as root',
   constraint: ({ node }, { requirements: { constraints } }) =>
     constraints

@@ -1,5 +1,6 @@
-import { formatShellArgument, type Instant, unreachable } from '../../../base/index.ts';
+import { type Instant, unreachable } from '../../../base/index.ts';
 import {
+  commandOf,
   conditionTraits,
   describeConditions,
   describeVolumes,
@@ -241,7 +242,7 @@ function planForLostNode(view: View, query: VolumeQuery, location: VolumeLocatio
   const rejoined = findRejoinedHost(view, location, query);
   if (rejoined === undefined) return moveOrWait(query, location, reason);
   if (volumeAffinityOf(Spec) !== 'require') return { kind: 'follow-host', location, candidate: rejoined };
-  const command = `ruche volume reset ${location.Volumes.map(formatShellArgument).join(' ')} --to ${rejoined.node.ID}`;
+  const command = commandOf({ Kind: 'use-copy', Volumes: [...location.Volumes], Node: rejoined.node.ID });
   const advice = `a new node has the same hostname, and if it still has the data, run "${command}"`;
   return { kind: 'await-node', location, reason: `${reason}; ${advice}` };
 }

@@ -2,6 +2,7 @@
 
 import type { Instant } from '../../../base/index.ts';
 import {
+  advise,
   type Branch,
   clockOffsetMs,
   endedOnItsOwn,
@@ -190,7 +191,11 @@ export function jobWarnings(
     older: 'ran after the data was saved; if it migrates that data',
   }[typeof data === 'string' ? data : 'older'];
   const completed = jobsToRepeat(view, users, savedAt).map((name) =>
-    warning('job-not-repeated', name, `the job ${name} ${problem}, repeat it afterward: ruche restart ${name}`),
+    warning(
+      'job-not-repeated',
+      name,
+      advise`the job ${name} ${problem}, repeat it afterward: ${{ Kind: 'restart', Service: name }}`,
+    ),
   );
   const deploying = new Set(users.flatMap((user) => stackInDeployment(view, user) ?? []));
   const pending = Array.from(deploying, (name) =>

@@ -1,6 +1,7 @@
 import { formatMs, type Instant } from '../../../base/index.ts';
 import {
   autoscalePolicy,
+  commandOf,
   desiredReplicas,
   isEquivalentSpec,
   type Service,
@@ -44,7 +45,7 @@ export function requestedReplicas(
   if (isOutdated(service, accepted, requested, now)) {
     const warning =
       `${name} has just been autoscaled, so it keeps its current count instead of returning to ${requested}. ` +
-      `To return, run: docker service scale ${name}=${requested}`;
+      `To return, run: ${commandOf({ Kind: 'set-replicas', Service: name, Replicas: requested })}`;
     return { replicas: current, warnings: [warning] };
   }
   if (requested < min || requested > max) throw controlError('replicas-outside-bounds', { service: name, min, max });

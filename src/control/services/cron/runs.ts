@@ -1,7 +1,9 @@
 /** The changes of a scheduled job's list of runs. */
+
 import type { Instant } from '../../../base/index.ts';
 import {
   activeRuns,
+  advise,
   type CronRun,
   type CronState,
   clockOffsetMs,
@@ -113,7 +115,7 @@ export function manualRun(view: View, service: Service, now: Instant): { transac
   if (obstacle !== undefined)
     throw controlError('cron-run-refused', {
       service: name,
-      reason: `${obstacle}; wait, or run: ruche cron cancel ${name}`,
+      reason: advise`${obstacle}; wait, or run: ${{ Kind: 'cancel-run', Service: name }}`,
     });
   return { transaction: putIfUnchanged('service', withNewRun(job, undefined, at)), number: nextNumber(job) };
 }

@@ -8,6 +8,7 @@ import { type Instant, trueFirst } from '../../../base/index.ts';
 import {
   type Canary,
   canarySize,
+  commandOf,
   desiredReplicas,
   desiredSlots,
   labelValue,
@@ -149,7 +150,7 @@ export function hasFailingCanary(view: View, service: Service): boolean {
 }
 
 function waitingMessage(service: Service): string {
-  const command = `ruche rollout promote ${nameOf('service', service)}`;
+  const command = commandOf({ Kind: 'promote-canary', Service: nameOf('service', service) });
   if (labelValue(service.Spec, 'ruche.update.promote') === 'manual') return `the canary is waiting for: ${command}`;
   const duration = service.Spec.Labels?.['ruche.update.promote'];
   return `the canary is waiting for ${duration} without a failure, or for: ${command}`;

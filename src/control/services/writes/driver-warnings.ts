@@ -1,4 +1,11 @@
-import { equalCanonical, hasSnapshots, hostNeedsOf, type ServiceSpec, unmetNeeds } from '../../../model/index.ts';
+import {
+  COMMAND,
+  equalCanonical,
+  hasSnapshots,
+  hostNeedsOf,
+  type ServiceSpec,
+  unmetNeeds,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** Warns about devices, and log and volume driver settings, that the nodes will not be able to apply. */
@@ -11,7 +18,7 @@ export function driverWarnings(view: View, spec: ServiceSpec, previous?: Service
   const driver = spec.TaskTemplate?.LogDriver?.Name;
   if (driver !== undefined && driver !== previous?.TaskTemplate?.LogDriver?.Name && !hasLogDriver(view, driver))
     warnings.push(
-      `no node has the log driver ${driver}, so the tasks will stay pending: use a driver that docker info lists, or add a node whose Docker Engine has this driver`,
+      `no node has the log driver ${driver}, so the tasks will stay pending: use a driver that ${COMMAND.dockerInfo} lists, or add a node whose Docker Engine has this driver`,
     );
   return warnings;
 }
@@ -37,7 +44,7 @@ function poolWarnings(view: View, spec: ServiceSpec): string[] {
     .filter(({ NodeID }) => view.get('node', NodeID)?.Description?.Internal?.PoolUnsupported)
     .map(
       ({ Name, Hostname }) =>
-        `${Name} is on ${Hostname}, which has no btrfs or uses the Docker Engine, so no new task can start with ruche.volume.snapshots: move the data with "ruche volume move" first`,
+        `${Name} is on ${Hostname}, which has no btrfs or uses the Docker Engine, so no new task can start with ruche.volume.snapshots: move the data with "${COMMAND.volumeMove}" first`,
     );
 }
 

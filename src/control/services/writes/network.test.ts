@@ -6,7 +6,7 @@ test('warns when no node supports the new network', () => {
   const view = cluster({ nodes: 1 });
   expect(networkWarnings(view, { Name: 'a', Driver: 'overlay' })).toEqual([]);
   const encrypted = { Name: 'a', Driver: 'overlay', Options: { encrypted: '' } };
-  expect(networkWarnings(view, encrypted)).toEqual([expect.stringContaining('until a node has WireGuard')]);
+  expect(networkWarnings(view, encrypted).map(String)).toEqual([expect.stringContaining('until a node has WireGuard')]);
   for (const node of view.list('node'))
     write(view, [put('node', { ...node, Description: { Internal: { TunnelKeys: [] } } })]);
   expect(networkWarnings(view, encrypted)).toEqual([]);

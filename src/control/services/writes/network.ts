@@ -1,7 +1,9 @@
 import type { Instant, RucheError } from '../../../base/index.ts';
 import {
   acceptNetworkSpec,
+  advise,
   checkEffective,
+  type Explanation,
   findNetworkConflict,
   formatPrefix,
   INGRESS,
@@ -135,16 +137,16 @@ export function checkSubnetsAndVxlanIdsFree(view: View, spec: NetworkSpec): void
 }
 
 /** Warns if no node supports the network yet, or if an option has no effect. */
-export function networkWarnings(view: View, spec: NetworkSpec): readonly string[] {
+export function networkWarnings(view: View, spec: NetworkSpec): readonly Explanation[] {
   const { Driver = '' } = spec;
   if (!isClusterWide(spec))
     return hasDriver(view, Driver)
       ? []
       : [`tasks on this network will stay pending until a node has the driver ${Driver}`];
-  const warnings: string[] = [];
+  const warnings: Explanation[] = [];
   if (isEncrypted(spec, view.cluster()?.Spec) && !canEncrypt(view))
     warnings.push(
-      'tasks on this network will stay pending until a node has WireGuard; run `ruche doctor` on a node for setup instructions',
+      advise`tasks on this network will stay pending until a node has WireGuard; run "${{ Kind: 'check-host' }}" on a node for setup instructions`,
     );
   const ignored = ignoredOverlayOptions(spec);
   if (ignored.length > 0) warnings.push(`these options have no effect on an overlay network: ${ignored.join(', ')}`);

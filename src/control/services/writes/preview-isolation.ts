@@ -4,6 +4,7 @@
  * No setting relaxes them. The rules that depend on the settings of previews are in `api/access/preview-rules.ts`.
  */
 import {
+  COMMAND,
   claimingStack,
   hostClaims,
   isReservedForPreviews,
@@ -47,7 +48,7 @@ export function checkPreviewExists(view: View, spec: ServiceSpec): void {
   if (!isReservedForPreviews(stack)) return;
   const stored = view.get('stack', stackId(stack));
   if (stored?.Preview !== undefined && stored.History.at(-1)?.Origin !== 'removal') return;
-  const reason = `the stack name ${stack} is reserved for a preview; create one with "ruche deploy --preview NAME"`;
+  const reason = `the stack name ${stack} is reserved for a preview; create one with "${COMMAND.deploy} --preview NAME"`;
   throw controlError('preview-refused', { reason });
 }
 
@@ -58,7 +59,7 @@ export function previewPortWarnings(view: View, spec: ServiceSpec, before: Servi
   const portsOf = (each: ServiceSpec | undefined) => new Set(each?.EndpointSpec?.Ports?.map((port) => port.TargetPort));
   if (portsOf(spec).isSubsetOf(portsOf(before))) return [];
   return [
-    `previews of ${stack} have its passwords, and can connect to the ports that this service publishes; to keep them from its data, use "ruche port-forward" instead`,
+    `previews of ${stack} have its passwords, and can connect to the ports that this service publishes; to keep them from its data, use "${COMMAND.portForward}" instead`,
   ];
 }
 
@@ -72,7 +73,7 @@ function* mountsOfPreviewVolumes(view: View, spec: ServiceSpec): Generator<strin
     if (Type !== 'volume') continue;
     const owner = [previewOfObjectName(Source), VolumeOptions?.Labels?.[STACK_LABEL]].find(canBePreview);
     if (owner !== undefined)
-      yield `the volume ${Source} is deleted with the preview ${owner}, so no other service can mount it; to keep its data, copy it with "ruche volume export" and "ruche volume import"`;
+      yield `the volume ${Source} is deleted with the preview ${owner}, so no other service can mount it; to keep its data, copy it with "${COMMAND.volumeExport}" and "${COMMAND.volumeImport}"`;
   }
 }
 
@@ -86,7 +87,7 @@ function* findViolations(
   if (!spec.Name?.startsWith(`${stack}_`)) yield `the name of a preview's service must start with ${stack}_`;
   for (const mount of Mounts) yield* mountViolations(mount, stack);
   if (spec.EndpointSpec?.Ports?.length)
-    yield 'a preview cannot publish ports; use an HTTP route or "ruche port-forward"';
+    yield `a preview cannot publish ports; use an HTTP route or "${COMMAND.portForward}"`;
   for (const { Target = '' } of taskNetworks(spec)) {
     const network = view.get('network', Target)?.Spec;
     if (network?.Labels?.[STACK_LABEL] !== stack || network.Driver !== 'overlay')

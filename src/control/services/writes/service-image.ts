@@ -1,6 +1,8 @@
 import type { Random } from '../../../base/index.ts';
 import {
+  advise,
   currentPinOf,
+  type Explanation,
   haveSameContainers,
   type ImagePin,
   imageReferenceOf,
@@ -79,13 +81,14 @@ export function lastPinOfTag(service: Service, reference: string): ImagePin | un
 
 /** Warns if an update keeps a pin although the tag has moved, because the user has probably just rebuilt the image. */
 export function imageWarnings(
+  name: string,
   spec: ServiceSpec,
   image: ServiceImage | undefined,
   known: KnownImage,
-): readonly string[] {
+): readonly Explanation[] {
   const pin = pinOf(image);
   if (pin === undefined || known.latestPin === undefined || pinDigest(pin) === pinDigest(known.latestPin)) return [];
   return [
-    `the tag ${imageReferenceOf(spec)} now refers to another image, but the service keeps the image that it was deployed with: to run the new one, use "docker service update --force ${spec.Name}"`,
+    advise`the tag ${imageReferenceOf(spec)} now refers to another image, but the service keeps the image that it was deployed with: to run the new one, use "${{ Kind: 'resolve-image', Service: name }}"`,
   ];
 }

@@ -1,4 +1,13 @@
-import { isJob, isScheduled, nameOf, pinOf, type Service } from '../../../model/index.ts';
+import {
+  advise,
+  COMMAND,
+  type Explanation,
+  isJob,
+  isScheduled,
+  nameOf,
+  pinOf,
+  type Service,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { isCompletedOneShot } from '../../replicas/state/index.ts';
@@ -29,18 +38,20 @@ export function serviceRestart(view: View, service: Service, context: WriteConte
   return serviceUpdate(view, service, request, context);
 }
 
-function findObstacle(view: View, service: Service, repeats: boolean): string | undefined {
+function findObstacle(view: View, service: Service, repeats: boolean): Explanation | undefined {
   const { Spec, Internal } = service;
-  if (isScheduled(Spec)) return `it is a scheduled job; to start a run, use: ruche cron run ${Spec.Name}`;
-  if (Internal.Run !== undefined) return 'it belongs to "ruche run"';
-  const advice = `to repeat it, run: ruche restart ${Spec.Name}`;
-  if (!repeats && isJob(Spec)) return `it is a job; ${advice}`;
-  if (!repeats && isCompletedOneShot(view, service)) return `it has completed; ${advice}`;
+  const name = nameOf('service', service);
+  if (isScheduled(Spec))
+    return advise`it is a scheduled job; to start a run, use: ${{ Kind: 'run-job', Service: name }}`;
+  if (Internal.Run !== undefined) return `it belongs to "${COMMAND.run}"`;
+  const advice = advise`to repeat it, run: ${{ Kind: 'restart', Service: name }}`;
+  if (!repeats && isJob(Spec)) return advise`it is a job; ${advice}`;
+  if (!repeats && isCompletedOneShot(view, service)) return advise`it has completed; ${advice}`;
   if (Internal.Canary !== undefined) return 'it has a canary; promote or cancel that first';
   if (isRolling(service) || Internal.Image?.State === 'resolving')
-    return `it is being updated; see: ruche rollout status ${Spec.Name}`;
+    return advise`it is being updated; see: ${{ Kind: 'inspect-rollout', Service: name }}`;
   const hasOldTasks = [...view.tasksOfService(service.ID)].some((task) => isLive(task) && isDirty(view, service, task));
   if (isPaused(service) && hasOldTasks)
-    return `that would spread a failed update; deploy it again, or run: docker service rollback ${Spec.Name}`;
+    return advise`that would spread a failed update; deploy it again, or run: ${{ Kind: 'roll-back', Service: name }}`;
   return undefined;
 }

@@ -66,7 +66,7 @@ test('warns when required data gets a second writer or loses its protection', ()
   expect(serviceWarnings({ ...spec, UpdateConfig: { Order: 'start-first' } })).toEqual([
     expect.stringContaining('host path /srv/db'),
   ]);
-  const updating = (change: ServiceSpec) => manualUpdateWarnings(spec, { ...spec, ...change });
+  const updating = (change: ServiceSpec) => manualUpdateWarnings(spec, { ...spec, ...change }).map(String);
   expect(updating({})).toEqual([]);
   expect(updating({ Mode: { Replicated: { Replicas: 2 } } })).toEqual([expect.stringContaining('its own copy')]);
   expect(updating({ Labels: {} })).toEqual([expect.stringContaining('can move away')]);

@@ -1,5 +1,6 @@
 import { formatBytes, formatList } from '../../../base/index.ts';
 import {
+  advise,
   archivedMounts,
   classifyContainerLabels,
   DUMP_ONLY_LABEL,
@@ -8,6 +9,7 @@ import {
   declaredAffinityOf,
   describeVolumes,
   desiredReplicas,
+  type Explanation,
   hasBackupSchedule,
   hasRequiredData,
   hasSnapshots,
@@ -92,16 +94,16 @@ export function keptVolumeWarnings(requested: ServiceSpec, stored: ServiceSpec):
 }
 
 /** Warns about the risks to required data in an update that has no plan, such as one from the docker CLI. */
-export function manualUpdateWarnings(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+export function manualUpdateWarnings(before: ServiceSpec, after: ServiceSpec): readonly Explanation[] {
   const names = hasRequiredData(before) ? potentialDataMounts(after).map(dataNameOf) : [];
   if (names.length === 0) return [];
-  const warnings: string[] = [];
+  const warnings: Explanation[] = [];
   const unrequired = names.filter(
     (name) => !hasRequiredData(after) || !dataMounts(after).map(dataNameOf).includes(name),
   );
   if (declaredAffinityOf(before) !== undefined && declaredAffinityOf(after) === undefined && unrequired.length > 0)
     warnings.push(
-      `without the label ruche.volume.affinity=require, a task can move away from the data in ${describeVolumes(unrequired)}: add the label, or use "ruche deploy"`,
+      advise`without the label ruche.volume.affinity=require, a task can move away from the data in ${describeVolumes(unrequired)}: add the label, or use "${{ Kind: 'deploy' }}"`,
     );
   const common = names.filter((name) => !name.includes('{{'));
   const isOnePerNode = after.TaskTemplate?.Placement?.MaxReplicas === 1;

@@ -2,14 +2,17 @@ import { baseError, type Instant } from '../../../base/index.ts';
 import {
   acceptContainerLabels,
   acceptServiceSpec,
+  advise,
   checkDataLabels,
   checkReferencesExist,
   configReferences,
   desiredReplicas,
+  type Explanation,
   equalCanonical,
   findUnsupportedField,
   hasHttpRoutes,
   isEquivalentSpec,
+  nameOf,
   newId,
   type Permissions,
   type PullCredentials,
@@ -173,7 +176,7 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   const name = service.Spec.Name ?? '';
   const warnings = warningsAbout(name, {
     ...changeWarnings(view, service, spec, 'update'),
-    image: imageWarnings(spec, image, request),
+    image: imageWarnings(nameOf('service', service), spec, image, request),
     autoscaled: scaling?.warnings ?? [],
     'volume-kept': [...keptVolumeWarnings(accepted, spec), ...keptProtectionWarnings(accepted, spec)],
     'data-at-risk': request.isAccepted ? [] : manualUpdateWarnings(service.Spec, spec),
@@ -288,10 +291,12 @@ function changeWarnings(
 }
 
 /** The docker CLI does not show why an update waits. */
-function disconnectionWarnings(view: View, service: Service, { Name, TaskTemplate }: ServiceSpec): readonly string[] {
+function disconnectionWarnings(view: View, service: Service, { TaskTemplate }: ServiceSpec): readonly Explanation[] {
   const cause = findDisconnection(view, service);
   if (cause === undefined || equalCanonical(TaskTemplate, service.Spec.TaskTemplate)) return [];
-  return [`the update waits, because ${cause}. To replace the tasks anyway, run: ruche rollout force ${Name}`];
+  return [
+    advise`the update waits, because ${cause}. To replace the tasks anyway, run: ${{ Kind: 'force-rollout', Service: nameOf('service', service) }}`,
+  ];
 }
 
 /** Returns the warnings that depend on the rest of the cluster. */

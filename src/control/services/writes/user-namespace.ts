@@ -1,7 +1,9 @@
 import { formatList } from '../../../base/index.ts';
 import {
+  advise,
   chooseUserNamespace,
   containerLabelValue,
+  type Explanation,
   equalCanonical,
   findHostUserOption,
   hasUserNamespace,
@@ -24,7 +26,7 @@ export function withUserNamespace(spec: ServiceSpec, origin?: ServiceSpec): Serv
 }
 
 /** Warns when a service enters or leaves its user namespace, or asks for one in vain. A plan prints equal warnings once, for several services. */
-export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: ServiceSpec): string[] {
+export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: ServiceSpec): Explanation[] {
   const hadNamespace = before !== undefined && hasUserNamespace(before);
   if (!hasUserNamespace(spec)) {
     const cause = findHostUserOption(spec) ?? 'a spec from before version 0.5';
@@ -34,7 +36,7 @@ export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: Se
       ? [`"userns_mode: auto" has no effect, because of ${cause}`]
       : [];
   }
-  const warnings: string[] = [];
+  const warnings: Explanation[] = [];
   if (before !== undefined && !hadNamespace)
     warnings.push(
       'on the embedded engine, tasks now run in user namespaces: if they need raw sockets or create device files, a user with the privilege host-namespace:user can set "userns_mode: host"',
@@ -44,7 +46,7 @@ export function userNamespaceWarnings(view: View, spec: ServiceSpec, before?: Se
   const unable = [...view.list('node')].filter(({ Description }) => Description?.Internal?.UserNamespaceObstacle);
   if (unable.length > 0) {
     const names = formatList(unable.map((node) => nameOf('node', node)).sort());
-    warnings.push(`tasks get no user namespaces on ${names}: run "ruche doctor" there to see why`);
+    warnings.push(advise`tasks get no user namespaces on ${names}: run "${{ Kind: 'check-host' }}" there to see why`);
   }
   return warnings;
 }

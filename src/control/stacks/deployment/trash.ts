@@ -3,10 +3,13 @@
  *
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
-import { formatList, formatShellArgument } from '../../../base/index.ts';
+
+import { formatList } from '../../../base/index.ts';
 import {
+  advise,
   type BackupSnapshot,
   chooseFromTrash,
+  commandOf,
   equalCanonical,
   isHostPath,
   listCandidates,
@@ -98,8 +101,9 @@ function checkNoSuccessor(view: View, removal: TrashedStack): void {
     ...(hasOtherVolumes ? ['other volumes'] : []),
   ];
   if (obstacles.length === 0) return;
-  const removalCommand = `ruche stack rm ${name}${records.length > 0 || hasOtherVariables ? ' --volumes' : ''}`;
-  const reason = `stack ${name} has ${formatList(obstacles)} now; to replace it with the stack that was removed, move it to the trash first: ${removalCommand} && ruche restore ${name} --from-trash --at ${removedAt}`;
+  const hasData = records.length > 0 || hasOtherVariables;
+  const removalCommand = commandOf({ Kind: hasData ? 'trash-stack' : 'remove-stack', Stack: name });
+  const reason = advise`stack ${name} has ${formatList(obstacles)} now; to replace it with the stack that was removed, move it to the trash first: ${removalCommand} && ${{ Kind: 'restore-stack', Stack: name, RemovedAt: removedAt }}`;
   throw controlError('stack-conflict', { reason });
 }
 
@@ -170,7 +174,7 @@ function nextRecordWrite(view: View, records: readonly VolumeRecord[], context: 
   if (record === undefined) return undefined;
   const occupant = findVolumeRecord(view, record.NodeID, record.Name);
   if (occupant !== undefined) {
-    const reason = `${describeVolumeRecord(view, occupant)} has other data now; remove it first: ruche volume rm ${formatShellArgument(record.Name)}`;
+    const reason = advise`${describeVolumeRecord(view, occupant)} has other data now; remove it first: ${{ Kind: 'remove-volume', Volume: record.Name }}`;
     throw controlError('stack-conflict', { reason });
   }
   const { Internal: _internal, Version: _version, Standby: _standby, ...fields } = record;
@@ -191,7 +195,7 @@ function nextObjectWrite(view: View, removal: TrashedStack): Transaction | undef
 
   const { Name: name = '' } = item.Object.Spec;
   if (view.byName(item.Kind, name).length > 0) {
-    const reason = `there is another ${item.Kind} ${name} now; remove it first: docker ${item.Kind} rm ${name}`;
+    const reason = advise`there is another ${item.Kind} ${name} now; remove it first: ${{ Kind: `remove-${item.Kind}`, Name: name }}`;
     throw controlError('stack-conflict', { reason });
   }
   return { preconditions: [absent, { kind: 'nameFree', table: item.Kind, name }], changes: [put] };

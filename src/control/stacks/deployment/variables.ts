@@ -1,10 +1,14 @@
 /** The variables of `ruche env`. A client substitutes them, so they take effect with its next deployment. */
+
 import { compareText, formatBytes, formatList, type Instant } from '../../../base/index.ts';
 import {
   type Author,
+  advise,
+  COMMAND,
   equalCanonical,
   isReservedForPreviews,
   MAX_VARIABLES_BYTES,
+  quoteCommand,
   type RevisionContent,
   STACK_NAME,
   type StackVariable,
@@ -97,11 +101,11 @@ export function decideVariableChange(view: View, stack: string, change: Variable
   }
   const warnings = onlyRunning.map(
     (name) =>
-      `${name} was not stored, because ${running.release} has a value for it, such as a default or one from a shell; to store or replace that value, run "ruche env set ${name}"`,
+      `${name} was not stored, because ${running.release} has a value for it, such as a default or one from a shell; to store or replace that value, run ${quoteCommand({ Kind: 'set-variable', Name: name })}`,
   );
   if (change.keepsExisting && changed.length > 0 && !running.isComplete)
     warnings.push(
-      `${running.release} has no complete record of its variables, so it may have a value for ${formatList(changed)}; before you deploy, check with "ruche deploy --dry-run" that no password changes`,
+      `${running.release} has no complete record of its variables, so it may have a value for ${formatList(changed)}; before you deploy, check with ${quoteCommand({ Kind: 'plan-deployment' })} that no password changes`,
     );
   if (changed.length === 0) return { changed, warnings, transaction: { preconditions: [], changes: [] } };
 
@@ -148,7 +152,7 @@ function revertedVariables(
 }
 
 function revertWarning({ Name }: StackVariable): string {
-  return `${Name} now comes from the deployed ${DOTENV}; to remove that too, run "ruche env rm ${Name}" again`;
+  return `${Name} now comes from the deployed ${DOTENV}; to remove that too, run ${quoteCommand({ Kind: 'remove-variable', Name })} again`;
 }
 
 /**
@@ -187,7 +191,7 @@ function checkVariable(name: string, { Value, Template }: NewValue, isRemovable:
     throw invalidStack(`the value of ${name} has a null byte; use a secret for binary data`);
   if (Template !== undefined && (Value === null || Template[TEMPLATE_TEXT] === undefined))
     throw invalidStack(`the template of ${name} needs a text and a value`);
-  if (Value === null && !isRemovable) throw invalidStack(`the stack has no variable ${name}; see "ruche env ls"`);
+  if (Value === null && !isRemovable) throw invalidStack(`the stack has no variable ${name}; see "${COMMAND.envLs}"`);
 }
 
 /**
@@ -203,9 +207,10 @@ function withinLimits(variables: readonly StackVariable[]): StackVariable[] {
     );
   const removals = variables.filter(({ Value }) => Value === undefined).sort((a, b) => b.Generation - a.Generation);
   const ofUsers = removals.filter(({ Authors }) => Authors.length > 0);
-  if (ofUsers.length > MAX_VARIABLES)
+  const oldest = ofUsers.at(-1);
+  if (oldest !== undefined && ofUsers.length > MAX_VARIABLES)
     throw invalidStack(
-      `operators may remove ${MAX_VARIABLES} variables of a stack; ask an administrator to remove this one, or to repeat earlier removals such as "ruche env rm ${ofUsers.at(-1)?.Name}"`,
+      advise`operators may remove ${MAX_VARIABLES} variables of a stack; ask an administrator to remove this one, or to repeat earlier removals such as "${{ Kind: 'remove-variable', Name: oldest.Name }}"`,
     );
   const ofAdministrators = removals.filter(({ Authors }) => Authors.length === 0);
   const remembered = [...ofUsers, ...ofAdministrators.slice(0, MAX_VARIABLES)];

@@ -1,7 +1,9 @@
 /** The two commands by which a user gives up data: `ruche volume rm` and `ruche volume reset`. */
 
-import { formatList, formatShellArgument, type Instant } from '../../../base/index.ts';
+import { formatList, type Instant } from '../../../base/index.ts';
 import {
+  advise,
+  type Explanation,
   type Node,
   type NodeId,
   nameOf,
@@ -35,7 +37,7 @@ import { findRejoinedNode } from './rejoined.ts';
 import { standbyAfter } from './relocation.ts';
 import { recordTrashing } from './removed-records.ts';
 
-const refused = (reason: string) => controlError('volume-refused', { reason });
+const refused = (reason: Explanation) => controlError('volume-refused', { reason });
 
 /** Returns the services that claim a record, or whose tasks use it. */
 export function servicesOfRecord(view: View, record: VolumeRecord): Service[] {
@@ -59,7 +61,7 @@ export function recordRemoval(view: View, record: VolumeRecord, now: Instant): T
   const users = servicesOfRecord(view, record).map((service) => nameOf('service', service));
   if (users.length > 0)
     throw refused(
-      `${what} is used by ${formatList(users)}; remove the service or its mount first, or, if the data is lost, run: ruche volume reset ${formatShellArgument(record.Name)}`,
+      advise`${what} is used by ${formatList(users)}; remove the service or its mount first, or, if the data is lost, run: ${{ Kind: 'accept-volume', Volume: record.Name }}`,
     );
   if (view.get('stack', stackId(record.Stack ?? ''))?.Deployment.Phase === 'rollout')
     throw refused(`${what} belongs to the stack ${record.Stack}, which is being deployed; try again afterward`);

@@ -3,9 +3,10 @@
  * Several nodes can have a volume of the same name. Each of these copies has its own record and its own data.
  */
 
-import { compareText, formatShellArgument } from '../../../base/index.ts';
+import { compareText } from '../../../base/index.ts';
 import {
   claimKey,
+  commandOf,
   copyHolderOf,
   declaredAffinityOf,
   type ExpectedVolume,
@@ -119,9 +120,13 @@ export function describeSplit(view: View, { records, elsewhere }: Extract<DataPl
   const [first = elsewhere] = records;
   const [moved, staying] = isOnClaimingNode(elsewhere) ? [elsewhere, first] : [first, elsewhere];
   const [owner] = moved.Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
-  const command = `ruche volume move ${owner?.Spec.Name ?? 'SERVICE'} ${hostnameOfData(view, staying)}`;
+  const command = commandOf({
+    Kind: 'move-data',
+    Replica: owner?.Spec.Name ?? 'SERVICE',
+    Node: hostnameOfData(view, staying),
+  });
   const removal = isOnClaimingNode(moved)
-    ? `; the cluster did not create ${moved.Name}, so if you do not know it, run: ruche volume rm ${formatShellArgument(moved.Name)} --node ${moved.NodeID}`
+    ? `; the cluster did not create ${moved.Name}, so if you do not know it, run: ${commandOf({ Kind: 'remove-copy', Volumes: [moved.Name], Node: moved.NodeID })}`
     : '';
   return `it needs ${describeVolumeRecord(view, first)} and ${describeVolumeRecord(view, elsewhere)}; while each is mounted by a service of its own, bring them together: ${command}${removal}`;
 }

@@ -5,6 +5,7 @@
 
 import { assert, compareText } from '../../../base/index.ts';
 import {
+  COMMAND,
   type CopyEvent,
   claimKey,
   copiesAfter,
@@ -75,7 +76,7 @@ export function describeVolumeRecord(view: View, record: VolumeRecord): string {
 
 /** Says how a volume without a stack gets one. An engine cannot change the labels of a volume, so it must be created again. */
 export function adviseOnOwner(stack: string): string {
-  return `to give it to the stack, export it, run "ruche volume rm" while no service mounts it, and import it with "--stack ${stack}"`;
+  return `to give it to the stack, export it, run "${COMMAND.volumeRm}" while no service mounts it, and import it with "--stack ${stack}"`;
 }
 
 /**

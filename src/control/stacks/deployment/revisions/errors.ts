@@ -1,10 +1,10 @@
 import { plainMessageOf, RucheError } from '../../../../base/index.ts';
-import type { StoredStack } from '../../../../model/index.ts';
+import type { Explanation, StoredStack } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { latestRecord, servicesOfStack } from './lookup.ts';
 
-export const invalidStack = (reason: string) => controlError('stack-invalid', { reason });
+export const invalidStack = (reason: Explanation) => controlError('stack-invalid', { reason });
 
 /** Returns the error for a change during a deployment. Waiting is no remedy if the deployment itself waits for a promotion. */
 export function busyStack(view: View, stack: StoredStack): RucheError {
@@ -22,8 +22,8 @@ export function about<Result>(subject: string, check: () => Result): Result {
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
     // Keep the error's code and parameters, because they decide which names a user may see.
-    const { code, params, retryable } = error;
+    const { code, params, retryable, remedies } = error;
     const kind = error.kind === 'internal' ? 'invalid' : error.kind;
-    throw new RucheError({ code, kind, retryable, message: `${subject}: ${plainMessageOf(error)}` }, params);
+    throw new RucheError({ code, kind, retryable, message: `${subject}: ${plainMessageOf(error)}` }, params, remedies);
   }
 }

@@ -9,6 +9,7 @@ import {
   desiredReplicas,
   type Permissions,
   potentialDataMounts,
+  quoteCommand,
   type ServiceSpec,
   type StoredStack,
   serviceModeKind,
@@ -46,7 +47,7 @@ export function untrackedDataWarnings(
     const Stack = stack.Spec.Name;
     const services = permissions?.views(Stack) === false ? [] : servicesWithUntrackedData(view, stack);
     if (services.length === 0) return [];
-    const Message = `stack ${Stack} has only been deployed in part, so a new task of ${formatList(services)} can lose data in an anonymous volume, a VOLUME of its image or a host path; run "ruche deploy" once for all its services to protect it`;
+    const Message = `stack ${Stack} has only been deployed in part, so a new task of ${formatList(services)} can lose data in an anonymous volume, a VOLUME of its image or a host path; run ${quoteCommand({ Kind: 'deploy' })} once for all its services to protect it`;
     return [{ Message, Stack }];
   });
 }

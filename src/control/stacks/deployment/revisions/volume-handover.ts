@@ -2,7 +2,13 @@
  * A deployment can hand a volume from one service to another, as a rename does. The two must never write to it
  * together.
  */
-import { describeVolumes, isOverlappingData, type ServiceSpec, writtenDataNames } from '../../../../model/index.ts';
+import {
+  describeVolumes,
+  isOverlappingData,
+  quoteCommand,
+  type ServiceSpec,
+  writtenDataNames,
+} from '../../../../model/index.ts';
 import { implicitMounts, volumeOriginOf } from '../../../volumes/records/index.ts';
 
 /**
@@ -67,7 +73,7 @@ export function describePartialHandover(successor: SpecChange, former: ServiceSp
     newOrigins.some((origin) => origin.Repository === Repository && origin.Path === Path),
   );
   if (!inherits && overlapping(gainedVolumes(successor), writtenVolumes(former)).length === 0) return undefined;
-  return `${successor.name} takes over the data of ${former.Name}, which is no longer in the project but would keep running; run "ruche deploy" without service names`;
+  return `${successor.name} takes over the data of ${former.Name}, which is no longer in the project but would keep running; run ${quoteCommand({ Kind: 'deploy' })} without service names`;
 }
 
 function releasedVolumes({ live, desired }: SpecChange): ReadonlySet<string> {

@@ -5,8 +5,8 @@
  */
 
 import type { Instant } from '../../../../base/index.ts';
-import { commandOf } from '../../../../contract/index.ts';
 import {
+  advise,
   clockOffsetMs,
   creationTime,
   httpRoutes,
@@ -83,7 +83,7 @@ export function crashWarnings(view: View, changes: readonly ServiceChange[], now
     return warning(
       'already-failing',
       name,
-      `${name} keeps failing: ${message}; see: ${commandOf({ Kind: 'explain', Service: name })}`,
+      advise`${name} keeps failing: ${message}; see: ${{ Kind: 'explain', Service: name }}`,
     );
   });
 }

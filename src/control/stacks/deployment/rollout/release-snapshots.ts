@@ -7,6 +7,8 @@
 
 import { messageOf, reachable } from '../../../../base/index.ts';
 import {
+  advise,
+  COMMAND,
   describeVolumes,
   MAX_OPERATION_VOLUMES,
   type ReleaseSnapshot,
@@ -81,7 +83,9 @@ export function describeOmittedVolumes(view: View, stack: string, planned: reado
     unowned !== undefined
       ? `it leaves out each service with a volume that is external or belongs to no stack, such as ${unowned.Name}`
       : 'it leaves out each service that shares a volume with another stack, or replicates itself';
-  return [`"ruche rollback --data" does not restore ${volumes}, because ${reason}. See "ruche restore --at" instead.`];
+  return [
+    `"${COMMAND.rollback} --data" does not restore ${volumes}, because ${reason}. See "${COMMAND.restore} --at" instead.`,
+  ];
 }
 
 function haveCommonWriter(a: VolumeRecord, b: VolumeRecord): boolean {
@@ -92,10 +96,10 @@ function haveCommonWriter(a: VolumeRecord, b: VolumeRecord): boolean {
 export function describeSnapshot(snapshot: ReleaseSnapshot): string {
   const volumes = describeVolumes(volumesOfSnapshot(snapshot));
   if (snapshot.State === 'unusable')
-    return `There is no snapshot of ${volumes} for "ruche rollback --data": ${snapshot.Reason}.`;
+    return `There is no snapshot of ${volumes} for "${COMMAND.rollback} --data": ${snapshot.Reason}.`;
   if (snapshot.Volumes.length > MAX_OPERATION_VOLUMES)
-    return `A snapshot of ${volumes} is taken first. It is too large for "ruche rollback --data", which restores at most ${MAX_OPERATION_VOLUMES} volumes of a group.`;
-  return `A snapshot of ${volumes} is taken first, for "ruche rollback --data".`;
+    return `A snapshot of ${volumes} is taken first. It is too large for "${COMMAND.rollback} --data", which restores at most ${MAX_OPERATION_VOLUMES} volumes of a group.`;
+  return `A snapshot of ${volumes} is taken first, for "${COMMAND.rollback} --data".`;
 }
 
 /** Returns a snapshot that must be taken before the release writes any service. */
@@ -188,7 +192,7 @@ export function dataRollbackTarget(
 ): { readonly number: number; readonly snapshots: readonly TakenSnapshot[] } {
   const refuse = (problem: string) =>
     controlError('stack-conflict', {
-      reason: `${problem}; roll back without --data, and see "ruche volume snapshot ls" for other snapshots`,
+      reason: advise`${problem}; roll back without --data, and see "${{ Kind: 'search-snapshots' }}" for other snapshots`,
     });
   const number = requested?.Number ?? History.findLast(({ Origin }) => Origin === 'deploy')?.RollbackTo;
   const release = History.findLast(({ RollbackTo, Snapshots }) => RollbackTo === number && Snapshots !== undefined);

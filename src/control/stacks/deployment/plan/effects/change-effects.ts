@@ -4,9 +4,10 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
-import { compareText, formatList, formatShellArgument, trueFirst } from '../../../../../base/index.ts';
+import { compareText, formatList, trueFirst } from '../../../../../base/index.ts';
 import {
   archivedMounts,
+  commandOf,
   dataMounts,
   dataNameOf,
   describeVolumes,
@@ -25,6 +26,7 @@ import {
   matchesConstraints,
   parseConstraints,
   projectDirectories,
+  type Remedy,
   type RevisionService,
   repositoryOfImage,
   type Service,
@@ -184,14 +186,15 @@ function copyCommands(
   const [copy] = copies;
   if (copy === undefined || copies.some(({ NodeID }) => NodeID !== copy.NodeID)) return undefined;
   if (!isWholeVolume(old) || !isWholeVolume(successor)) return undefined;
-  const writers = [...new Set(copies.flatMap(({ Service, Slot }) => (Slot > 0 && Service ? `${Service}=0` : [])))];
-  const archive = `~/${old.Source}.tar`;
-  const owner = isNew && successor.VolumeOptions?.Labels?.[STACK_LABEL] === stack ? ` --stack ${stack}` : '';
-  return [
-    ...(writers.length > 0 ? [`ruche scale ${writers.sort().join(' ')}`] : []),
-    `ruche volume export ${formatShellArgument(old.Source ?? '')} ${archive}`,
-    `ruche volume import ${formatShellArgument(successor.Source ?? '')} ${archive}${owner} --node ${formatShellArgument(copy.Hostname)}`,
-  ].join(' && ');
+  const writers = [...new Set(copies.flatMap(({ Service, Slot }) => (Slot > 0 && Service ? Service : [])))];
+  const [From, Volume] = [old.Source ?? '', successor.Source ?? ''];
+  const isOwned = isNew && successor.VolumeOptions?.Labels?.[STACK_LABEL] === stack;
+  const steps: Remedy[] = [
+    { Kind: 'export-volume', Volume: From },
+    { Kind: 'import-volume', Volume, From, Node: copy.Hostname, ...(isOwned && { Stack: stack }) },
+  ];
+  if (writers.length > 0) steps.unshift({ Kind: 'stop-services', Services: writers.sort() });
+  return steps.map(commandOf).join(' && ');
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Collects the groups of services that a deployment places on one node, because they work only on one machine. */
 import {
   affinityRules,
+  COMMAND,
   desiredReplicas,
   hasRequiredData,
   isAutoscaled,
@@ -121,7 +122,7 @@ export class GroupBuilder {
       return `${constrained.Name} has its own placement`;
     const dataHosts = this.dataHostsOf(group);
     if (dataHosts.length > 1)
-      return `the data is on ${dataHosts.sort().join(' and ')}, until "ruche volume move" brings it together`;
+      return `the data is on ${dataHosts.sort().join(' and ')}, until "${COMMAND.volumeMove}" brings it together`;
     const pinned = group.filter((spec) => pinnedHostname(spec) !== undefined);
     // Data outweighs the label, which may still name a node that the data has left.
     const effectiveHosts = new Set(pinned.map((spec) => this.dataHostsOf(this.of(spec))[0] ?? pinnedHostname(spec)));

@@ -5,7 +5,7 @@
  * A group is a set of services that must run on one node, with their volumes there.
  */
 import { compareText, formatList } from '../../../../../base/index.ts';
-import { hasGroupNode, isJob, nameOf, pinnedHostname, type ServiceSpec } from '../../../../../model/index.ts';
+import { COMMAND, hasGroupNode, isJob, nameOf, pinnedHostname, type ServiceSpec } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { locateInStore, type Presence } from '../../../../placement/affinity/index.ts';
 import { type Finding, findingsAbout, warningsAbout } from '../../../../runtime/write-context.ts';
@@ -138,7 +138,7 @@ function describeOverriddenPin(
   // The label of an earlier revision only says where the data was then, and a deployment may have added it.
   if (origin === 'rollback') return findingsAbout('note', stack, { placement: [outcome] });
   const placement = [
-    `${outcome}, although ruche.placement.node names ${written}; move the data with "ruche volume move"`,
+    `${outcome}, although ruche.placement.node names ${written}; move the data with "${COMMAND.volumeMove}"`,
   ];
   return warningsAbout(stack, { placement });
 }

@@ -1,9 +1,11 @@
 /** Validates the request of `ruche deploy`, before any other object is consulted. */
+
 import { sanitizeLine } from '../../../../../base/index.ts';
 import {
   acceptConfigSpec,
   acceptSecretSpec,
   acceptSpecBeforeImageVolumes,
+  advise,
   type CheckoutRecord,
   COMMIT_ID,
   type ConfigSpec,
@@ -83,7 +85,8 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
       'a stack name has up to 63 letters, digits, "_", "." and "-", and starts with a letter or digit',
     );
   // Refuse an empty request, because a deployment removes the services that it does not list.
-  if (Services.length === 0) throw invalidStack(`the request has no services; use "ruche stack rm ${stack}" instead`);
+  if (Services.length === 0)
+    throw invalidStack(advise`the request has no services; use "${{ Kind: 'remove-stack', Stack: stack }}" instead`);
   if (request.FileConflicts !== undefined && !conflictResolutions.includes(request.FileConflicts))
     throw invalidStack(`FileConflicts must be one of ${conflictResolutions.join(', ')}`);
   if (request.Protection !== undefined) checkProtection(stack, request.Protection);

@@ -1,5 +1,8 @@
 import {
+  advise,
   type CheckoutRecord,
+  COMMAND,
+  type Explanation,
   equalCanonical,
   isPredefinedNetwork,
   type NetworkSpec,
@@ -31,7 +34,7 @@ export class Resolver {
   readonly #context: RevisionContext;
   readonly #view: StagedView;
   readonly #preparations: Transaction[] = [];
-  readonly #warnings: string[] = [];
+  readonly #warnings: Explanation[] = [];
   readonly #networks = new Map<string, RevisionNetwork>();
   /** The chosen version of each secret and config, by its kind and its name in the stack. */
   readonly #payloads = new Map<`${PayloadKind} ${string}`, RevisionPayload>();
@@ -88,7 +91,7 @@ export class Resolver {
       if (chosen.overridesFile) {
         this.#checkRotationIsCurrent(Kind, Name, object.ID, versions.get(Name) ?? []);
         this.#warnings.push(
-          `the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one; to return to that, run: ruche ${Kind} rotate ${Name} FILE`,
+          advise`the ${Kind} ${Name} keeps the content of its rotation (${object.Spec.Name}), because its file has an earlier one; to return to that, run: ${{ Kind: `rotate-${Kind}`, Name }}`,
         );
       }
       if (transaction !== undefined) this.#prepare(transaction);
@@ -108,7 +111,7 @@ export class Resolver {
     const hasOtherContent = versions.some(({ ID }) => used.has(ID) && !isReplaced(this.#view, kind, ID));
     if (used.has(rotatedId) || !hasOtherContent) return;
     throw conflict(
-      `the file of the ${kind} ${name} has content that a rotation has retired; to return to it, run "ruche ${kind} rotate ${name} FILE" and deploy again`,
+      advise`the file of the ${kind} ${name} has content that a rotation has retired; to return to it, run "${{ Kind: `rotate-${kind}`, Name: name }}" and deploy again`,
     );
   }
 
@@ -173,11 +176,11 @@ export class Resolver {
   }
 }
 
-const conflict = (reason: string) => controlError('stack-conflict', { reason });
+const conflict = (reason: Explanation) => controlError('stack-conflict', { reason });
 
-function missingExternal(kind: string, name: string) {
+function missingExternal(kind: 'config' | 'network' | 'secret', name: string) {
   return invalidStack(
-    `the external ${kind} ${name} does not exist, or you lack the privilege ${kind}:${name}; create it with "ruche ${kind} create", or ask an administrator`,
+    `the external ${kind} ${name} does not exist, or you lack the privilege ${kind}:${name}; create it with "${COMMAND[`${kind}Create`]}", or ask an administrator`,
   );
 }
 

@@ -1,6 +1,12 @@
 /** Chooses the revision that `ruche rollback` deploys again. */
 
-import { equalCanonical, type RevisionRecord, type StoredStack, serviceModeKind } from '../../../../../model/index.ts';
+import {
+  advise,
+  equalCanonical,
+  type RevisionRecord,
+  type StoredStack,
+  serviceModeKind,
+} from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { matchesRevision } from '../../revisions/compare.ts';
@@ -18,7 +24,7 @@ export function rollbackTarget(view: View, stack: StoredStack, requested: Revisi
   const { Spec } = stack;
   const target = requested ?? defaultRollbackTarget(view, stack);
   if (target !== undefined && target.Origin !== 'removal') return target.Number;
-  const reason = `stack ${Spec.Name} has no earlier revision to roll back to; see "ruche stack history ${Spec.Name}"`;
+  const reason = advise`stack ${Spec.Name} has no earlier revision to roll back to; see "${{ Kind: 'list-revisions', Stack: Spec.Name }}"`;
   throw controlError('stack-conflict', { reason });
 }
 

@@ -77,7 +77,7 @@ test('a request for a user namespace that an option rules out gets a warning', (
 });
 
 test('the warning about a switch names the privilege that an opt-out needs, and suits several services', () => {
-  const [warning] = userNamespaceWarnings(cluster({ nodes: 1 }), chooseUserNamespace({}), {});
+  const [warning] = userNamespaceWarnings(cluster({ nodes: 1 }), chooseUserNamespace({}), {}).map(String);
   expect(warning).toContain('the privilege host-namespace:user');
   expect(warning).not.toMatch(/\bits\b/);
 });
@@ -88,7 +88,9 @@ test('a change of the placement repeats the warning about nodes without user nam
   const before = chooseUserNamespace({});
   const moved = chooseUserNamespace({ TaskTemplate: { Placement: { Constraints: ['node.hostname==edge'] } } });
   expect(userNamespaceWarnings(view, before, before)).toEqual([]);
-  expect(userNamespaceWarnings(view, moved, before)).toEqual([expect.stringContaining('no user namespaces on edge')]);
+  expect(userNamespaceWarnings(view, moved, before).map(String)).toEqual([
+    expect.stringContaining('no user namespaces on edge'),
+  ]);
 });
 
 test.each(['older', 'current'] as const)('a one-off task runs like its %s service', (age) => {

@@ -1,6 +1,9 @@
 /** What a deployment does differently for a preview. See docs/design/previews.md. */
+
 import type { Instant } from '../../../../../base/index.ts';
 import {
+  advise,
+  type Explanation,
   isReservedForPreviews,
   MAX_PREVIEW_STACK_LENGTH,
   nameInPreview,
@@ -32,7 +35,7 @@ import type { ProposedRevision } from '../proposed-revision.ts';
  */
 const MAX_UNDEPLOYED_PREVIEWS = 20;
 
-const refused = (reason: string) => controlError('preview-refused', { reason });
+const refused = (reason: Explanation) => controlError('preview-refused', { reason });
 
 /** Reports whether a preview has been removed. It stays in the store until its volumes are deleted. */
 export const isRemoved = (stack: StoredStack): boolean => latestRecord(stack).Origin === 'removal';
@@ -102,7 +105,7 @@ export function admitPreview(view: View, stack: string): PreviewSettings | undef
   const settings = view.get('stack', stackId(parent))?.Previews;
   if (!settings?.Enabled)
     throw refused(
-      `previews of ${parent} are not enabled; an administrator can run: ruche stack previews enable ${parent}`,
+      advise`previews of ${parent} are not enabled; an administrator can run: ${{ Kind: 'enable-previews', Stack: parent }}`,
     );
   if (stored !== undefined && isRemoved(stored)) {
     const cause = stored.Preview?.RemovalError ?? 'try again in a moment';
@@ -110,7 +113,7 @@ export function admitPreview(view: View, stack: string): PreviewSettings | undef
   }
   if (stored === undefined && previewsOf(view, parent).length >= settings.Limit)
     throw refused(
-      `the stack ${parent} has reached its limit of previews (${settings.Limit}); remove one with "ruche stack rm ${parent} --preview NAME", or ask an administrator to raise the limit`,
+      advise`the stack ${parent} has reached its limit of previews (${settings.Limit}); remove one with "${{ Kind: 'remove-preview', Stack: parent }}", or ask an administrator to raise the limit`,
     );
   if (stored === undefined) checkUndeployedLimit(view, parent, stack);
   return settings;

@@ -5,6 +5,7 @@
  */
 import { formatList, type Instant } from '../../../../../base/index.ts';
 import type { RevisionRecord, ServiceProgress, StoredStack } from '../../../../../model/index.ts';
+import { commandOf, quoteCommand } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { AvailabilityBudget } from '../../../../replicas/budget/index.ts';
 import { isRolling } from '../../../../replicas/tasks/index.ts';
@@ -42,7 +43,11 @@ export function endBlockedDeployment(
 
   const update = `the update of ${formatList(remaining.map(({ Name }) => Name))}`;
   const failure = { Message: `a newer deployment replaced it while ${update} was waiting` };
-  const stopped = stopDeployment(stack, failure, 'It was not rolled back. To follow the update, run "ruche status".');
+  const stopped = stopDeployment(
+    stack,
+    failure,
+    `It was not rolled back. To follow the update, run ${quoteCommand({ Kind: 'show-status' })}.`,
+  );
   const { Result: State = 'failed' } = stopped.Deployment;
   return {
     history: withLatestRecord(stopped, { State, EndedAt: timeOfDay(view, now) }).History,
@@ -58,7 +63,7 @@ export function blockedUpdateWarnings(view: View, stack: string, changes: readon
     if (live === undefined || !startsTasks || isRolling(live)) return [];
     const absent = AvailabilityBudget.of(view, live)?.members.find(({ state }) => state === 'absent');
     if (absent === undefined) return [];
-    const command = `ruche deploy --detach ${name.replace(`${stack}_`, '')}`;
+    const command = commandOf({ Kind: 'deploy-detached', Service: name.replace(`${stack}_`, '') });
     const advice = `; to release the other services without that wait, first run "${command}"`;
     return warning(
       'budget-exhausted',

@@ -1,7 +1,9 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
 import {
+  advise,
   type Deployment,
   equalCanonical,
+  nameOf,
   type ReleaseBaseline,
   type RevisionContent,
   type StoredStack,
@@ -274,6 +276,6 @@ function hasSameOrder(a: RevisionContent, b: RevisionContent): boolean {
 function checkNoRuns(view: View, name: string): void {
   const run = [...view.find('service', 'stack', name)].find(({ Internal }) => Internal.Run !== undefined);
   if (run === undefined) return;
-  const reason = `stack ${name} has a one-off task; wait for it, or stop it with "docker service rm ${run.Spec.Name}"`;
+  const reason = advise`stack ${name} has a one-off task; wait for it, or stop it with "${{ Kind: 'remove-service', Service: nameOf('service', run) }}"`;
   throw controlError('stack-conflict', { reason });
 }

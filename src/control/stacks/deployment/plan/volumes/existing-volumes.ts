@@ -4,8 +4,10 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 
-import { formatList, formatShellArgument } from '../../../../../base/index.ts';
+import { formatList } from '../../../../../base/index.ts';
 import {
+  advise,
+  COMMAND,
   COMPOSE_HOSTNAME_ADVICE,
   changesNode,
   describeVolumes,
@@ -13,6 +15,8 @@ import {
   isHostPath,
   type NodeId,
   parentStackOf,
+  quoteCommand,
+  type Remedy,
   recordedMounts,
   type Service,
   type ServiceSpec,
@@ -205,7 +209,7 @@ function describeUnownedVolumes(view: View, { stack, content }: ProposedRevision
     .filter((mount) => knownCopies(view, mount).some(({ Stack }) => Stack === undefined))
     .map(
       ({ name }) =>
-        `the existing volume ${name} belongs to no stack, so operators cannot see it, and "ruche rollback --data" and "ruche stack rm --volumes" leave it out; ${adviseOnOwner(stack)}`,
+        `the existing volume ${name} belongs to no stack, so operators cannot see it, and "${COMMAND.rollback} --data" and "${COMMAND.stackRm} --volumes" leave it out; ${adviseOnOwner(stack)}`,
     );
 }
 
@@ -221,10 +225,11 @@ function isOnlyCandidate(
 }
 
 function describeOutdatedCopy(view: View, stack: string, spec: ServiceSpec, copy: FoundVolume): Finding {
-  const argument = formatShellArgument(copy.Name);
+  const removal: Remedy = { Kind: 'remove-copy', Volumes: [copy.Name], Node: copy.NodeID };
+  const restore: Remedy = { Kind: 'restore-volume', Volume: copy.Name };
   const fact = `the volume ${copy.Name} on ${hostnameOfData(view, { ...copy, Hostname: '' })} is an outdated copy from before a failover, a move or a restore`;
-  const advice = `move it to the trash with "ruche volume rm ${argument} --node ${copy.NodeID}", and then deploy to start empty, or first bring back the newest data with "ruche restore ${argument} --from-trash"`;
-  return finding('refusal', 'data-at-risk', stack, `${spec.Name}: ${fact}; ${advice}`);
+  const advice = advise`move it to the trash with "${removal}", and then deploy to start empty, or first bring back the newest data with "${restore}"`;
+  return finding('refusal', 'data-at-risk', stack, advise`${spec.Name}: ${fact}; ${advice}`);
 }
 
 function describeClaimedCopies(
@@ -286,8 +291,7 @@ function describeSilentNodes(
   // A mount that is not new was accepted by an earlier deployment, and the data of a preview is disposable.
   if (allowsEmptyVolumes || !isNew || parentStackOf(stack) !== undefined)
     return warning('setting', stack, `${volume} starts empty, but ${doubt}; if so, ${advice}`);
-  const ifNew =
-    'if the data is new, deploy with --allow-empty-volumes, or remove a node that is gone with "ruche node rm"';
+  const ifNew = `if the data is new, deploy with --allow-empty-volumes, or remove a node that is gone with "${COMMAND.nodeRm}"`;
   return finding(
     'refusal',
     'data-at-risk',
@@ -325,7 +329,7 @@ function describeAmbiguity(
   if (copies.length > 0 || mount.stack !== undefined) return undefined;
   const exception =
     unreachable.length === 0 ? '' : `, unless it is on ${formatList(unreachable)}, which did not respond`;
-  return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with "docker volume create ${formatShellArgument(mount.name)}"`;
+  return `${spec.Name}: the external volume ${mount.name} is on no node that the service may run on${exception}; create it there with ${quoteCommand({ Kind: 'create-volume', Volume: mount.name })}`;
 }
 
 function adoptCopy(
@@ -386,13 +390,13 @@ export function checkNoRestore(view: View, stack: string, usesData: boolean): vo
     return Source.Kind === 'dump' || (usesData && HeldSlots.length > 0);
   });
   if (restore === undefined) return;
-  const reason = `data is being restored in the stack ${stack}; wait for that, or run: ruche volume restore --cancel ${restore.ID}`;
+  const reason = advise`data is being restored in the stack ${stack}; wait for that, or run: ${{ Kind: 'cancel-restore', OperationID: restore.ID }}`;
   throw controlError('stack-conflict', { reason });
 }
 
 /** @throws {RucheError} `stack-conflict` while a stack waits for lost data, because its new tasks could not start. */
 export function checkNoRecovery(view: View, stack: string): void {
   if ([...view.find('recovery', 'stack', stack)].length === 0) return;
-  const reason = `the stack ${stack} is waiting for its data; to see what is missing, run: ruche status`;
+  const reason = advise`the stack ${stack} is waiting for its data; to see what is missing, run: ${{ Kind: 'show-status' }}`;
   throw controlError('stack-conflict', { reason });
 }

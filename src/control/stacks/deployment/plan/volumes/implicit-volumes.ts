@@ -4,6 +4,7 @@
  */
 
 import {
+  advise,
   anonymousPaths,
   checkDataLabels,
   type DatabaseName,
@@ -255,7 +256,7 @@ class Namer {
     for (const [other, { Spec }] of this.#live) {
       const isPredecessor = !this.#specs.has(other) && volumeOriginOf(Spec, path).Repository === Repository;
       if (!isPredecessor || !this.#hasAnonymousData(Spec, path)) continue;
-      const reason = `${other} has its data in an anonymous volume at ${path}, which ${spec.Name} would not get; deploy once without the rename, or discard the data with "docker service rm ${other}"`;
+      const reason = advise`${other} has its data in an anonymous volume at ${path}, which ${spec.Name} would not get; deploy once without the rename, or discard the data with "${{ Kind: 'remove-service', Service: other }}"`;
       throw controlError('stack-conflict', { reason });
     }
   }
