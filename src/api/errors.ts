@@ -1,4 +1,5 @@
-import { type CodeOf, defineErrors, formatBytes, formatList, formatMs, formatShellArgument } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, formatList, formatMs } from '../base/index.ts';
+import { advise, COMMAND } from '../model/index.ts';
 
 /** Errors of the HTTP API. Messages that Docker also has keep its wording, because clients match on them. */
 export const apiError = defineErrors({
@@ -28,7 +29,7 @@ export const apiError = defineErrors({
   'task-node-unreachable': {
     kind: 'unavailable',
     message: ({ node, reason }: { node: string; reason: string }) =>
-      `cannot reach node ${node} (${reason}); to check the node, run: ruche node ls`,
+      advise`cannot reach node ${node} (${reason}); to check the node, run: ${{ Kind: 'list-nodes' }}`,
   },
   'task-node-lost': {
     kind: 'unavailable',
@@ -73,7 +74,7 @@ export const apiError = defineErrors({
   'what-if-label-unused': {
     kind: 'invalid',
     message: ({ label }: { label: string }) =>
-      `no node has the label ${JSON.stringify(label)}; to see the labels of the nodes, run: ruche node ls --json`,
+      advise`no node has the label ${JSON.stringify(label)}; to see the labels of the nodes, run: ${{ Kind: 'list-node-labels' }}`,
   },
   'what-if-scaled-twice': {
     kind: 'invalid',
@@ -87,7 +88,7 @@ export const apiError = defineErrors({
   'buildkit-unsupported': {
     kind: 'notImplemented',
     message: () =>
-      'the embedded engine builds images without BuildKit: run "export DOCKER_BUILDKIT=0", then use "docker build" or "docker compose build"',
+      `the embedded engine builds images without BuildKit: run "export DOCKER_BUILDKIT=0", then use "${COMMAND.dockerBuild}" or "${COMMAND.dockerComposeBuild}"`,
   },
   'embedded-engine-unsupported': {
     kind: 'notImplemented',
@@ -102,7 +103,7 @@ export const apiError = defineErrors({
   'container-task-finished': {
     kind: 'conflict',
     message: ({ name, service }: { name: string; service: string }) =>
-      `container ${name} belongs to a finished task of service ${service} and cannot be restarted: the service replaces the task according to its restart policy. To restart all of its tasks, run: docker service update --force ${service}`,
+      advise`container ${name} belongs to a finished task of service ${service} and cannot be restarted: the service replaces the task according to its restart policy. To restart all of its tasks, run: ${{ Kind: 'resolve-image', Service: service }}`,
   },
   'container-task-starting': {
     kind: 'conflict',
@@ -208,12 +209,12 @@ export const apiError = defineErrors({
   'volume-writes-stranded': {
     kind: 'conflict',
     message: ({ reason }: { reason: string }) =>
-      `the writes of this container could be lost, because ${reason}; mount it with ":ro", or use "ruche run", whose task follows the data`,
+      `the writes of this container could be lost, because ${reason}; mount it with ":ro", or use "${COMMAND.run}", whose task follows the data`,
   },
   'volume-required': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
-      `remove ${name}: volume is in use - the cluster keeps its data for a service; to delete it, run: ruche volume rm ${formatShellArgument(name)}`,
+      advise`remove ${name}: volume is in use - the cluster keeps its data for a service; to delete it, run: ${{ Kind: 'remove-volume', Volume: name }}`,
   },
   'invalid-filter': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
   'invalid-filter-value': {
@@ -226,7 +227,7 @@ export const apiError = defineErrors({
   'not-a-manager': {
     kind: 'unavailable',
     message: () =>
-      'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.',
+      `This node is not a swarm manager. Use "${COMMAND.dockerSwarmInit}" or "${COMMAND.dockerSwarmJoin}" to connect this node to swarm and try again.`,
   },
   'worker-not-manager': {
     kind: 'unavailable',
@@ -246,7 +247,7 @@ export const apiError = defineErrors({
   'already-in-swarm': {
     kind: 'unavailable',
     message: () =>
-      'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.',
+      `This node is already part of a swarm. Use "${COMMAND.dockerSwarmLeave}" to leave this swarm and join another one.`,
   },
   'encryption-check-failed': {
     kind: 'conflict',
@@ -256,7 +257,7 @@ export const apiError = defineErrors({
   'encryption-unavailable': {
     kind: 'conflict',
     message: ({ reason }: { reason: string }) =>
-      `this node cannot encrypt the traffic between nodes, because ${reason}\nTo create a cluster that sends it in plain text, run: ruche init --no-encryption`,
+      advise`this node cannot encrypt the traffic between nodes, because ${reason}\nTo create a cluster that sends it in plain text, run: ${{ Kind: 'create-unencrypted-cluster' }}`,
   },
   'port-probe-failed': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'swarm-not-locked': { kind: 'conflict', message: () => 'swarm is not locked' },
@@ -272,12 +273,12 @@ export const apiError = defineErrors({
   'leave-loses-quorum': {
     kind: 'unavailable',
     message: ({ remaining, total }: { remaining: number; total: number }) =>
-      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${remaining} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. To leave safely, run \`ruche node update --role worker\` for this node first. Use \`--force\` to suppress this message.`,
+      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${remaining} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. To leave safely, run \`${COMMAND.nodeUpdate} --role worker\` for this node first. Use \`--force\` to suppress this message.`,
   },
   'leave-manager': {
     kind: 'unavailable',
     message: () =>
-      'You are attempting to leave the swarm on a node that is participating as a manager. To leave safely, run `ruche node update --role worker` for this node first. Use `--force` to suppress this message.',
+      `You are attempting to leave the swarm on a node that is participating as a manager. To leave safely, run \`${COMMAND.nodeUpdate} --role worker\` for this node first. Use \`--force\` to suppress this message.`,
   },
 
   'socket-path-too-long': {
@@ -317,7 +318,7 @@ export const apiError = defineErrors({
   'rejoin-availability': {
     kind: 'invalid',
     message: () =>
-      'this node is already part of the swarm and keeps its availability when it reconnects: omit --availability, and use "ruche node update" on a manager',
+      `this node is already part of the swarm and keeps its availability when it reconnects: omit --availability, and use "${COMMAND.nodeUpdate}" on a manager`,
   },
   'remote-address-missing': { kind: 'invalid', message: () => 'at least 1 RemoteAddr is required to join' },
   'network-type-filter': {
@@ -340,7 +341,7 @@ export const apiError = defineErrors({
   'overlay-without-swarm': {
     kind: 'internal',
     message: () =>
-      'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.',
+      `This node is not a swarm manager. Use "${COMMAND.dockerSwarmInit}" or "${COMMAND.dockerSwarmJoin}" to connect this node to swarm and try again.`,
   },
   'swarm-scope-without-swarm': {
     kind: 'forbidden',

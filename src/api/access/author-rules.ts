@@ -1,7 +1,8 @@
 /** Content that a deployment takes from the cluster gets no privilege that its author lacked. See docs/design/checkouts.md. */
-import { formatList, formatShellArgument, plainMessageOf, RucheError } from '../../base/index.ts';
+
+import { formatList, plainMessageOf, RucheError } from '../../base/index.ts';
 import type { InheritedInput, ProposedRevision } from '../../control/index.ts';
-import { type Author, Permissions, type ServiceSpec } from '../../model/index.ts';
+import { type Author, advise, Permissions, type ServiceSpec } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { invalid } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -59,7 +60,7 @@ function checkAuthor(view: View, proposed: ProposedRevision, author: Author, inp
   if (rejected.length === 0) return;
   const names = formatList([...new Set(rejected.map(({ name }) => name))]);
   throw invalid(
-    `the user ${author.Name} supplied ${names}, but lacked privileges of this deployment (${rejected[0]?.problem}): supply that content yourself, or review it and run "ruche deploy --trust ${formatShellArgument(author.Name)}"`,
+    advise`the user ${author.Name} supplied ${names}, but lacked privileges of this deployment (${rejected[0]?.problem}): supply that content yourself, or review it and run "${{ Kind: 'trust-author', User: author.Name }}"`,
   );
 }
 

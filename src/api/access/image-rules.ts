@@ -1,13 +1,17 @@
 /** The rules for uploaded images and for registry logins. Both belong either to one stack or to the whole cluster. */
+
 import { formatList } from '../../base/index.ts';
 import { admitPreview, findUpload, lastPinOfTag, stackOf } from '../../control/index.ts';
 import {
+  advise,
   type ImagePin,
   type ImageUpload,
   imageReferenceOf,
   isUploadPin,
+  nameOf,
   type Permissions,
   pinDigest,
+  quoteCommand,
   type Service,
   type ServiceSpec,
 } from '../../model/index.ts';
@@ -84,7 +88,8 @@ export function uploadRejection(view: View, upload: ImageUpload, spec: ServiceSp
   if (missing.size === 0) return undefined;
   const stack = stackOf({ Spec: spec });
   const { Name } = upload.Spec;
-  const advice = `upload it as a user who has them, or run "ruche image rm --stack ${stack} ${Name}"`;
+  const removal = quoteCommand({ Kind: 'remove-image', Image: Name, ...(stack !== undefined && { Stack: stack }) });
+  const advice = `upload it as a user who has them, or run ${removal}`;
   return `${Uploader.Name} uploaded the image ${Name}, but lacked privileges that the service requires (${formatList([...missing])}): ${advice}`;
 }
 
@@ -117,7 +122,7 @@ export function checkKeptUpload(
   if (upload !== undefined && rejection === undefined && (next.resolvesTag || isPinned(upload))) return;
   const reason = rejection ?? `it runs an earlier upload of ${reference}, whose user may have lacked them`;
   throw invalid(
-    `cannot add privileges (${formatList([...added])}) to service ${spec.Name}, because ${reason}; run "docker service update --force ${spec.Name}" before you repeat this update`,
+    advise`cannot add privileges (${formatList([...added])}) to service ${spec.Name}, because ${reason}; run "${{ Kind: 'resolve-image', Service: nameOf('service', service) }}" before you repeat this update`,
   );
 }
 

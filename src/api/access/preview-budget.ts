@@ -3,9 +3,10 @@
  *
  * Without it, the limits on one preview would multiply by the number of previews.
  */
-import { formatBytes, formatShellArgument } from '../../base/index.ts';
+import { formatBytes } from '../../base/index.ts';
 import { contentOf, latestRecord, previewsOf, stackOf } from '../../control/index.ts';
 import {
+  commandOf,
   DEFAULT_PREVIEW_MEMORY_BYTES,
   DEFAULT_PREVIEW_NETWORKS,
   desiredReplicas,
@@ -48,9 +49,9 @@ export function checkMemoryBudget({ view, preview: { parent }, settings, service
   const bytes = memoryOf([...live.filter(({ Name }) => !written.has(Name)), ...services, ...pending]);
   const budget = settings.MemoryBytes ?? DEFAULT_PREVIEW_MEMORY_BYTES;
   if (bytes <= budget || bytes <= memoryOf([...live, ...pending])) return;
-  const option = `--memory ${Math.ceil(bytes / 1024 ** 3)}g`;
+  const Memory = `${Math.ceil(bytes / 1024 ** 3)}g`;
   throw denied(
-    `the previews of ${parent} could use ${formatBytes(bytes)} of memory together, but their budget is ${formatBytes(budget)}; set lower memory limits, ${advice(parent, option)}`,
+    `the previews of ${parent} could use ${formatBytes(bytes)} of memory together, but their budget is ${formatBytes(budget)}; set lower memory limits, ${advice(parent, { Memory })}`,
   );
 }
 
@@ -89,10 +90,11 @@ export function checkNetworkBudget({ view, preview: { parent }, settings, networ
   const budget = settings.MaxNetworks ?? DEFAULT_PREVIEW_NETWORKS;
   if (count <= budget) return;
   throw denied(
-    `the previews of ${parent} would have ${count} networks together, but their budget is ${budget}; use fewer networks, ${advice(parent, `--max-networks ${count}`)}`,
+    `the previews of ${parent} would have ${count} networks together, but their budget is ${budget}; use fewer networks, ${advice(parent, { MaxNetworks: count })}`,
   );
 }
 
-function advice(parent: string, option: string): string {
-  return `remove a preview, or ask an administrator to run: ruche stack previews enable ${formatShellArgument(parent)} ${option}`;
+function advice(parent: string, budget: { Memory: string } | { MaxNetworks: number }): string {
+  const command = commandOf({ Kind: 'enable-previews', Stack: parent, ...budget });
+  return `remove a preview, or ask an administrator to run: ${command}`;
 }

@@ -4,9 +4,10 @@
  * The caller's permissions are checked separately, so a preview gets only what both allow. These rules apply to
  * administrators too, because the person who deploys a preview has not necessarily read its project.
  */
-import { formatList, formatMs, formatShellArgument, plural } from '../../base/index.ts';
+import { formatList, formatMs, plural } from '../../base/index.ts';
 import { admitPreview, isPreview, servicesOfStack, stackOf } from '../../control/index.ts';
 import {
+  commandOf,
   desiredReplicas,
   findExcludedObjectLabels,
   findExcludedOptions,
@@ -155,9 +156,10 @@ function checkPrivileges(request: PreviewRequest): void {
   if (missing.size === 0) return;
 
   // The option replaces the stored privileges, so the command repeats them.
-  const options = [...(request.settings.Allow ?? []), ...missing].flatMap((privilege) => ['--allow', privilege]);
+  const Allow = [...(request.settings.Allow ?? []), ...missing];
+  const command = commandOf({ Kind: 'enable-previews', Stack: request.preview.parent, Allow });
   throw denied(
-    `previews of ${request.preview.parent} do not have ${formatList([...missing])}, which ${formatList([...subjects])} would need; change the project, or if every preview may have that, an administrator can run: ${enableCommand(request, options)}`,
+    `previews of ${request.preview.parent} do not have ${formatList([...missing])}, which ${formatList([...subjects])} would need; change the project, or if every preview may have that, an administrator can run: ${command}`,
   );
 }
 
@@ -189,7 +191,7 @@ function checkReplicas(request: PreviewRequest): void {
     const replicas = Math.max(desiredReplicas(spec), maxConcurrent(spec));
     const limit = maxPreviewReplicas(request.settings, spec);
     if (replicas <= limit) continue;
-    const command = enableCommand(request, ['--max-replicas', String(replicas)]);
+    const command = commandOf({ Kind: 'enable-previews', Stack: request.preview.parent, MaxReplicas: replicas });
     throw denied(
       `service ${spec.Name} can have ${plural(limit, 'replica')} in a preview, and not ${replicas}; an administrator can run: ${command}`,
     );
@@ -208,8 +210,4 @@ function checkLimits({ view, stack, services }: PreviewRequest): void {
   const written = new Set(services.map(({ Name }) => Name));
   const untouched = before.filter(({ Name }) => !written.has(Name));
   checkStackLimits(view, before, [...untouched, ...services]);
-}
-
-function enableCommand({ preview }: PreviewRequest, options: readonly string[]): string {
-  return `ruche stack previews enable ${[preview.parent, ...options].map(formatShellArgument).join(' ')}`;
 }

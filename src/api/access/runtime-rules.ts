@@ -1,5 +1,5 @@
 import { formatList } from '../../base/index.ts';
-import { hasFeatureLevel, LEVEL_0_7, labelValue, nameOf, runcWarning } from '../../model/index.ts';
+import { advise, COMMAND, hasFeatureLevel, LEVEL_0_7, labelValue, nameOf, runcWarning } from '../../model/index.ts';
 import { denied } from '../http/errors.ts';
 import type { RuleContext } from './rule-context.ts';
 
@@ -18,6 +18,6 @@ export function requireHardenedRunc({ permissions, view: read }: Pick<RuleContex
   if (nodes.length === 0) return;
   const names = formatList(nodes.map((node) => nameOf('node', node)).sort());
   throw denied(
-    `the runc of ${names} has known container escapes, so only an administrator can run new code; they can update it as "ruche doctor" says there, or trust all operators with: ruche cluster update --label-add ruche.limits.old-runc=allow`,
+    advise`the runc of ${names} has known container escapes, so only an administrator can run new code; they can update it as "${COMMAND.doctor}" says there, or trust all operators with: ${{ Kind: 'set-cluster-label', Label: 'ruche.limits.old-runc', Value: 'allow' }}`,
   );
 }

@@ -1,10 +1,12 @@
 /** The rules for changes and for entering containers. They check both the stored and the submitted object. */
 
-import { formatList, formatShellArgument } from '../../base/index.ts';
+import { formatList } from '../../base/index.ts';
 import { stackOf } from '../../control/index.ts';
 import {
+  advise,
   canonicalServiceSpec,
   checkLabelIsKnown,
+  commandOf,
   equalCanonical,
   execCreateSchema,
   type Grant,
@@ -63,7 +65,7 @@ export function check(
   if (grant === undefined)
     throw denied(
       stack === undefined
-        ? `${what} belongs to no stack; use ruche deploy, or set the label ${STACK_LABEL} to one of your stacks`
+        ? advise`${what} belongs to no stack; use ${{ Kind: 'deploy' }}, or set the label ${STACK_LABEL} to one of your stacks`
         : `you are not an operator of stack ${stack}`,
     );
   const missing = new Set<string>();
@@ -83,12 +85,8 @@ export function check(
 
 /** The command replaces the grant, so it repeats the scope and the present privileges. */
 function grantCommand({ Stack, PreviewsOnly, Allow = [] }: Grant, missing: ReadonlySet<string>): string {
-  const options = [
-    ...(Stack === undefined ? [] : ['--stack', Stack]),
-    ...(PreviewsOnly ? ['--previews-only'] : []),
-    ...[...Allow, ...missing].flatMap((privilege) => ['--allow', privilege]),
-  ];
-  return `ruche user grant USER --role operator ${options.map(formatShellArgument).join(' ')}`;
+  const scope = { ...(Stack !== undefined && { Stack }), ...(PreviewsOnly && { PreviewsOnly }) };
+  return commandOf({ Kind: 'grant-privileges', ...scope, Allow: [...Allow, ...missing] });
 }
 
 /** Like `check`. It also keeps operators from taking the names that other stacks refer to. */

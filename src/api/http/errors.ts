@@ -1,12 +1,13 @@
 import { type CodeOf, defineErrors, RucheError } from '../../base/index.ts';
+import { COMMAND, type Explanation } from '../../model/index.ts';
 import type { Denial } from './exchange.ts';
 
 type Rotated = { rotatedAt: string | undefined };
 
 /** The advice has no fingerprint, because the holder of a leaked CA key could send the same text with their own. */
 function loginAdvice(action: string, rotatedAt: string | undefined): string {
-  if (rotatedAt === undefined) return `to ${action}, run: ruche login URL`;
-  return `the endpoint's CA was rotated at ${rotatedAt}, which ended all earlier logins; to ${action}, ask an administrator for the "ruche login" command that "ruche endpoint status" prints`;
+  if (rotatedAt === undefined) return `to ${action}, run: ${COMMAND.login} URL`;
+  return `the endpoint's CA was rotated at ${rotatedAt}, which ended all earlier logins; to ${action}, ask an administrator for the "${COMMAND.login}" command that "${COMMAND.endpointStatus}" prints`;
 }
 
 /** Errors of authentication, authorization and user management. They never contain a credential. */
@@ -23,7 +24,7 @@ export const accessError = defineErrors({
   'bearer-token-invalid': {
     kind: 'unauthorized',
     message: () =>
-      'the token is unknown, expired or revoked; create another with "ruche token create", or rerun a CI job that logs in with an ID token',
+      `the token is unknown, expired or revoked; create another with "${COMMAND.tokenCreate}", or rerun a CI job that logs in with an ID token`,
   },
   'login-failed': { kind: 'unauthorized', message: () => 'the user name or the password is incorrect' },
   'login-rate-limited': {
@@ -65,8 +66,8 @@ export const accessError = defineErrors({
   'user-name-taken': { kind: 'conflict', message: ({ name }: { name: string }) => `user ${name} already exists` },
 });
 
-export const denied = (reason: string) => accessError('access-denied', { reason });
-export const invalid = (reason: string) => accessError('access-request-invalid', { reason });
+export const denied = (reason: Explanation) => accessError('access-denied', { reason });
+export const invalid = (reason: Explanation) => accessError('access-request-invalid', { reason });
 
 /** Returns the denial that an error stands for, or `undefined` if it has another cause. */
 export function denialOf(error: unknown): Denial | undefined {

@@ -6,6 +6,7 @@
 
 import type { IncomingMessage } from 'node:http';
 import { baseError, type ErrorKind, messageOf, RucheError, sanitizeText } from '../../base/index.ts';
+import { V1_PREFIX } from '../../contract/index.ts';
 import { apiError } from '../errors.ts';
 import type { ApiLog } from '../log.ts';
 import { denialOf } from './errors.ts';
@@ -143,13 +144,18 @@ export const statusByKind: Readonly<Record<ErrorKind, number>> = {
   unavailable: 503,
 };
 
-/** Converts an error to Docker's `{"message"}` response. Logs an unexpected error unless the client has left. */
+/**
+ * Converts an error to Docker's `{"message"}` response, to which Ruche's own API adds the remedies.
+ * Logs an unexpected error unless the client has left.
+ */
 function errorResponse(error: unknown, exchange: Exchange, log: ApiLog): ApiResponse {
-  if (error instanceof RucheError)
+  if (error instanceof RucheError) {
+    const hasRemedies = error.remedies.length > 0 && exchange.route.path.startsWith(V1_PREFIX);
     return json(
-      { message: sanitizeText(error.message) },
+      { message: sanitizeText(error.message), ...(hasRemedies && { Remedies: error.remedies }) },
       error.code === 'login-rate-limited' ? 429 : statusByKind[error.kind],
     );
+  }
   const { method, url } = exchange.request;
   if (!exchange.isClosed) log.error({ where: `${method} ${url}`, error }, 'API handler failed');
   return json({ message: sanitizeText(messageOf(error)) }, 500);

@@ -1,5 +1,6 @@
 import { formatList } from '../../base/index.ts';
 import type { Service, Task } from '../../model/index.ts';
+import { commandOf, nameOf } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import { taskName } from './objects.ts';
@@ -31,7 +32,9 @@ export function findTask(view: View, reference: string): Task | undefined {
   const [task] = named.sort((a, b) => rank(b) - rank(a) || b.Internal.AppliedAt - a.Internal.AppliedAt);
   if (task === undefined) throw notFound(`service ${serviceName} has no such task; ${suggestTasks(view, service)}`);
   if (rank(task) === 0)
-    throw notFound(`the task is ${task.Status.State} and has no container; run: ruche explain ${serviceName}`);
+    throw notFound(
+      `the task is ${task.Status.State} and has no container; run: ${commandOf({ Kind: 'explain', Service: serviceName })}`,
+    );
   return task;
 }
 
@@ -78,10 +81,10 @@ function isGlobal({ Spec }: Service): boolean {
 }
 
 function suggestTasks(view: View, service: Service): string {
-  const { Name } = service.Spec;
+  const Name = nameOf('service', service);
   const hostname = ({ NodeID }: Task) => (NodeID && view.get('node', NodeID)?.Description?.Hostname) ?? NodeID;
   const tasks = [...view.tasksOfService(service.ID)].filter(isCurrent);
   const names = isGlobal(service) ? tasks.map(hostname).sort() : tasks.map(({ Slot }) => Slot).sort((a, b) => a - b);
-  if (names.length === 0) return `it has no running tasks; run: ruche explain ${Name}`;
+  if (names.length === 0) return `it has no running tasks; run: ${commandOf({ Kind: 'explain', Service: Name })}`;
   return `use one of its tasks: ${formatList([...new Set<unknown>(names)].map((place) => `${Name}.${place}`))}`;
 }

@@ -5,6 +5,7 @@
 import { imageUses, portClaims, servicesOfStack, stackOf } from '../../control/index.ts';
 import {
   autoscalePolicy,
+  COMMAND,
   desiredReplicas,
   fixedPorts,
   imageReferenceOf,
@@ -46,7 +47,7 @@ export function checkStackClaims(
   const count = countPorts([...specs, ...kept], isUngranted);
   if (count > limit && count > countPorts(liveSpecs(view, stack), isUngranted))
     throw denied(
-      `the stack would publish ${count} ports, but the limit is ${limit}; an administrator can grant a range with "ruche user grant --allow port:FIRST-LAST", or raise the cluster label ruche.limits.stack-ports`,
+      `the stack would publish ${count} ports, but the limit is ${limit}; an administrator can grant a range with "${COMMAND.userGrant} --allow port:FIRST-LAST", or raise the cluster label ruche.limits.stack-ports`,
     );
   checkImageOwners(view, permissions, stack, specs);
 }

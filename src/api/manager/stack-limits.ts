@@ -9,6 +9,7 @@ import { addressUsage, findRouteSecret, networksOfService, type RotationScope, s
 import {
   autoscalePolicy,
   type BasicAuthUser,
+  commandOf,
   dataMounts,
   desiredReplicas,
   drainPolicy,
@@ -42,7 +43,7 @@ const VOLUMES_PER_TASK = 8;
 const MAX_STACK_LOAD_MS = 2_000;
 
 const advice = (label: string) =>
-  `an administrator can raise the limit with: ruche cluster update --label-add ${label}=VALUE`;
+  `an administrator can raise the limit with: ${commandOf({ Kind: 'set-cluster-label', Label: label, Value: 'VALUE' })}`;
 
 /** Like `checkStackLimits`, for a write that creates or replaces one service. */
 export function checkServiceLimits(view: View, { Spec, Internal }: Service): void {

@@ -1,5 +1,6 @@
 import type { TProperties, TSchema } from 'typebox';
 import { binary, errorSchema, type Operation, operations, parseV1Endpoint } from '../../contract/index.ts';
+import { COMMAND } from '../../model/index.ts';
 import { SESSION_COOKIE, SESSION_KEY_HEADER } from '../access/identity.ts';
 
 const info = {
@@ -8,8 +9,8 @@ const info = {
   description: "The security schemes apply to the HTTPS endpoint. A node's Unix socket needs no credentials.",
 };
 const securitySchemes = {
-  token: { type: 'http', scheme: 'bearer', description: 'A token from `ruche token create`.' },
-  certificate: { type: 'mutualTLS', description: 'The client certificate from `ruche login`.' },
+  token: { type: 'http', scheme: 'bearer', description: `A token from \`${COMMAND.tokenCreate}\`.` },
+  certificate: { type: 'mutualTLS', description: `The client certificate from \`${COMMAND.login}\`.` },
   sessionCookie: { type: 'apiKey', in: 'cookie', name: SESSION_COOKIE },
   sessionKey: { type: 'apiKey', in: 'header', name: SESSION_KEY_HEADER, description: 'The `SessionKey` of the login.' },
 };

@@ -2,7 +2,12 @@ import type { WarningDetail } from '../../contract/index.ts';
 import type { Finding, Warning } from '../../control/index.ts';
 
 export function warningDetails(warnings: readonly Finding[]): WarningDetail[] {
-  return warnings.map(({ code, subject, message }) => ({ Code: code, Subject: subject, Message: message }));
+  return warnings.map(({ code, subject, message, remedies }) => ({
+    Code: code,
+    Subject: subject,
+    Message: message,
+    ...(remedies && { Remedies: [...remedies] }),
+  }));
 }
 
 /** Returns the fields of a response that list its warnings, for people and for programs. */

@@ -1,4 +1,5 @@
 import type { LocalEngine } from '../../../engine/index.ts';
+import { COMMAND } from '../../../model/index.ts';
 import type { EngineBackend, EngineEndpoint, EngineHandlers } from '../../engine-routes.ts';
 import { apiError } from '../../errors.ts';
 import { failWith, type RouteHandlers } from '../../http/route.ts';
@@ -20,7 +21,7 @@ const needsBuildKit = failWith(() => apiError('buildkit-unsupported'));
 /** Endpoints that the embedded engine does not implement. Each one responds with 501 and names the missing feature. */
 const unsupportedHandlers: EngineHandlers = {
   'GET /containers/{id}/attach/ws': unsupported('attaching to containers over WebSocket'),
-  'GET /images/search': unsupported('searching registries (docker search)'),
+  'GET /images/search': unsupported(`searching registries (${COMMAND.dockerSearch})`),
   'PUT /volumes/{name:.*}': unsupported('updating cluster volumes'),
   'POST /build/cancel': needsBuildKit,
   'POST /session': needsBuildKit,

@@ -1,6 +1,6 @@
 import { baseError, messageOf, RucheError } from '../../../base/index.ts';
 import { engineError, type LocalEngine } from '../../../engine/index.ts';
-import { containerCreateSchema, encodeJson } from '../../../model/index.ts';
+import { COMMAND, containerCreateSchema, encodeJson } from '../../../model/index.ts';
 import type { EngineHandlers } from '../../engine-routes.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument, readObject } from '../../http/body.ts';
@@ -24,7 +24,8 @@ export function imageHandlers(images: LocalImages): EngineHandlers {
       progress(images.load(exchange.bodyStream(), { quiet: flag(exchange.query, 'quiet'), signal: exchange.signal })),
     'POST /images/{name:.*}/push': (exchange) => {
       const { query, signal } = exchange;
-      if (query.get('platform')) throw apiError('embedded-engine-unsupported', { what: 'docker push --platform' });
+      if (query.get('platform'))
+        throw apiError('embedded-engine-unsupported', { what: `${COMMAND.dockerPush} --platform` });
       const reference = withTag(exchange.param('name'), query.get('tag') ?? '');
       return progress(images.push(reference, exchange.header('x-registry-auth'), signal));
     },
@@ -81,7 +82,7 @@ function create(images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
     return progress(images.pull(withTag(fromImage, text('tag')), options));
   }
   if (text('fromSrc') !== '-')
-    throw baseError('not-implemented', { what: 'importing an image from a URL (docker import URL)' });
+    throw baseError('not-implemented', { what: `importing an image from a URL (${COMMAND.dockerImport} URL)` });
   const options = {
     ...platform,
     ...(text('repo') !== '' && { reference: withTag(text('repo'), text('tag')) }),

@@ -1,9 +1,12 @@
 import { baseError } from '../../../base/index.ts';
+import { COMMAND } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import { json } from '../../http/response.ts';
 import { failWith, type Route, route } from '../../http/route.ts';
 
-const unsupported = failWith(() => baseError('not-implemented', { what: 'managing plugins (docker plugin)' }));
+const unsupported = failWith(() =>
+  baseError('not-implemented', { what: `managing plugins (${COMMAND.dockerPlugin})` }),
+);
 
 /** Plugins cannot be installed. Lookups return 404 instead of 501, because `docker inspect` also tries plugins. */
 export const pluginRoutes: readonly Route[] = [

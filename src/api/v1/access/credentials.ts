@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CredentialInfo, RequestOf } from '../../../contract/index.ts';
 import { controlError } from '../../../control/index.ts';
 import {
+  COMMAND,
   type Credential,
   type Grant,
   isConfined,
@@ -111,7 +112,7 @@ export async function issueCredential(
     const similar = live.filter((other) => other !== renewed && categoryOf(other.Spec) === categoryOf(Spec));
     const surplus = similar.length < MAX_CREDENTIALS ? [] : oldestOfBusiestToken(similar);
     if (surplus.length > 0 && Spec.Type === 'token' && user.Spec.Trust === undefined)
-      throw invalid(`a user can have at most ${MAX_CREDENTIALS} tokens; revoke one with: ruche token rm`);
+      throw invalid(`a user can have at most ${MAX_CREDENTIALS} tokens; revoke one with: ${COMMAND.tokenRm}`);
     // Writing the user makes a concurrent password change or removal start over, so that it sees this credential.
     return saveUser(current, [
       ...[...expired, ...surplus].map(revocation),
@@ -142,7 +143,7 @@ function checkScope(scope: TokenScope, userName: string, grants: readonly Grant[
   throw invalid(
     isConfined(lost)
       ? `user ${userName} does not have the privilege ${lost} for stack ${Stack}`
-      : `with the privilege ${lost}, the token could reach beyond its stack; create a user for it with: ruche user create --allow`,
+      : `with the privilege ${lost}, the token could reach beyond its stack; create a user for it with: ${COMMAND.userCreate} --allow`,
   );
 }
 

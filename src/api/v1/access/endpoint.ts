@@ -5,6 +5,7 @@ import { type Instant, messageOf } from '../../../base/index.ts';
 import { createRoot, crossSign } from '../../../ca/index.ts';
 import type { Encodable, EndpointInfo, EndpointUpdate } from '../../../contract/index.ts';
 import {
+  advise,
   candidateNodes,
   DEFAULT_HTTPS_PORT,
   HTTPS_ENDPOINT_ID,
@@ -126,7 +127,8 @@ async function updateEndpoint(ports: ApiPorts, update: EndpointUpdate, signal: A
  */
 async function rotateCa(ports: ApiPorts, graceMs: number, signal: AbortSignal): Promise<void> {
   const before = endpointOf(await consistentView(ports.swarm, signal));
-  if (before === undefined) throw invalid('the HTTPS endpoint has no CA yet; run: ruche endpoint enable');
+  if (before === undefined)
+    throw invalid(advise`the HTTPS endpoint has no CA yet; run: ${{ Kind: 'enable-endpoint' }}`);
   const now = wallTime(ports);
   const Generation = (before.Internal.Rotation?.Generation ?? 0) + 1;
   // Each CA has its own name, because some clients take a certificate whose issuer is its subject for a root.

@@ -2,12 +2,15 @@
  * Exchanges the ID token of a CI job for an API token. The caller is anonymous, so the unverified token only selects a stored
  * rule, and that rule names the issuer to contact. A refusal quotes the caller's own claims, and never the values of a rule.
  */
+
 import { RucheError } from '../../../base/index.ts';
 import type { RequestOf } from '../../../contract/index.ts';
 import {
+  advise,
   audienceOf,
   claimText,
   describeJob,
+  type Explanation,
   findMismatch,
   type TokenClaims,
   type TrustRule,
@@ -34,7 +37,7 @@ const CLOCK_TOLERANCE_SECONDS = 30;
 const MAX_ID_TOKEN_HOURS = 3;
 const MAX_QUOTED_LENGTH = 80;
 
-const refused = (reason: string) => accessError('job-login-failed', { reason });
+const refused = (reason: Explanation) => accessError('job-login-failed', { reason });
 
 /**
  * Creates or renews the token of a job.
@@ -56,7 +59,7 @@ export async function loginJob(
   const mismatch = findMismatch(rule, claims);
   if (mismatch !== undefined)
     throw refused(
-      `the claim ${quoteClaim(claims, mismatch)} does not match the rule; an administrator can run: ruche sso trust ls`,
+      advise`the claim ${quoteClaim(claims, mismatch)} does not match the rule; an administrator can run: ${{ Kind: 'list-trust-rules' }}`,
     );
   if (user.Spec.Disabled) throw refused(`user ${user.Spec.Name} is disabled`);
 
@@ -84,7 +87,9 @@ function selectRule(view: View, claims: TokenClaims): { readonly user: User; rea
     if (claims.iss !== rule.Issuer) throw refused(`the claim ${quoteClaim(claims, 'iss')} does not match the rule`);
     return { user, rule };
   }
-  throw refused(`the claim ${quoteClaim(claims, 'aud')} matches no rule; an administrator can run: ruche sso trust ls`);
+  throw refused(
+    advise`the claim ${quoteClaim(claims, 'aud')} matches no rule; an administrator can run: ${{ Kind: 'list-trust-rules' }}`,
+  );
 }
 
 /** Checks the signature and the times. The signature covers the issuer and the audience that have selected the rule. */

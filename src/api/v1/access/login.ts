@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { signEndpointCertificate } from '../../../ca/index.ts';
 import type { LoginRequest, SessionInfo } from '../../../contract/index.ts';
 import type { Credential, HttpsEndpoint, User } from '../../../model/index.ts';
+import { advise, COMMAND } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
   CERTIFICATE_MS,
@@ -136,13 +137,14 @@ async function checkPassword(user: User | undefined, password: string, signal: A
 
 function requireEndpoint(view: View): HttpsEndpoint {
   const endpoint = endpointOf(view);
-  if (!endpoint?.Spec.Enabled) throw invalid('the HTTPS endpoint is disabled; run: ruche endpoint enable');
+  if (!endpoint?.Spec.Enabled)
+    throw invalid(advise`the HTTPS endpoint is disabled; run: ${{ Kind: 'enable-endpoint' }}`);
   return endpoint;
 }
 
 function callerOf({ identity }: Exchange): Identity {
   if (identity === undefined)
-    throw invalid('this connection has full access and no user; select a context from ruche login');
+    throw invalid(`this connection has full access and no user; select a context from ${COMMAND.login}`);
   return identity;
 }
 

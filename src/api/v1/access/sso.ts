@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import type { Configuration } from 'openid-client';
 import { messageOf } from '../../../base/index.ts';
 import { type LoginRequest, USER_NAME } from '../../../contract/index.ts';
-import { newId, type SsoProvider, type User } from '../../../model/index.ts';
+import { COMMAND, newId, type SsoProvider, type User } from '../../../model/index.ts';
 import { fetchThroughProxy } from '../../../os/index.ts';
 import type { View } from '../../../store/index.ts';
 import { endpointOf, grantsOf } from '../../access/identity.ts';
@@ -134,7 +134,8 @@ async function fetchClaims(
 
 function requireProvider(view: View): SsoProvider {
   const provider = endpointOf(view)?.Internal.Sso;
-  if (provider === undefined) throw invalid('single sign-on is disabled; an administrator can run: ruche sso enable');
+  if (provider === undefined)
+    throw invalid(`single sign-on is disabled; an administrator can run: ${COMMAND.ssoEnable}`);
   return provider;
 }
 

@@ -3,6 +3,7 @@ import type { RequestOf, UserInfo } from '../../../contract/index.ts';
 import { controlError } from '../../../control/index.ts';
 import {
   audienceOf,
+  COMMAND,
   type Credential,
   findTrustProblem,
   newId,
@@ -134,7 +135,9 @@ async function updateUser({ swarm }: ApiPorts, exchange: Exchange, body: Request
     exchange.subject = { id: stored.ID, name: stored.Spec.Name };
     checkUnchanged(stored, Version);
     if (stored.Internal.Sso && (hash || fields.Grants))
-      throw invalid('a single sign-on user has no password, and gets roles from groups; see: ruche sso grant --help');
+      throw invalid(
+        `a single sign-on user has no password, and gets roles from groups; see: ${COMMAND.ssoGrant} --help`,
+      );
     if (stored.Spec.Trust && hash) throw noPasswordForJobs();
     if (!stored.Spec.Trust && fields.Trust)
       throw invalid(`user ${stored.Spec.Name} does not belong to a trust rule; choose another name for the rule`);

@@ -1,7 +1,10 @@
 /** Selects the access logs of a search. They belong to no task, so the manager derives them from the services that the caller sees. */
+
 import { stackOf } from '../../../control/index.ts';
 import { accessLogId } from '../../../engine/index.ts';
 import {
+  advise,
+  type Explanation,
   fixedTimestampOf,
   hasHttpRoutes,
   isIngressNode,
@@ -23,10 +26,10 @@ function servicesNamed(view: View, names: readonly string[]): Service[] {
 
 /** @throws {RucheError} If the proxies log no request of these services. */
 export function checkAccessLogs(visible: View, names: readonly string[]): void {
-  const invalid = (reason: string) => apiError('log-search-invalid', { reason });
+  const invalid = (reason: Explanation) => apiError('log-search-invalid', { reason });
   const settings = proxySettings(visible.cluster()?.Spec);
   if (settings === undefined || settings.AccessLog === 'off')
-    throw invalid('no requests are logged until an administrator runs "ruche ingress enable --access-log on"');
+    throw invalid(advise`no requests are logged until an administrator runs "${{ Kind: 'enable-access-log' }}"`);
   const services = servicesNamed(visible, names);
   if (services.length > 0 && !services.some(({ Spec }) => hasHttpRoutes(Spec.Labels)))
     throw invalid('only services with HTTP routes have access logs');

@@ -3,6 +3,7 @@ import * as Type from 'typebox';
 import { withTimeout } from '../../../base/index.ts';
 import type { LogScan, ScanMessage, TaskLogList } from '../../../engine/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { COMMAND } from '../../../model/index.ts';
 import {
   callNode,
   decodeMessages,
@@ -42,7 +43,7 @@ const listSchema = Type.Object({
   ),
 });
 
-const fallbackAdvice = 'use docker service logs';
+const fallbackAdvice = `use ${COMMAND.dockerServiceLogs}`;
 /** The request has the names of services. */
 export const logListMethod: NodeMethod<readonly string[], TaskLogList> = {
   endpoint: 'POST /ruche/v1/node-logs/list',

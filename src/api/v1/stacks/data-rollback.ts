@@ -7,7 +7,7 @@ import {
   planDataRollback,
   recordsWrittenBy,
 } from '../../../control/index.ts';
-import { describeVolumes, volumesOfSnapshot } from '../../../model/index.ts';
+import { advise, describeVolumes, volumesOfSnapshot } from '../../../model/index.ts';
 import { authorizeOperation } from '../../access/backup-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -34,7 +34,7 @@ export async function checkDataRollback(
     const [first] = found;
     if (first === undefined || found.length < snapshot.IDs.length) {
       const cause = Missing.find(({ NodeID }) => NodeID === snapshot.NodeID)?.Reason ?? 'it has expired or was deleted';
-      const reason = `the release's snapshot of ${volumes} is not available: ${cause}; for others, run: ruche volume snapshot ls`;
+      const reason = advise`the release's snapshot of ${volumes} is not available: ${cause}; for others, run: ${{ Kind: 'search-snapshots' }}`;
       throw controlError('stack-conflict', { reason });
     }
     for (const each of found) authorizeLocalSnapshot(view, permissions, each);

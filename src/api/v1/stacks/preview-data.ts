@@ -4,11 +4,13 @@ import { describeSnapshot, type Plan, type VolumeRecordInfo } from '../../../con
 import { type DeploymentPlan, type Finding, finding, warning } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
+  COMMAND,
   isInHistory,
   localVolumeMounts,
   nameInPreview,
   type PreviewName,
   parsePreviewStack,
+  quoteCommand,
   type ServiceSpec,
   stackId,
   type VolumeStep,
@@ -54,7 +56,7 @@ export async function planPreviewData(
   const preview = parsePreviewStack(stack);
   if (preview === undefined) throw unavailable(`${stack} is not a preview`);
   if (view.get('stack', stackId(stack))?.Preview?.IsComplete) {
-    const message = 'The preview keeps its data. For a new copy, remove it first with "ruche stack rm --preview".';
+    const message = `The preview keeps its data. For a new copy, remove it first with "${COMMAND.stackRm} --preview".`;
     return { steps: [], findings: [finding('note', 'data', stack, message)] };
   }
   if (exchange.identity?.permissions.operates(preview.parent) === false)
@@ -131,7 +133,7 @@ async function findSources(ports: ApiPorts, exchange: Exchange, preview: Preview
   const saved = await (local.length === 0 ? catalog.backups() : availableBackups(catalog));
   const sources = chooseSources(preview, volumes, catalog.records, [...saved, ...local]);
   if (sources.length === 0) {
-    const advice = 'add the label ruche.volume.snapshots, or run "ruche backup now"';
+    const advice = `add the label ruche.volume.snapshots, or run ${quoteCommand({ Kind: 'back-up' })}`;
     throw unavailable([`the volumes of ${parent} have no snapshot`, ...catalog.notes, advice].join('; '));
   }
   const findings = volumes.map((volume): Finding => {

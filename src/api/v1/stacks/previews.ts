@@ -2,6 +2,7 @@ import { assert } from '../../../base/index.ts';
 import type { RequestOf } from '../../../contract/index.ts';
 import { controlError, isRemoved, putIfUnchanged } from '../../../control/index.ts';
 import {
+  advise,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_TTL_SECONDS,
   exactHostListType,
@@ -42,7 +43,9 @@ export async function updatePreviews(
   await commit(swarm, exchange.signal, 'the stack', (view) => {
     const stack = view.get('stack', stackId(name));
     if (stack === undefined || isRemoved(stack))
-      throw controlError('preview-refused', { reason: `the stack ${name} must first be deployed with "ruche deploy"` });
+      throw controlError('preview-refused', {
+        reason: advise`the stack ${name} must first be deployed with "${{ Kind: 'deploy' }}"`,
+      });
     Previews = applyUpdate(stack.Previews, update);
     for (const privilege of Previews.Allow ?? []) checkPrivilege(privilege, Previews);
     if (Previews.Enabled && Previews.Domain !== undefined) checkDomain(view, name, Previews.Domain);

@@ -8,7 +8,7 @@ import {
   type TagLookup,
   tagLookups,
 } from '../../../control/index.ts';
-import { type ImagePin, isUploadPin, parentStackOf, registryOfImage } from '../../../model/index.ts';
+import { commandOf, type ImagePin, isUploadPin, parentStackOf, registryOfImage } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { uploadRejection } from '../../access/image-rules.ts';
 import { apiError } from '../../errors.ts';
@@ -83,7 +83,11 @@ function describeLookupFailure(error: unknown, stack: string, image: string): st
   const reason = describeResolutionFailure(error);
   const isDenied = error instanceof RucheError && (error.kind === 'unauthorized' || error.kind === 'forbidden');
   if (!isDenied) return reason;
-  const login = `ruche registry login --stack ${parentStackOf(stack) ?? stack} ${registryOfImage(image)}`;
+  const login = commandOf({
+    Kind: 'store-registry-login',
+    Stack: parentStackOf(stack) ?? stack,
+    Registry: registryOfImage(image),
+  });
   return `${reason} (if the image is private, run "${login}")`;
 }
 

@@ -162,6 +162,18 @@ test("an operator's volume is marked, so that the node checks who owns it", asyn
   expect(JSON.stringify((await api.root('GET', '/services/shop_web')).Spec)).toContain('ruche.volume.claimed');
 });
 
+test("an error has its remedies as data, except in Docker's API", async () => {
+  await deployAsRoot(web());
+  expect((await api.send(operator, 'POST', `${SHOP}/rollback`, {})).body).toEqual({
+    message: 'stack shop has no earlier revision to roll back to; see "ruche stack history shop"',
+    Remedies: [{ Kind: 'list-revisions', Stack: 'shop' }],
+  });
+  const foreign = { Name: 'loose', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } };
+  expect((await api.send(operator, 'POST', '/services/create', foreign)).body).toEqual({
+    message: expect.stringContaining('use ruche deploy'),
+  });
+});
+
 test('an operator cannot restore a privileged revision, or touch the stack while it runs', async () => {
   await deployAsRoot(web(hostRoot));
   for (const [method, path, body] of [

@@ -1,14 +1,6 @@
 /** Lists and restores removed stacks. See docs/design/copies.md. */
 
-import {
-  compareText,
-  formatList,
-  formatShellArgument,
-  formatTimestamp,
-  type Instant,
-  messageOf,
-  RucheError,
-} from '../../../base/index.ts';
+import { compareText, formatList, formatTimestamp, type Instant, messageOf, RucheError } from '../../../base/index.ts';
 import type { RequestOf, RestorePlanInfo, StackRestorePlan, TrashedStackInfo } from '../../../contract/index.ts';
 import {
   allOf,
@@ -30,7 +22,9 @@ import {
   withoutHiddenNames,
 } from '../../../control/index.ts';
 import {
+  advise,
   type BackupSnapshot,
+  COMMAND,
   describeCopyOrigin,
   describeUnverified,
   describeVolumes,
@@ -38,6 +32,7 @@ import {
   LEVEL_0_7,
   nameOf,
   newestCopy,
+  quoteCommand,
   restoreCommand,
   TRASH_VOLUME_PREFIX,
   type VolumeRecord,
@@ -239,7 +234,7 @@ async function checkNoUnknownTrash(
     const unknown = volumes.find(({ Name }) => Name.startsWith(TRASH_VOLUME_PREFIX));
     if (unknown === undefined) continue;
     const names = describeVolumes(records.map(({ Name }) => Name));
-    const reason = `${nameOf('node', node)} has ${unknown.Name} in its trash without a readable mark, and that may be the data of ${names}; see "ruche status", or save it with "ruche volume export" and then remove it`;
+    const reason = advise`${nameOf('node', node)} has ${unknown.Name} in its trash without a readable mark, and that may be the data of ${names}; see "${{ Kind: 'show-status' }}", or save it with "${COMMAND.volumeExport}" and then remove it`;
     throw controlError('stack-conflict', { reason });
   }
 }
@@ -248,7 +243,7 @@ async function checkNoUnknownTrash(
 function describeClaims(stack: string, unverified: readonly BackupSnapshot[]): Warning[] {
   const hostnames = new Set(unverified.flatMap(({ Stack, Hostname }) => (Stack === stack ? Hostname : [])));
   if (hostnames.size === 0) return [];
-  const message = `the unverified copies on ${formatList([...hostnames].sort())} are not used, because the cluster has no record of that data there; to list them, run: ruche volume ls --trash`;
+  const message = advise`the unverified copies on ${formatList([...hostnames].sort())} are not used, because the cluster has no record of that data there; to list them, run: ${{ Kind: 'list-trash' }}`;
   return [warning('data-not-restored', stack, message)];
 }
 
@@ -275,6 +270,6 @@ function describeLoss(view: View, record: VolumeRecord, copy: BackupSnapshot | u
   else if (isSetAside(copy)) parts.push(`it gets ${describeCopyOrigin(copy)} on ${copy.Hostname}`);
   else parts.push(`it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`);
   if (copy === undefined && LastBackup !== undefined)
-    parts.push(`to find its backups, run "ruche volume snapshot ls ${formatShellArgument(Name)}"`);
+    parts.push(`to find its backups, run ${quoteCommand({ Kind: 'search-snapshots', Name })}`);
   return warning('data-not-restored', Name, parts.join('; '));
 }

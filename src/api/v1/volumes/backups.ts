@@ -9,7 +9,7 @@ import {
   stackOf,
   stateBackupRequest,
 } from '../../../control/index.ts';
-import { CLUSTER_BACKUP, newId, type Service } from '../../../model/index.ts';
+import { CLUSTER_BACKUP, COMMAND, newId, type Service } from '../../../model/index.ts';
 import { backupStatuses, describeBackups } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -53,7 +53,7 @@ export function backupHandlers(ports: ApiPorts) {
         // The repository never expires the last snapshots of a volume, so they would outlast the preview.
         if (isPreview(view, stackOf(service)))
           throw controlError('preview-refused', {
-            reason: 'a preview has no backups; to save its data, use "ruche volume export"',
+            reason: `a preview has no backups; to save its data, use "${COMMAND.volumeExport}"`,
           });
         return backupRequest(view, service, request, now);
       });

@@ -11,8 +11,10 @@ import {
   verifyCopy,
 } from '../../../control/index.ts';
 import {
+  advise,
   type BackupSnapshot,
   clockOffsetMs,
+  commandOf,
   hasSnapshots,
   isHostPath,
   isJob,
@@ -233,12 +235,12 @@ function findRecords(view: View, permissions: Permissions | undefined, name: str
   if (records.length > 0) return [...new Set(records)];
   if (ofStack.length === 0) throw controlError('object-not-found', { object: 'volume', id: name });
   throw controlError('volume-refused', {
-    reason: `the stack ${name} has no local snapshots; deploy it with "snapshots: 24h" under x-ruche, or run: ruche backup now`,
+    reason: advise`the stack ${name} has no local snapshots; deploy it with "snapshots: 24h" under x-ruche, or run: ${{ Kind: 'back-up' }}`,
   });
 }
 
 function describeObstacle(view: View, record: VolumeRecord): string {
   if (!record.IsPooled)
-    return `volume ${record.Name} has no local snapshots; deploy its service with the label ruche.volume.snapshots=24h, or run: ruche backup now`;
+    return `volume ${record.Name} has no local snapshots; deploy its service with the label ruche.volume.snapshots=24h, or run: ${commandOf({ Kind: 'back-up' })}`;
   return describeRecordProblem(view, record) ?? `no task has run with volume ${record.Name} yet`;
 }

@@ -16,6 +16,8 @@ import {
   warning,
 } from '../../../control/index.ts';
 import {
+  advise,
+  COMMAND,
   copyHolderOf,
   type Node,
   nameOf,
@@ -133,7 +135,7 @@ const failover: MoveKind<OperationPlan> = {
     const copy = chooseCopy(view, { Spec }, inventory, view.storeTime);
     if ('refusal' in copy)
       throw invalid(
-        `${copy.refusal}; return to the volume on a former node with "ruche volume reset --to", or see: ruche volume snapshot ls`,
+        advise`${copy.refusal}; return to the volume on a former node with "${COMMAND.volumeReset} --to", or see: ${{ Kind: 'search-snapshots' }}`,
       );
     const skew = `the volumes were not synced together, so their copies on ${Spec.Target.Hostname} may show different instants`;
     const ofCopy = copy.isAtomic ? [] : [warning('data-at-risk', sourceAs('standby', { Spec }).Replica, skew)];

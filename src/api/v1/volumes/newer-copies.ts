@@ -1,8 +1,9 @@
 /** Warns before older data replaces the newest copy that is left of a volume. See docs/design/copies.md. */
-import { formatShellArgument, formatTimestamp } from '../../../base/index.ts';
+import { formatTimestamp } from '../../../base/index.ts';
 import { findOriginal, isDataUnreachable, isLeftBehind, type Warning, warning } from '../../../control/index.ts';
 import {
   type BackupSnapshot,
+  commandOf,
   compareCopies,
   copyHolderOf,
   describeCopyOrigin,
@@ -77,7 +78,7 @@ function isNewer(copy: BackupSnapshot, successor: BackupSnapshot | undefined, re
 
 function describeClaim(copy: BackupSnapshot): string {
   const { Volume = '', Hostname } = copy;
-  return `${Hostname} reports a newer copy of volume ${Volume}, but ${describeUnverified(copy)}; to list it, run: ruche volume snapshot ls ${formatShellArgument(Volume)}`;
+  return `${Hostname} reports a newer copy of volume ${Volume}, but ${describeUnverified(copy)}; to list it, run: ${commandOf({ Kind: 'search-snapshots', Name: Volume })}`;
 }
 
 /** @param promotable The record of the copy, if a failover can use that copy. */
@@ -88,7 +89,7 @@ function describeCopy(snapshot: BackupSnapshot, promotable: VolumeRecord | undef
     : `a newer copy of volume ${Volume}, from ${formatTimestamp(Time)}`;
   if (promotable === undefined)
     return `${Hostname} has ${copy}; to use it instead, run: ${restoreCommand([ID])} --node ${Hostname}`;
-  return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ruche volume move ${formatShellArgument(Volume ?? '')} ${Hostname} --accept-data-loss`;
+  return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ${commandOf({ Kind: 'switch-to-standby', Replica: Volume ?? '', Node: Hostname })}`;
 }
 
 /** Returns the records that a restore or an import gives up. A snapshot can be of an earlier record than the current one. */

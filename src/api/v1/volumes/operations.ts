@@ -15,6 +15,7 @@ import {
 } from '../../../control/index.ts';
 import {
   changesNode,
+  commandOf,
   oldCopiesOf,
   subjectOfOperation,
   undoCommandOf,
@@ -72,7 +73,7 @@ export function operationHandlers({ swarm, random }: ApiPorts) {
 function describeLostTarget(view: View, { Spec: { Source, Target }, Status }: VolumeOperation): string | undefined {
   const isTargetReady = view.get('node', Target.NodeID)?.Status.State === 'ready';
   if (Status.Phase !== 'complete' || changesNode(Source) || isTargetReady) return undefined;
-  return `${Target.Hostname} has gone down since, so an undo must wait until it is back; its services continue only if they fail over to a standby; see: ruche status`;
+  return `${Target.Hostname} has gone down since, so an undo must wait until it is back; its services continue only if they fail over to a standby; see: ${commandOf({ Kind: 'show-status' })}`;
 }
 
 /** Viewers see only moves and failovers, because the error of a restore or an import can quote the data. */

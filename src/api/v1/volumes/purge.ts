@@ -1,8 +1,8 @@
 /** `ruche volume rm --purge`, which is the only command that deletes the cluster's data. See docs/design/copies.md. */
-import { formatList, formatShellArgument, withTimeout } from '../../../base/index.ts';
+import { formatList, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRemovalRequest } from '../../../contract/index.ts';
 import { findRepository, isDataUnreachable, trashPurge } from '../../../control/index.ts';
-import { type BackupSnapshot, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
+import { type BackupSnapshot, commandOf, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -109,7 +109,7 @@ function describePurge(
   const steps = [`Delete what the trash has of volume ${name} on ${formatList(hostnames)}. This cannot be undone.`];
   if (silent.length > 0) steps.push(`Any copies on ${formatList(silent)} stay, because they cannot be reached now.`);
   if (findRepository(view) !== undefined)
-    steps.push(`Any backups stay. To list them, run: ruche volume snapshot ls ${formatShellArgument(name)}`);
+    steps.push(`Any backups stay. To list them, run: ${commandOf({ Kind: 'search-snapshots', Name: name })}`);
 
   const records = trashed.flatMap(({ VolumeIDs: [id = ''] = [] }) => view.get('volumeRecord', id) ?? []);
   if (records.some((record) => isDataUnreachable(view, record)))

@@ -1,4 +1,4 @@
-import { formatShellArgument, type Instant, withTimeout } from '../../../base/index.ts';
+import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../../contract/index.ts';
 import {
   allOf,
@@ -23,6 +23,7 @@ import {
   volumeReset,
 } from '../../../control/index.ts';
 import {
+  commandOf,
   copyHolderOf,
   describeVolumes,
   expectedVolumeOf,
@@ -147,14 +148,14 @@ function describeOldCopies(view: View, record: VolumeRecord | undefined): string
   const nodes = unmarkedNodesOf(record ?? {}).flatMap((id) => view.get('node', id) ?? []);
   return nodes.map((node) => {
     const hostname = nameOf('node', node);
-    return `Warning: ${hostname} keeps an outdated copy. When it is back, run: ruche volume rm ${formatShellArgument(record?.Name ?? '')} --node ${hostname}`;
+    return `Warning: ${hostname} keeps an outdated copy. When it is back, run: ${commandOf({ Kind: 'remove-copy', Volumes: [record?.Name ?? ''], Node: hostname })}`;
   });
 }
 
 /** Only the daemon's own directories can go to the trash. */
 function describeRemoval(what: string, { Name, IsShared, Driver = 'local' }: ListedVolume): string {
   if (IsShared || Driver !== 'local') return `Remove ${what}. Its driver decides what happens to the data.`;
-  return `Move ${what} to the trash, which keeps it for seven days, unless the disk runs low. To free the space at once, then run: ruche volume rm --purge ${formatShellArgument(Name)}`;
+  return `Move ${what} to the trash, which keeps it for seven days, unless the disk runs low. To free the space at once, then run: ${commandOf({ Kind: 'purge-volumes', Volumes: [Name] })}`;
 }
 
 async function describeNewerCopies(
@@ -233,7 +234,7 @@ function describeHandover(view: View, record: VolumeRecord, target: Node): strin
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder === undefined) return [step];
   const standby = nameOf('node', holder);
-  const command = `ruche volume move ${formatShellArgument(record.Name)} ${standby} --accept-data-loss`;
+  const command = commandOf({ Kind: 'switch-to-standby', Replica: record.Name, Node: standby });
   return [
     step,
     `Warning: the copy on the standby ${standby} goes to the trash. If the disk of ${hostname} was restored from an image, that copy is newer; to use it instead, run: ${command}`,
@@ -249,7 +250,7 @@ function describeStandbyLoss(view: View, record: VolumeRecord, target: Node | un
   const loss = `Warning: the copy on the standby ${host} goes to the trash.`;
   const [service] = servicesOfRecord(view, record);
   if (service === undefined) return [loss];
-  const move = `ruche volume move ${formatShellArgument(nameOf('service', service))} ${host}`;
+  const move = commandOf({ Kind: 'move-data', Replica: nameOf('service', service), Node: host });
   return [`${loss} To continue there with the data, run "${move}" instead.`];
 }
 

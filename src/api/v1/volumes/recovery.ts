@@ -29,6 +29,7 @@ import {
   type BackupSnapshot,
   CLUSTER_RESTORE_ID,
   type ClusterRestore,
+  COMMAND,
   clockOffsetMs,
   copyHolderOf,
   isDatedInFuture,
@@ -215,7 +216,7 @@ async function projectFileWarnings(
 function explainReadFailure(error: unknown): never {
   if (!(error instanceof RucheError && error.code === 'restic-wrong-password')) throw error;
   throw invalid(
-    'wrong password for the backup repository; use the file that was given to "ruche backup repository set"',
+    `wrong password for the backup repository; use the file that was given to "${COMMAND.backupRepositorySet}"`,
   );
 }
 
@@ -285,7 +286,7 @@ async function recoverNode(
     const node = findSubject(view, 'node', exchange);
     if (node.Status.State === 'down') return node;
     throw invalid(
-      `${nameOf('node', node)} is not down, so it has newer data than its backups; to retire it, use: ruche node rm --move-to`,
+      `${nameOf('node', node)} is not down, so it has newer data than its backups; to retire it, use: ${COMMAND.nodeRm} --move-to`,
     );
   };
   const initial = await consistentView(swarm, signal);
@@ -307,7 +308,8 @@ async function recoverNode(
   const plan = planNodeRecovery(view, node, sources);
   rejectRefusedBackups(
     backupsOf(plan, snapshots),
-    () => 'to use an earlier backup, restore that volume first with "ruche volume restore --snapshot ID --node NODE"',
+    () =>
+      `to use an earlier backup, restore that volume first with "${COMMAND.volumeRestore} --snapshot ID --node NODE"`,
   );
   // A dry run fails for the same reasons as the failovers would.
   promotionCreations(view, plan.promotions, { now: plannedAt, random });

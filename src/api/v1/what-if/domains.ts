@@ -2,6 +2,7 @@ import { compareText } from '../../../base/index.ts';
 import { commandOf, type DnsZoneStatus, type DomainForecast, type Risk } from '../../../contract/index.ts';
 import type { Prediction } from '../../../control/index.ts';
 import {
+  COMMAND,
   candidateNodes,
   isIngressNode,
   isInZone,
@@ -9,6 +10,7 @@ import {
   type NodeId,
   nameOf,
   proxySettings,
+  quoteCommand,
   type Service,
   servedRoutes,
 } from '../../../model/index.ts';
@@ -19,9 +21,9 @@ type Verdict = Omit<DomainForecast, 'Host'>;
 
 const severity: Readonly<Record<Verdict['Outcome'], number>> = { reachable: 0, depends: 1, unreachable: 2 };
 
-const INGRESS_FIX = 'Run a working proxy on several nodes. See "ruche ingress status".';
+const INGRESS_FIX = `Run a working proxy on several nodes. See ${quoteCommand({ Kind: 'inspect-ingress' })}.`;
 
-const ZONE_FIX = 'Delegate the zone to three name servers. See "ruche ingress enable --dns-servers".';
+const ZONE_FIX = `Delegate the zone to three name servers. See "${COMMAND.ingressEnable} --dns-servers".`;
 
 /** Predicts whether clients still reach the host names of the routes. It keeps no reference to the store. */
 export class DomainAnalysis {
@@ -109,7 +111,10 @@ function zoneVerdict({ Name, Delegation, Nodes }: DnsZoneStatus, lost: readonly 
   if (remaining.every(({ State }) => State === 'unhealthy'))
     return { Outcome: 'unreachable', Reason: `no remaining node in ${Name} has a healthy proxy` };
   if (Delegation === 'correct') return { Outcome: 'reachable', Reason: `${Name} leads to the remaining proxies` };
-  return { Outcome: 'depends', Reason: `the delegation of ${Name} is ${Delegation}: see "ruche ingress status"` };
+  return {
+    Outcome: 'depends',
+    Reason: `the delegation of ${Name} is ${Delegation}: see ${quoteCommand({ Kind: 'inspect-ingress' })}`,
+  };
 }
 
 /** Keeps the worst forecast of each host name, and sorts them by name. */

@@ -11,6 +11,7 @@ import {
 } from '../../../control/index.ts';
 import { needsPrimary } from '../../../control/replicas/tasks/index.ts';
 import {
+  COMMAND,
   couldUseStandby,
   describeVolumes,
   desiredReplicas,
@@ -21,6 +22,7 @@ import {
   type NodeId,
   nameOf,
   type Permissions,
+  quoteCommand,
   restartPolicy,
   type Service,
 } from '../../../model/index.ts';
@@ -123,7 +125,7 @@ function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk
   if (holds) return [];
   const Fix =
     managers < 3
-      ? 'Run three managers. To add one, run "ruche node update --role manager NODE".'
+      ? `Run three managers. To add one, run "${COMMAND.nodeUpdate} --role manager NODE".`
       : 'Repair any unreachable manager, and place the managers so that a majority survives this failure.';
   const Message = `the managers lose their quorum (${remaining} of ${managers} remain), so no task is replaced`;
   return [{ Kind: 'quorum', Critical: true, Message, Fix }];
@@ -186,7 +188,7 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, relocations: 
 function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]): string {
   const obstacle = relocations.find((relocation) => relocation.obstacle !== undefined)?.obstacle;
   if (obstacle !== undefined) return `Its standby would not take over by itself: ${obstacle}.`;
-  if (hasStandby(service.Spec)) return 'Its standby is not ready. See "ruche status".';
+  if (hasStandby(service.Spec)) return `Its standby is not ready. See ${quoteCommand({ Kind: 'show-status' })}.`;
   const hasPostgresMount = service.Spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Target }) =>
     Target?.startsWith('/var/lib/postgresql'),
   );
@@ -195,14 +197,14 @@ function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]
     ? standbyAdvice(service)
     : 'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
   if (!isPostgres || needsPrimary(service)) return general;
-  return `${general} To lose no write, use "ruche recipe add postgres" instead.`;
+  return `${general} To lose no write, use "${COMMAND.recipeAdd} postgres" instead.`;
 }
 
 /** In a stack, a label on one service would leave the data of the others out. */
 function standbyAdvice(service: Service): string {
   return stackOf(service) === undefined
     ? 'Keep a copy on another node with the service label ruche.volume.standby=10s.'
-    : 'To keep a copy on another node, add "x-ruche: {standby: 10s}" to the Compose file, and run "ruche deploy".';
+    : `To keep a copy on another node, add "x-ruche: {standby: 10s}" to the Compose file, and run ${quoteCommand({ Kind: 'deploy' })}.`;
 }
 
 const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';

@@ -3,6 +3,7 @@ import Type from 'typebox';
 import { formatList, messageOf, sleep, withTimeout } from '../../../../base/index.ts';
 import {
   type Cluster,
+  commandOf,
   DEFAULT_DATA_PATH_PORT,
   dataPathAddressOf,
   ENCRYPTION_LABEL,
@@ -76,7 +77,8 @@ async function waitLocally(ports: ApiPorts, expected: OverlayEncryption, signal:
 }
 
 function requireProber({ portProber }: ApiPorts) {
-  if (portProber === undefined) throw new Error('it does not support overlay networks; run there: ruche doctor');
+  if (portProber === undefined)
+    throw new Error(`it does not support overlay networks; run there: ${commandOf({ Kind: 'check-host' })}`);
   return portProber;
 }
 

@@ -1,7 +1,7 @@
 import { baseError, RucheError } from '../../../../base/index.ts';
 import { controlError } from '../../../../control/index.ts';
 import { NETWORK_OPTION } from '../../../../engine/docker/index.ts';
-import { encodeJson } from '../../../../model/index.ts';
+import { COMMAND, encodeJson } from '../../../../model/index.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import type { ApiPorts } from '../../../ports.ts';
 import type { ApiObject } from '../representation.ts';
@@ -32,7 +32,7 @@ export async function callLocalEngine(
   const { method, path = '/create', query = '', body } = request;
   const { apiMinor, signal } = exchange;
   if (ports.engine?.requestNetworks === undefined)
-    throw baseError('not-implemented', { what: 'managing local networks (docker network)' });
+    throw baseError('not-implemented', { what: `managing local networks (${COMMAND.dockerNetwork})` });
   const text = request.text ?? (body === undefined ? undefined : encodeJson(body));
   return await ports.engine.requestNetworks({ method, path: `/networks${path}`, query, body: text, apiMinor, signal });
 }

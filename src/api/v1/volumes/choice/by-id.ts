@@ -1,7 +1,12 @@
-/** Finds the snapshots that `--snapshot` stands for. */
-import { formatShellArgument } from '../../../../base/index.ts';
 import { backupsOf, describeSnapshot, localSnapshotsOf, recordsOf } from '../../../../contract/index.ts';
-import { type BackupSnapshot, copiesWithId, isDatedInFuture, isLocalSnapshotId } from '../../../../model/index.ts';
+import {
+  advise,
+  type BackupSnapshot,
+  commandOf,
+  copiesWithId,
+  isDatedInFuture,
+  isLocalSnapshotId,
+} from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import { ofFormerVolumes, rejectFormerVolumes, type SnapshotCatalog } from './catalog.ts';
 
@@ -17,7 +22,7 @@ export async function chooseById(
   const backups = ids.every(isLocalSnapshotId) ? undefined : await catalog.backups();
   if (backups?.length === 0)
     throw invalid(
-      'there is no snapshot in the backup repository, or the cluster has no backup repository; an administrator can set one with: ruche backup repository set',
+      `there is no snapshot in the backup repository, or the cluster has no backup repository; an administrator can set one with: ${commandOf({ Kind: 'set-repository' })}`,
     );
   const saved = backupsOf(name, backups ?? [], catalog.records);
   const chosen = ids.flatMap((id) => selectSnapshots(isLocalSnapshotId(id) ? local : saved, id, name, catalog));
@@ -33,7 +38,7 @@ export async function chooseById(
   const lastDump = saved.findLast(({ Kind }) => Kind === 'dump');
   if (prefersDump && lastDump !== undefined && chosen.every(({ Kind }) => Kind === 'files'))
     throw invalid(
-      `the newest backup of ${name} has no dump, and the last one is ${describeSnapshot(lastDump)}; choose a snapshot by its ID: ruche volume snapshot ls ${formatShellArgument(name)}`,
+      advise`the newest backup of ${name} has no dump, and the last one is ${describeSnapshot(lastDump)}; choose a snapshot by its ID: ${{ Kind: 'search-snapshots', Name: name }}`,
     );
   return chosen;
 }
@@ -73,7 +78,7 @@ export function selectSnapshots(
   if (newest === undefined) throw invalid(`there is no snapshot${scope}`);
   if (isDatedInFuture(newest, nowMs))
     throw invalid(
-      `${describeSnapshot(newest)} is dated in the future, so it may not be the newest; choose one by its ID: ruche volume snapshot ls ${formatShellArgument(name)}`,
+      advise`${describeSnapshot(newest)} is dated in the future, so it may not be the newest; choose one by its ID: ${{ Kind: 'search-snapshots', Name: name }}`,
     );
   // After the loss of a node or the removal of a service, the newest snapshot is often that of an empty replacement.
   const seriesOf = ({ NodeID, ServiceID, Slot }: BackupSnapshot) => `${NodeID}/${ServiceID}/${Slot}`;
@@ -95,7 +100,7 @@ export function selectSnapshots(
   if (isReplicated && newest.Kind === 'dump' && isOfSameService && newest.SizeBytes >= formerBytes / 2) return [newest];
   if (others.length > 0)
     throw invalid(
-      `the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ruche volume snapshot ls ${formatShellArgument(name)}`,
+      advise`the snapshots${scope} come from several nodes, replicas or services, or from a volume that was replaced, so choose one by its ID: ${{ Kind: 'search-snapshots', Name: name }}`,
     );
   // A backup that has failed, or is still running, may have saved only some of the volumes.
   const missing = snapshots.find(
@@ -103,7 +108,7 @@ export function selectSnapshots(
   );
   if (missing?.Volume !== undefined)
     throw invalid(
-      `the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ruche volume snapshot ls ${formatShellArgument(name)}`,
+      advise`the newest backup${scope} does not include volume ${missing.Volume}, so choose the snapshots by their IDs: ${{ Kind: 'search-snapshots', Name: name }}`,
     );
   return [...new Map(ofBackup.map((snapshot) => [snapshot.Path, snapshot])).values()];
 }

@@ -1,5 +1,6 @@
 /** Finds the snapshots that show a volume or a service at a time. */
-import { formatMs, formatShellArgument, formatTimestamp } from '../../../../base/index.ts';
+
+import { formatMs, formatTimestamp } from '../../../../base/index.ts';
 import {
   backupsOf,
   describeSnapshot,
@@ -7,7 +8,7 @@ import {
   recordsOf,
   type VolumeRecordInfo,
 } from '../../../../contract/index.ts';
-import { type BackupSnapshot, isInHistory } from '../../../../model/index.ts';
+import { advise, type BackupSnapshot, commandOf, isInHistory } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import { selectSnapshots } from './by-id.ts';
 import { availableBackups, ofFormerVolumes, rejectFormerVolumes, type SnapshotCatalog } from './catalog.ts';
@@ -47,7 +48,7 @@ export async function chooseByTime(catalog: SnapshotCatalog, name: string, at: s
   const { Snapshots, Missing } = await catalog.local();
   const records = recordsOf(name, catalog.records);
   const matching = localSnapshotsOf(name, Snapshots, records);
-  const advice = `ruche volume snapshot ls ${formatShellArgument(name)}`;
+  const advice = commandOf({ Kind: 'search-snapshots', Name: name });
   requireAllNodes(records, Missing, advice);
   const live = recordsLiveAt(records, at);
   const isOfLiveData = (snapshot: BackupSnapshot) => !hasOtherData(snapshot, live);
@@ -88,10 +89,10 @@ export function selectLocalAt(
   const [newer, older] = [volumes.find((volume) => !hasHistory(volume)), volumes.find(hasHistory)];
   if (newer !== undefined && older !== undefined && newer.Name !== older.Name)
     throw invalid(
-      `volume ${newer.Name} has no local snapshot from that time, so name one volume, such as ${older.Name}, or choose the snapshots by their IDs: ruche volume snapshot ls ${formatShellArgument(name)}`,
+      advise`volume ${newer.Name} has no local snapshot from that time, so name one volume, such as ${older.Name}, or choose the snapshots by their IDs: ${{ Kind: 'search-snapshots', Name: name }}`,
     );
   throw invalid(
-    `${name} has several replicas, or volumes without a common snapshot from that time, so choose the snapshots by their IDs: ruche volume snapshot ls ${formatShellArgument(name)}`,
+    advise`${name} has several replicas, or volumes without a common snapshot from that time, so choose the snapshots by their IDs: ${{ Kind: 'search-snapshots', Name: name }}`,
   );
 }
 

@@ -3,9 +3,11 @@
  * removal, give the name to a new volume record. The snapshots of the previous record keep that name, but `--at` must
  * choose them only for a time before the change. See docs/design/copies.md.
  */
-import { formatShellArgument, formatTimestamp } from '../../../../base/index.ts';
+
+import { formatTimestamp } from '../../../../base/index.ts';
 import type { VolumeRecordInfo } from '../../../../contract/index.ts';
 import type { BackupSnapshot, Timestamp } from '../../../../model/index.ts';
+import { advise } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 
 type KnownRecord = Pick<
@@ -48,7 +50,7 @@ export function recordsLiveAt(records: readonly KnownRecord[], time: Timestamp):
 function replacedRecord({ Name, CreatedAt, ReplacedBranches: Branches }: KnownRecord, ID: string): LiveRecord {
   if (Branches !== undefined) return { ID, Name, Branches, isExclusive: true };
   throw invalid(
-    `volume ${Name} was reset at ${formatTimestamp(CreatedAt)}, and its history before that is no longer known, so choose a snapshot by its ID: ruche volume snapshot ls ${formatShellArgument(Name)}`,
+    advise`volume ${Name} was reset at ${formatTimestamp(CreatedAt)}, and its history before that is no longer known, so choose a snapshot by its ID: ${{ Kind: 'search-snapshots', Name }}`,
   );
 }
 

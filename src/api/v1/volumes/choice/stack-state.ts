@@ -1,7 +1,13 @@
 /** Finds the snapshots that show all data of a stack at a time. See "The whole application" in docs/design/standby.md. */
 import { formatList, messageOf, RucheError } from '../../../../base/index.ts';
 import { type StackData, usersOf, type VolumeRecordInfo, withoutSharedData } from '../../../../contract/index.ts';
-import { type BackupSnapshot, describeSpread, isInHistory, matchOlderBackup } from '../../../../model/index.ts';
+import {
+  type BackupSnapshot,
+  commandOf,
+  describeSpread,
+  isInHistory,
+  matchOlderBackup,
+} from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import { chooseByTime, currentUntil, MAX_STATE_AGE_MS, newestCommonInstant, requireAllNodes } from './by-time.ts';
 import type { SnapshotCatalog } from './catalog.ts';
@@ -26,7 +32,7 @@ export async function chooseStackState(
   at: string,
 ): Promise<StackState> {
   const { Snapshots, Missing } = await catalog.local();
-  requireAllNodes(records, Missing, 'ruche volume snapshot ls');
+  requireAllNodes(records, Missing, commandOf({ Kind: 'search-snapshots' }));
   const obstacles = new Map<string, string>(
     shared.flatMap((record) =>
       usersOf(record).map((service) => [service, `another stack writes to ${record.Name} too`] as const),
@@ -116,7 +122,9 @@ export function describeState(
   );
   const warnings = Array.from(leftOut, ([service, kept]) => {
     const names = formatList([...new Set(kept.map(({ Name }) => Name))]);
-    const cause = obstacles.get(service) ?? `to restore it too, run: ruche restore ${service} --at TIME`;
+    const cause =
+      obstacles.get(service) ??
+      `to restore it too, run: ${commandOf({ Kind: 'restore-earlier-data', Service: service })}`;
     return `${service} keeps its current data in ${names}; ${cause}`;
   });
   if (steps.length <= 1) return { steps, warnings };
