@@ -1,10 +1,9 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Command, Option } from 'commander';
-import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, downloadTo, formatAddress } from '../client/index.ts';
 import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
-import { UNENCRYPTED_BACKUP_WARNING } from '../model/index.ts';
+import { COMMAND, commandLine, UNENCRYPTED_BACKUP_WARNING } from '../model/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -65,7 +64,7 @@ async function backUpNow(
   const { output } = flags;
   if (output === undefined && flags.passphraseFile !== undefined) throw usageError('--passphrase-file needs --output');
   if (service !== undefined && output !== undefined)
-    throw usageError('--output saves only the cluster state; to copy a volume to a file, use: ruche volume export');
+    throw usageError(`--output saves only the cluster state; to copy a volume to a file, use: ${COMMAND.volumeExport}`);
   if (service !== undefined) return await backUp(service, flags);
   if (flags.files || flags.acceptSize || flags.detach || flags.cancel || flags.json)
     throw usageError('--files, --accept-size, --detach, --cancel and --json need the name of a service');
@@ -118,10 +117,10 @@ export async function restoreOffline(file: string, options: OfflineRestoreFlags)
 
 /** Returns a command that verifies a new backup. It gets the passphrase from the same source as the backup did. */
 export function verifyInstructions(file: string, daemon: DaemonAddress, { passphraseFile }: PassphraseOption): string {
-  const verify = `ruche backup verify ${formatShellArgument(file)} --passphrase-file ${formatShellArgument(passphraseFile ?? '-')}`;
+  const verify = commandLine(COMMAND.backupVerify, file, '--passphrase-file', passphraseFile ?? '-');
   if (passphraseFile === '-') return `To check it, pipe the passphrase into: ${verify}`;
   if (passphraseFile !== undefined) return `To check it, run: ${verify}`;
-  const unlockKey = `docker -H ${formatShellArgument(formatAddress(daemon))} swarm unlock-key -q`;
+  const unlockKey = commandLine('docker', '-H', formatAddress(daemon), 'swarm', 'unlock-key', '-q');
   return `It is encrypted with the swarm's current unlock key. To check it, run: ${unlockKey} | ${verify}`;
 }
 

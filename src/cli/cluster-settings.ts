@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { formatList } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
-import { type Cluster, ENCRYPTION_LABEL, isClusterEncrypted, pathMtuOf } from '../model/index.ts';
+import { type Cluster, COMMAND, commandOf, ENCRYPTION_LABEL, isClusterEncrypted, pathMtuOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect, parseWholeNumber } from './options.ts';
@@ -32,7 +32,7 @@ export function registerSettings(cluster: Command): void {
       printJson({ ID, Spec });
     });
   withConnection(cluster.command('update'))
-    .description('Change the settings for which "docker swarm update" has no option')
+    .description(`Change the settings for which "${COMMAND.dockerSwarmUpdate}" has no option`)
     .option('--encryption', 'Encrypt all traffic between nodes, which pauses it for a few seconds')
     .option('--no-encryption', 'Encrypt only the networks that have the option "encrypted"')
     .option('--label-add <key=value>', 'Set a cluster label, such as ruche.eviction.pause=2m (repeatable)', collect)
@@ -45,12 +45,12 @@ async function update(flags: UpdateFlags): Promise<void> {
   const { labelAdd = [], labelRm = [], slowFollowerEntries, encryption } = flags;
   const invalid = (reason: string) => cliError('cluster-update-invalid', { reason });
   if (labelAdd.length + labelRm.length === 0 && slowFollowerEntries === undefined && encryption === undefined)
-    throw invalid('name a setting; see: ruche cluster update --help');
+    throw invalid(`name a setting; see: ${COMMAND.clusterUpdate} --help`);
   const daemon = await resolveDaemon(flags);
   const { Version, Spec } = await fetchApi<Swarm>(daemon, '/swarm');
   const labels = new Map(Object.entries(Spec.Labels ?? {}));
   for (const key of new Set(labelRm))
-    if (!labels.delete(key)) throw invalid(`it has no label ${key}; see: ruche cluster inspect`);
+    if (!labels.delete(key)) throw invalid(`it has no label ${key}; see: ${commandOf({ Kind: 'inspect-cluster' })}`);
   for (const label of labelAdd) {
     const at = label.indexOf('=');
     if (at < 1) throw invalid(`--label-add needs KEY=VALUE, but got "${label}"`);

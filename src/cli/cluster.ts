@@ -3,6 +3,7 @@ import { messageOf } from '../base/index.ts';
 import type { DaemonAddress } from '../client/index.ts';
 import type { DataReplica } from '../contract/index.ts';
 import type { Node } from '../model/index.ts';
+import { COMMAND, commandOf } from '../model/index.ts';
 import {
   addNodes,
   checkNewMachine,
@@ -109,9 +110,10 @@ export function registerCluster(
     .option('--dry-run', 'Install Ruche, which reads the repository, and only show the plan')
     .option('-y, --yes', 'Do not prompt after the plan')
     .addOption(
-      new Option('--lab <name>', 'Use the hosts of a lab from "ruche lab up --no-swarm" instead of machines').conflicts(
-        ['packages', 'packagesKey', 'advertise', 'managers', 'username', 'name'],
-      ),
+      new Option(
+        '--lab <name>',
+        `Use the hosts of a lab from "${COMMAND.labUp} --no-swarm" instead of machines`,
+      ).conflicts(['packages', 'packagesKey', 'advertise', 'managers', 'username', 'name']),
     )
     .option(...packagesOption)
     .option(...keyOption)
@@ -208,7 +210,7 @@ async function add(targets: string[], flags: AddFlags): Promise<void> {
       managers.map(({ target }) => target),
     );
     await printProtection(daemon);
-    printPlain('', 'Running tasks stay on their nodes. To spread them, run: ruche rebalance');
+    printPlain('', `Running tasks stay on their nodes. To spread them, run: ${commandOf({ Kind: 'rebalance' })}`);
   });
 }
 
@@ -242,7 +244,7 @@ async function reboot(names: string[], flags: ConnectionOptions & { dryRun?: tru
     if (flags.dryRun) return;
     if (!flags.yes) await confirm('Reboot them?');
     await plan.apply();
-    printPlain('The nodes are back. To spread the tasks over them again, run: ruche rebalance');
+    printPlain(`The nodes are back. To spread the tasks over them again, run: ${commandOf({ Kind: 'rebalance' })}`);
   });
 }
 
@@ -273,7 +275,7 @@ async function warnAboutTwoManagers(daemon: DaemonAddress, removed: Node): Promi
   const remaining = (await fetchNodes(daemon)).filter(({ ID, Spec }) => Spec.Role === 'manager' && ID !== removed.ID);
   if (removed.Spec.Role !== 'manager' || remaining.length !== 2) return;
   printNote(
-    'Warning: two managers remain, so the cluster survives the loss of neither, and nothing fails over; for a third one, run: ruche node update --role manager NODE',
+    `Warning: two managers remain, so the cluster survives the loss of neither, and nothing fails over; for a third one, run: ${COMMAND.nodeUpdate} --role manager NODE`,
   );
 }
 
@@ -291,7 +293,7 @@ async function create(targets: string[], { managers, ingress, ...flags }: Create
     await logIn(machines);
     if (ingress) await enableIngress(machines[0].daemon);
     await printProtection(machines[0].daemon);
-    printPlain('', 'To deploy a Compose project, run in its directory: ruche deploy');
+    printPlain('', `To deploy a Compose project, run in its directory: ${commandOf({ Kind: 'deploy' })}`);
   });
 }
 

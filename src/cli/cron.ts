@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { formatMs, messageOf } from '../base/index.ts';
 import { type DaemonAddress, demultiplex, fetchApi, streamTransport } from '../client/index.ts';
 import { type RunInfo, type ScheduledJobInfo, type StartedRun, v1 } from '../contract/index.ts';
+import { COMMAND, commandOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { detachOnInterrupt } from './interrupt.ts';
@@ -78,7 +79,9 @@ export function registerCron(program: Command): void {
 
 /** Waits for a run, and sets the exit status to that of its failed task, or to 1 if it has not succeeded for another reason. */
 async function finishRun(daemon: DaemonAddress, service: string, { ServiceID, Number: number }: StartedRun) {
-  const stopListening = detachOnInterrupt(() => `Detached. To cancel the run, use: ruche cron cancel ${service}`);
+  const stopListening = detachOnInterrupt(
+    () => `Detached. To cancel the run, use: ${commandOf({ Kind: 'cancel-run', Service: service })}`,
+  );
   for (;;) {
     const { Runs } = await retryDuringOutage('run', () =>
       fetchApi(daemon, v1('GET /services/{id}/runs', { id: ServiceID })),
@@ -116,7 +119,7 @@ async function printLogs(daemon: DaemonAddress, { TaskIDs, UnlistedTasks }: RunI
     }
   }
   if (UnlistedTasks !== undefined)
-    report(`The logs of ${UnlistedTasks} earlier tasks of this run are left out. To see all, use: ruche logs`);
+    report(`The logs of ${UnlistedTasks} earlier tasks of this run are left out. To see all, use: ${COMMAND.logs}`);
   return isComplete;
 }
 

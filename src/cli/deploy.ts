@@ -3,6 +3,7 @@ import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type Plan, v1 } from '../contract/index.ts';
 import {
+  COMMAND,
   type ConflictResolution,
   conflictResolutions,
   type PullPolicy,
@@ -72,7 +73,7 @@ export function registerDeploy(program: Command): void {
     .option('--no-cache', 'Build the images, and run every step again')
     .option('--no-build', 'Ignore the key "build", and deploy the images that exist under their names')
     .option('--no-ingress', "Do not enable the ingress for the cluster's first route")
-    .option('--with-registry-auth', 'Give the services the credentials that "docker login" has stored')
+    .option('--with-registry-auth', `Give the services the credentials that "${COMMAND.dockerLogin}" has stored`)
     .option(
       '--local-data <choice>',
       'Whether a new volume gets the files that Git ignores in its directory: copy, skip, or PATH=CHOICE (repeatable)',
@@ -85,7 +86,7 @@ export function registerDeploy(program: Command): void {
       ).choices(conflictResolutions),
     )
     .option('--allow-empty-volumes', 'Create the missing volumes even if a node that may have them does not respond')
-    .option('--no-snapshot', 'Take no snapshots first, so that "ruche rollback --data" cannot undo this release')
+    .option('--no-snapshot', `Take no snapshots first, so that "${COMMAND.rollback} --data" cannot undo this release`)
     .option(
       '--remove-untracked <path>',
       'Remove the deployed files at this path in the project that this checkout does not have (repeatable)',
@@ -178,7 +179,7 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
     // Until a revision has succeeded, a note may explain why.
     const known = plan.Current === undefined ? [] : knownNotes;
     const { notes, warnings, omittedWarnings } = notesForPlan(stack.notes, known, isVerbose(flags));
-    const untracked = checkout.describe(plan);
+    const untracked = checkout.describe(plan, isVerbose(flags));
     return {
       notes: [...disabled.map(describeDisabledService), ...imageNotes, ...notes, ...untracked.notes],
       risks: untracked.risks,

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import { callApi, fetchApi } from '../client/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, type Finding, formatFindings } from '../diagnostics/index.ts';
+import { commandOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
 import { printResult } from './output.ts';
@@ -65,7 +66,7 @@ interface DaemonInfo {
 function membershipFindings(info: DaemonInfo | undefined): Finding[] {
   if (info !== undefined && info.Swarm?.LocalNodeState !== 'inactive') return [];
   const detail = info === undefined ? 'no Ruche daemon responds on this machine' : 'this machine is in no cluster';
-  const fix = `run this command on a node of the cluster${info === undefined ? ', or start the daemon: systemctl start ruche' : ''}`;
+  const fix = `run this command on a node of the cluster${info === undefined ? `, or start the daemon: ${commandOf({ Kind: 'start-daemon' })}` : ''}`;
   return [{ name: 'node', state: 'missing', detail, fix }];
 }
 

@@ -1,6 +1,7 @@
 /** Chooses the variables of `ruche env copy`. */
 import { formatList } from '../base/index.ts';
 import type { DeployedCheckout, RequestOf } from '../contract/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { cliError } from './errors.ts';
 
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
@@ -22,7 +23,7 @@ export function copyOfVariables(
   const chosen = names.length > 0 ? names : [...values.keys()];
   const refused = (reason: string) => cliError('env-copy-refused', { source, reason });
   if (chosen.length === 0)
-    throw refused('it has no stored variables; to store those of a file, use "ruche env import"');
+    throw refused(`it has no stored variables; to store those of a file, use "${COMMAND.envImport}"`);
   const templates = new Map(Object.entries(Templates));
   const authors = new Map(Object.entries(OtherAuthors?.Variables ?? {}));
   const Variables = chosen.map((Name) => {

@@ -3,6 +3,7 @@ import { posix } from 'node:path';
 import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
 import { describeVariableUpdate, GENERATED_PASSWORD_BYTES, type RequestOf, v1 } from '../contract/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { copyOfVariables } from './env-copy.ts';
 import type { ListVariablesFlags } from './env-list.ts';
@@ -138,7 +139,7 @@ async function importFile(file: string, flags: EnvFlags): Promise<void> {
   const loaded = loadVariableFile({ files, variables, storedVariables, workingDirectory: '/' }, path);
   for (const note of loaded.notes) printNote(`Warning: ${formatDiagnostic(note)}`);
   if (loaded.notes.length > 0)
-    printNote('An imported reference does not see .env. Store the variables that it needs with "ruche env set".');
+    printNote(`An imported reference does not see .env. Store the variables that it needs with "${COMMAND.envSet}".`);
   const Variables = loaded.variables.map(({ name, value, template }) => ({
     Name: name,
     Value: value,

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
+import { COMMAND, commandOf, quoteCommand } from '../model/index.ts';
 
 export const cliError = defineErrors({
   'shell-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
@@ -18,17 +19,17 @@ export const cliError = defineErrors({
   },
   'object-unknown': {
     kind: 'notFound',
-    message: ({ kind, name }: { kind: string; name: string }) =>
-      `there is no ${kind} named ${name}; to list them, run: ruche ${kind} ls`,
+    message: ({ kind, name }: { kind: 'config' | 'network' | 'secret'; name: string }) =>
+      `there is no ${kind} named ${name}; to list them, run: ${COMMAND[`${kind}Ls`]}`,
   },
   'dashboard-disabled': {
     kind: 'invalid',
-    message: () => 'the dashboard is off; to turn it on, run: ruche endpoint enable',
+    message: () => `the dashboard is off; to turn it on, run: ${commandOf({ Kind: 'enable-endpoint' })}`,
   },
   'recipe-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `there is no recipe named ${name}; to list the recipes, run: ruche recipe ls`,
+      `there is no recipe named ${name}; to list the recipes, run: ${COMMAND.recipeLs}`,
   },
   'recipe-not-updatable': {
     kind: 'invalid',
@@ -37,22 +38,22 @@ export const cliError = defineErrors({
   'service-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `service ${name} not found; to list the services, run: ruche ps --all-stacks`,
+      `service ${name} not found; to list the services, run: ${commandOf({ Kind: 'list-services' })}`,
   },
   'stack-without-services': {
     kind: 'notFound',
     message: ({ stack }: { stack: string }) =>
-      `the stack ${stack} has no services on this cluster; deploy it, or put its name under "name:" in the Compose file, or pass --stack with a name from: ruche stack ls`,
+      `the stack ${stack} has no services on this cluster; deploy it, or put its name under "name:" in the Compose file, or pass --stack with a name from: ${commandOf({ Kind: 'list-stacks' })}`,
   },
   'service-not-ready': {
     kind: 'unavailable',
     message: ({ name, reason }: { name: string; reason: string }) =>
-      `${name}: ${reason}\nTo investigate, run: ruche explain ${name}`,
+      `${name}: ${reason}\nTo investigate, run: ${commandOf({ Kind: 'explain', Service: name })}`,
   },
   'restart-without-replicas': {
     kind: 'invalid',
     message: ({ names }: { names: string }) =>
-      `${names}: there are no replicas to restart; start a service with "ruche scale", or a scheduled job with "ruche cron run"; to repeat another job, name it`,
+      `${names}: there are no replicas to restart; start a service with "${COMMAND.scale}", or a scheduled job with "${COMMAND.cronRun}"; to repeat another job, name it`,
   },
   'scale-argument-invalid': {
     kind: 'invalid',
@@ -96,12 +97,12 @@ export const cliError = defineErrors({
   },
   'stack-name-required': {
     kind: 'invalid',
-    message: () => 'to delete volumes without a prompt, name the stack: ruche stack rm --volumes --yes STACK',
+    message: () => `to delete volumes without a prompt, name the stack: ${COMMAND.stackRm} --volumes --yes STACK`,
   },
   'encryption-unconfirmed': {
     kind: 'unavailable',
     message: ({ nodes }: { nodes: string }) =>
-      `the setting is saved, but these nodes have not confirmed it: ${nodes}. A node with the former setting is cut off from the others, and switches when it reconnects. See "ruche status", and then repeat this command`,
+      `the setting is saved, but these nodes have not confirmed it: ${nodes}. A node with the former setting is cut off from the others, and switches when it reconnects. See ${quoteCommand({ Kind: 'show-status' })}, and then repeat this command`,
   },
   'logs-interrupted': {
     kind: 'unavailable',
@@ -132,7 +133,7 @@ export const cliError = defineErrors({
   'ingress-not-running': {
     kind: 'unavailable',
     message: ({ reasons }: { reasons: readonly string[] }) =>
-      `the ingress is enabled, but it does not work everywhere yet:\n  ${reasons.join('\n  ')}\nThe nodes keep trying. To follow them, run: ruche ingress status`,
+      `the ingress is enabled, but it does not work everywhere yet:\n  ${reasons.join('\n  ')}\nThe nodes keep trying. To follow them, run: ${commandOf({ Kind: 'inspect-ingress' })}`,
   },
   'ingress-renewal-failed': {
     kind: 'unavailable',
@@ -149,7 +150,7 @@ export const cliError = defineErrors({
   },
   'ingress-ca-missing': {
     kind: 'notFound',
-    message: () => 'the cluster has no internal CA yet; it is created by: ruche ingress enable',
+    message: () => `the cluster has no internal CA yet; it is created by: ${commandOf({ Kind: 'enable-ingress' })}`,
   },
   'package-assembly-failed': {
     kind: 'invalid',
@@ -183,7 +184,7 @@ export const cliError = defineErrors({
   'login-name-unverified': {
     kind: 'invalid',
     message: ({ cause }: { cause: unknown }) =>
-      `cannot verify the endpoint's certificate (${messageOf(cause)}); an administrator can add this name with: ruche endpoint enable --name`,
+      `cannot verify the endpoint's certificate (${messageOf(cause)}); an administrator can add this name with: ${COMMAND.endpointEnable} --name`,
   },
   'login-ca-unverified': {
     kind: 'invalid',
@@ -194,7 +195,7 @@ export const cliError = defineErrors({
   'endpoint-not-served': {
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) =>
-      `this manager cannot serve the endpoint (${reason}); free the port, or run: ruche endpoint enable --port PORT`,
+      `this manager cannot serve the endpoint (${reason}); free the port, or run: ${COMMAND.endpointEnable} --port PORT`,
   },
   'context-of-other-cluster': {
     kind: 'conflict',
@@ -235,12 +236,12 @@ export const cliError = defineErrors({
   'login-ca-changed': {
     kind: 'conflict',
     message: ({ context }: { context: string }) =>
-      `the context "${context}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with "ruche endpoint status", and for a second cluster, use --name`,
+      `the context "${context}" trusts another CA; if the CA was rotated, pass the --fingerprint that an administrator prints with ${quoteCommand({ Kind: 'inspect-endpoint' })}, and for a second cluster, use --name`,
   },
   'logout-with-token': {
     kind: 'invalid',
     message: () =>
-      'a token needs no logout; to revoke the token, run "ruche token rm", and to end a login, name it with --context',
+      `a token needs no logout; to revoke the token, run "${COMMAND.tokenRm}", and to end a login, name it with --context`,
   },
   'trust-claim-invalid': {
     kind: 'invalid',
@@ -255,7 +256,7 @@ export const cliError = defineErrors({
   'trust-rule-missing': {
     kind: 'invalid',
     message: ({ name }: { name: string }) =>
-      `${name} is an ordinary user; to list the trust rules, run: ruche sso trust ls`,
+      `${name} is an ordinary user; to list the trust rules, run: ${commandOf({ Kind: 'list-trust-rules' })}`,
   },
   'token-stack-repeated': {
     kind: 'invalid',
@@ -269,7 +270,7 @@ export const cliError = defineErrors({
   'cluster-not-selected': {
     kind: 'invalid',
     message: () =>
-      'no cluster is selected; run "ruche cluster create USER@HOST" or "ruche login URL", select a login with DOCKER_CONTEXT, or set RUCHE_URL and RUCHE_TOKEN',
+      `no cluster is selected; run "${COMMAND.clusterCreate} USER@HOST" or "${COMMAND.login} URL", select a login with DOCKER_CONTEXT, or set RUCHE_URL and RUCHE_TOKEN`,
   },
   'project-on-other-drive': {
     kind: 'invalid',
@@ -281,18 +282,19 @@ export const cliError = defineErrors({
   },
   'run-unknown': {
     kind: 'invalid',
-    message: ({ service }: { service: string }) => `no such run is kept; see "ruche cron ls ${service}"`,
+    message: ({ service }: { service: string }) =>
+      `no such run is kept; see ${quoteCommand({ Kind: 'list-runs', Service: service })}`,
   },
   'run-without-tasks': {
     kind: 'invalid',
     message: ({ number }: { number: number }) =>
-      `run ${number} has no tasks, or they were removed with their logs; to keep more, use "docker swarm update --task-history-limit"`,
+      `run ${number} has no tasks, or they were removed with their logs; to keep more, use "${COMMAND.dockerSwarmUpdate} --task-history-limit"`,
   },
   'login-canceled': { kind: 'invalid', message: () => 'the login was canceled' },
   'login-ca-file-outdated': {
     kind: 'invalid',
     message: ({ file }: { file: string }) =>
-      `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ruche endpoint status`,
+      `${file} does not contain the endpoint's current CA, which may have been rotated; use the --fingerprint that an administrator prints with: ${commandOf({ Kind: 'inspect-endpoint' })}`,
   },
   'login-browser-timeout': { kind: 'unavailable', message: () => 'the browser did not return in time; log in again' },
   'watch-failed': {
@@ -320,7 +322,7 @@ export const cliError = defineErrors({
   },
   'upload-needs-archive': {
     kind: 'invalid',
-    message: () => 'name an archive, or pipe one in: docker save IMAGE | ruche image upload',
+    message: () => `name an archive, or pipe one in: ${COMMAND.dockerSave} IMAGE | ${COMMAND.imageUpload}`,
   },
   'upload-interrupted': { kind: 'unavailable', message: () => 'the upload was interrupted; repeat it to continue' },
   'upload-needs-name': {
@@ -371,7 +373,7 @@ export const cliError = defineErrors({
   },
   'network-doctor-needs-root': {
     kind: 'forbidden',
-    message: () => "inspecting this node's networks requires root; run: sudo ruche network doctor",
+    message: () => `inspecting this node's networks requires root; run: sudo ${COMMAND.networkDoctor}`,
   },
   'report-log-unavailable': {
     kind: 'unavailable',
@@ -427,10 +429,10 @@ export const cliError = defineErrors({
     kind: 'invalid',
     message: ({ name }: { name: string }) => `${JSON.stringify(name)} is not a valid service name or task ID`,
   },
-  'join-role-required': { kind: 'invalid', message: () => '--quiet needs a role: ruche join-token --quiet worker' },
+  'join-role-required': { kind: 'invalid', message: () => `--quiet needs a role: ${COMMAND.joinToken} --quiet worker` },
   'token-flag-required': {
     kind: 'invalid',
-    message: () => '--token or --token-file is required; to get a token, run on a manager: ruche join-token',
+    message: () => `--token or --token-file is required; to get a token, run on a manager: ${COMMAND.joinToken}`,
   },
   'registry-helper-failed': {
     kind: 'unavailable',
@@ -456,7 +458,7 @@ export const cliError = defineErrors({
   'stack-ingress-failed': {
     kind: 'unavailable',
     message: ({ name, reason }: { name: string; reason: string }) =>
-      `${reason}\nThe nodes keep trying, and the deployment continues. To follow it, run: ruche stack wait ${name}`,
+      `${reason}\nThe nodes keep trying, and the deployment continues. To follow it, run: ${commandOf({ Kind: 'follow-deployment', Stack: name })}`,
   },
   'stack-plan-refused': {
     kind: 'invalid',
@@ -465,7 +467,7 @@ export const cliError = defineErrors({
   'override-file-ignored': {
     kind: 'invalid',
     message: ({ reason, main, override }: { reason: string; main: string; override: string }) =>
-      `nothing was changed, because ${reason}. To deploy without that file, add: -f ${main}\nTo deploy with it, add: -f ${main} -f ${override}\nFor "ruche run", name the files in a variable instead: COMPOSE_FILE=${main}`,
+      `nothing was changed, because ${reason}. To deploy without that file, add: -f ${main}\nTo deploy with it, add: -f ${main} -f ${override}\nFor "${COMMAND.run}", name the files in a variable instead: COMPOSE_FILE=${main}`,
   },
   'stack-plan-unconfirmed': {
     kind: 'invalid',
@@ -475,7 +477,7 @@ export const cliError = defineErrors({
   'stack-submission-unknown': {
     kind: 'unavailable',
     message: ({ name, cause }: { name: string; cause: unknown }) =>
-      `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ruche stack history ${name}`,
+      `the deployment may or may not have started (${messageOf(cause)}); to find out, run: ${commandOf({ Kind: 'list-revisions', Stack: name })}`,
   },
   'change-declined': { kind: 'invalid', message: () => 'nothing was changed' },
   'preview-project-unsafe': {
@@ -494,12 +496,13 @@ export const cliError = defineErrors({
   },
   'stack-revision-invalid': {
     kind: 'invalid',
-    message: ({ text }: { text: string }) => `"${text}" is not a revision; "ruche stack history" lists their numbers`,
+    message: ({ text }: { text: string }) =>
+      `"${text}" is not a revision; "${COMMAND.stackHistory}" lists their numbers`,
   },
   'stack-watch-failed': {
     kind: 'unavailable',
     message: ({ name, cause }: { name: string; cause: unknown }) =>
-      `the result of the deployment is unknown (${messageOf(cause)}); the cluster continues it, and you can follow it with: ruche stack wait ${name}`,
+      `the result of the deployment is unknown (${messageOf(cause)}); the cluster continues it, and you can follow it with: ${commandOf({ Kind: 'follow-deployment', Stack: name })}`,
   },
   'stack-volumes-denied': {
     kind: 'invalid',
@@ -509,12 +512,12 @@ export const cliError = defineErrors({
   'stack-not-started': {
     kind: 'conflict',
     message: ({ name, reason }: { name: string; reason: string }) =>
-      `the stack is back with its data, but it cannot start: ${reason}\nOnce that is solved, run: ruche rollback ${name}`,
+      `the stack is back with its data, but it cannot start: ${reason}\nOnce that is solved, run: ${commandOf({ Kind: 'roll-back-stack', Stack: name })}`,
   },
   'stack-volumes-remain': {
     kind: 'unavailable',
     message: ({ stack, problems }: { stack: string; problems: readonly string[] }) =>
-      `the stack is removed, but some of its volumes may remain:\n  ${problems.join('\n  ')}\nYou can run the command again. To undo it instead, run: ruche restore ${stack} --from-trash`,
+      `the stack is removed, but some of its volumes may remain:\n  ${problems.join('\n  ')}\nYou can run the command again. To undo it instead, run: ${commandOf({ Kind: 'restore-stack', Stack: stack })}`,
   },
   'export-directory-missing': {
     kind: 'notFound',
@@ -550,15 +553,16 @@ export const cliError = defineErrors({
   'target-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `no service or task is named ${JSON.stringify(name)}; to list the services, run: ruche ps --all-stacks`,
+      `no service or task is named ${JSON.stringify(name)}; to list the services, run: ${commandOf({ Kind: 'list-services' })}`,
   },
   'target-has-no-task': {
     kind: 'conflict',
-    message: ({ name }: { name: string }) => `service ${name} has no running task; run: ruche explain ${name}`,
+    message: ({ name }: { name: string }) =>
+      `service ${name} has no running task; run: ${commandOf({ Kind: 'explain', Service: name })}`,
   },
   'top-needs-terminal': {
     kind: 'invalid',
-    message: () => 'top needs a terminal; use "ssh -t" on a remote host, or "ruche status --json" in a script',
+    message: () => `top needs a terminal; use "ssh -t" on a remote host, or "${COMMAND.status} --json" in a script`,
   },
   'replica-count-invalid': {
     kind: 'invalid',

@@ -1,6 +1,6 @@
 import { formatList } from '../base/index.ts';
 import type { DaemonAddress } from '../client/index.ts';
-import { modelError, type Node, nameOf } from '../model/index.ts';
+import { commandOf, modelError, type Node, nameOf } from '../model/index.ts';
 import { listNodes } from '../provision/index.ts';
 import { readInventory } from './inventory.ts';
 import { printNote } from './output.ts';
@@ -14,7 +14,7 @@ export async function warnAboutFormerManager(daemon: DaemonAddress, node: Node):
   const name = nameOf('node', node);
   if (keepsKey)
     printNote(
-      `Warning: the disk of ${name} may still have the CA key and all secrets. If someone else can get that disk, change the secrets and run: docker swarm ca --rotate`,
+      `Warning: the disk of ${name} may still have the CA key and all secrets. If someone else can get that disk, change the secrets and run: ${commandOf({ Kind: 'rotate-ca' })}`,
     );
   const absent = (await listNodes(daemon)).filter(({ ID, Status }) => ID !== node.ID && Status.State !== 'ready');
   if (absent.length === 0) return;

@@ -7,8 +7,10 @@ import { formatBytes, formatList, plural } from '../base/index.ts';
 import { fetchApi, uploadTo } from '../client/index.ts';
 import { type CatalogImage, v1 } from '../contract/index.ts';
 import { packImages, type SavedImage, shortId, withSavedImages, writeArchive } from '../images/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
+import { packExample } from './help/examples.ts';
 import { showLayerProgress, uploadImage } from './image-upload.ts';
 import { requireReadable } from './input-files.ts';
 import { collect, type ListFlags, quietOption } from './options.ts';
@@ -26,21 +28,14 @@ interface PackFlags extends ConnectionOptions {
   readonly output?: string;
 }
 
-const examples = `
-Example: package a website together with this host's Node.js:
-
-  ruche image pack site --at /site --program node --tag site:v1 \\
-    --change 'ENTRYPOINT ["node", "/site/server.js"]' --change 'EXPOSE 8080' --change 'USER nobody' \\
-    --change 'HEALTHCHECK --interval=2s CMD ["node", "/site/check.js"]'
-
-To load the image into another daemon, add: --output - | docker load`;
-
 /** Registers the commands for images without a registry. */
 export function registerImage(program: Command): void {
   const image = program.command('image').description('Upload, list and create images that need no registry');
   withConnection(image.command('upload [archive]'))
-    .summary('Upload the output of docker save to the cluster')
-    .description('Upload the output of docker save, from a file or the standard input. Only missing layers are sent')
+    .summary(`Upload the output of ${COMMAND.dockerSave} to the cluster`)
+    .description(
+      `Upload the output of ${COMMAND.dockerSave}, from a file or the standard input. Only missing layers are sent`,
+    )
     .option('--stack <name>', 'Make the names visible only to this stack')
     .option('-t, --tag <name>', 'Use this name for all images in the archive, which must have different platforms')
     .action(upload);
@@ -61,15 +56,15 @@ export function registerImage(program: Command): void {
     .option('-p, --program <name>', 'Host executable to include as /bin/NAME, by name or path (repeatable)', collect)
     .option(
       '-c, --change <instruction>',
-      'Dockerfile instruction to apply, as in docker import --change (repeatable)',
+      `Dockerfile instruction to apply, as in ${COMMAND.dockerImport} --change (repeatable)`,
       collect,
     )
     .option('--at <directory>', 'Destination of the folder inside the image', '/')
     .option(
       '-o, --output <file>',
-      'Write an archive for docker load to a file, or - for stdout, instead of loading the image',
+      `Write an archive for ${COMMAND.dockerLoad} to a file, or - for stdout, instead of loading the image`,
     )
-    .addHelpText('after', examples)
+    .addHelpText('after', packExample)
     .action(pack);
 }
 

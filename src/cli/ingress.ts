@@ -5,12 +5,16 @@ import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type CertificateStatus, type IngressStatus, v1 } from '../contract/index.ts';
 import {
   type Cluster,
+  COMMAND,
+  commandLine,
+  commandOf,
   errorPageType,
   HEALTH_PATH,
   LETS_ENCRYPT_DIRECTORY,
   parseAddress,
   parsePrefix,
   prefixContains,
+  quoteCommand,
 } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -247,7 +251,8 @@ function describeDefaultTls({ DefaultTLS, ACMEDirectory }: IngressStatus): strin
 
 async function renewCertificate(daemon: DaemonAddress, host: string): Promise<void> {
   const failure = (reason: string) => cliError('ingress-renewal-failed', { host, reason: printable(reason) });
-  if (!(await readStatus(daemon)).Enabled) throw failure('the ingress is disabled; run "ruche ingress enable"');
+  if (!(await readStatus(daemon)).Enabled)
+    throw failure(`the ingress is disabled; run ${quoteCommand({ Kind: 'enable-ingress' })}`);
   await fetchApi(daemon, v1('POST /ingress/certificates/{id}/renew', { id: host }));
   writeError(`Waiting for the certificate of ${host}. The cluster continues if you interrupt this command.\n`);
   const deadline = performance.now() + RENEWAL_TIMEOUT_MS;
@@ -262,7 +267,7 @@ async function renewCertificate(daemon: DaemonAddress, host: string): Promise<vo
     }
     await delay(RENEWAL_POLL_MS);
   }
-  throw failure('the cluster is still trying; see "ruche ingress status"');
+  throw failure(`the cluster is still trying; see ${quoteCommand({ Kind: 'inspect-ingress' })}`);
 }
 
 function describeCertificate({ Source, ExpiresAt }: CertificateStatus): string {
@@ -279,7 +284,10 @@ function certificateProblems(routes: IngressStatus['Routes']): readonly (readonl
     if (RetryAt === undefined) return [[`${host}: ${Problem}`]];
     const waitMinutes = Math.max(0, Math.ceil((Date.parse(RetryAt) - Date.now()) / 60_000));
     const next = waitMinutes === 0 ? 'is due' : `is in ${plural(waitMinutes, 'minute')}`;
-    return [[`${host}: ${Problem}`], [`  The next attempt ${next}. To try now, run: ruche ingress renew ${host}`]];
+    return [
+      [`${host}: ${Problem}`],
+      [`  The next attempt ${next}. To try now, run: ${commandLine(COMMAND.ingressRenew, host)}`],
+    ];
   });
 }
 
@@ -344,7 +352,8 @@ function routeProblem({
 }: IngressStatus['Routes'][number]): string | undefined {
   if (Omitted) return Problem;
   if (Maintenance) return 'in maintenance';
-  if (Tasks === 0 && RedirectTo === undefined) return Problem ?? `no task is ready: run "ruche explain ${Service}"`;
+  if (Tasks === 0 && RedirectTo === undefined)
+    return Problem ?? `no task is ready: run ${quoteCommand({ Kind: 'explain', Service })}`;
   return Certificate?.State === 'valid' ? undefined : Certificate?.State;
 }
 
@@ -362,7 +371,8 @@ function formatIngressStatus(status: IngressStatus): string {
     return [url, target, plural(route.Tasks, 'task'), certificate, problem];
   });
   const routes = section('Routes', String(Routes.length), routeRows);
-  if (!Enabled) return `${section('Ingress', 'disabled. To start it, run: ruche ingress enable', [])}\n\n${routes}`;
+  if (!Enabled)
+    return `${section('Ingress', `disabled. To start it, run: ${commandOf({ Kind: 'enable-ingress' })}`, [])}\n\n${routes}`;
   const notes = [[describeDefaultTls(status)]];
   if (status.FloatingAddress !== undefined) {
     const { Address, Holders, Problems } = status.FloatingAddress;

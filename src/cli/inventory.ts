@@ -1,6 +1,7 @@
 import { compareText } from '../base/index.ts';
 import { type DaemonAddress, followFeed, streamTransport } from '../client/index.ts';
 import type { FeedKind, FeedMessage, FeedObject, ServiceSummary } from '../contract/index.ts';
+import { commandOf } from '../model/index.ts';
 import { cliError } from './errors.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { printNote } from './output.ts';
@@ -32,7 +33,9 @@ export async function readInventory(daemon: DaemonAddress, kinds: readonly FeedK
 /** Without a leader, prints a warning and sets the exit status. */
 export function warnIfStale({ leader }: Inventory): void {
   if (leader !== undefined) return;
-  printNote('ruche: the cluster has no leader, so this list may be out of date; run: ruche status');
+  printNote(
+    `ruche: the cluster has no leader, so this list may be out of date; run: ${commandOf({ Kind: 'show-status' })}`,
+  );
   process.exitCode = PROBLEM_STATUS;
 }
 

@@ -1,4 +1,5 @@
 import { type HostState, hostPaths, type Lab, labHostAddress, type PoolStatus } from '../lab/index.ts';
+import { COMMAND } from '../model/index.ts';
 
 const GIB = 1024 ** 3;
 /** Without a terminal, a long step prints its progress at this interval, in milliseconds. */
@@ -52,10 +53,10 @@ export function formatLabInstructions(lab: Lab, alias?: string): string {
     `  export DOCKER_HOST=unix://${hostPaths(lab, first).socket}`,
     ...(alias === undefined ? [] : [`  ${alias}`]),
     '',
-    lab.isSwarm ? '  ruche status' : '  ruche init',
-    `  ruche lab exec${labFlag} ${last.name} hostname`,
-    '  ruche lab ls',
-    `  ruche lab down${labFlag}`,
+    lab.isSwarm ? `  ${COMMAND.status}` : `  ${COMMAND.init}`,
+    `  ${COMMAND.labExec}${labFlag} ${last.name} hostname`,
+    `  ${COMMAND.labLs}`,
+    `  ${COMMAND.labDown}${labFlag}`,
     '',
     '',
   ].join('\n');

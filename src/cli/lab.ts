@@ -37,6 +37,7 @@ import {
   wipeHosts,
   withOwnSrv,
 } from '../lab/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { spawn } from '../os/index.ts';
 import { selfCommand, shellAlias } from './executable.ts';
 import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress, summarizeLab } from './lab-output.ts';
@@ -222,15 +223,15 @@ async function up(flags: UpFlags): Promise<void> {
   writeOutput(formatLabInstructions(lab, shellAlias()) + output);
   if (flags.attach !== true) return;
   if (wasUp) {
-    writeOutput('The lab was already running and will stay up. To remove it, run `ruche lab down`.\n');
-    if (lab.isSwarm) writeOutput('To open its dashboard, run `ruche lab dashboard`.\n');
+    writeOutput(`The lab was already running and will stay up. To remove it, run \`${COMMAND.labDown}\`.\n`);
+    if (lab.isSwarm) writeOutput(`To open its dashboard, run \`${COMMAND.labDashboard}\`.\n`);
     return;
   }
   const waitForStop = await watchLab(lab);
   // The lab is usable without its dashboard, and Ctrl-C must still remove it.
   if (lab.isSwarm)
     await openDashboard(lab, stop.signal).catch((error: unknown) =>
-      writeError(`${messageOf(error)}\nTo start the dashboard again, run \`ruche lab dashboard\`.\n`),
+      writeError(`${messageOf(error)}\nTo start the dashboard again, run \`${COMMAND.labDashboard}\`.\n`),
     );
   writeOutput('Press Ctrl-C to remove the lab.\n');
   if (!(await waitForStop(stop.signal))) {
@@ -307,7 +308,7 @@ async function list(flags: ListFlags): Promise<void> {
   );
   if (flags.json) return printJson(found.map(({ lab, states }) => summarizeLab(lab, states)));
   const texts = found.map(({ lab, states, pools }) => formatLab(lab, states, pools));
-  writeOutput(texts.length === 0 ? 'No labs found. To create one, run: ruche lab up\n' : texts.join('\n'));
+  writeOutput(texts.length === 0 ? `No labs found. To create one, run: ${COMMAND.labUp}\n` : texts.join('\n'));
 }
 
 async function execute(name: string, command: string[], flags: LabFlag): Promise<void> {

@@ -1,8 +1,7 @@
 import { Argument, type Command, Option } from 'commander';
 import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
-import { formatShellArgument } from '../base/index.ts';
 import { type DaemonAddress, fetchApi, withoutFailover } from '../client/index.ts';
-import { ENCRYPTION_LABEL } from '../model/index.ts';
+import { COMMAND, commandLine, ENCRYPTION_LABEL } from '../model/index.ts';
 import { type JoinTokens, readJoinTokens } from '../provision/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -108,7 +107,7 @@ async function init(flags: InitFlags): Promise<void> {
   printResult(
     flags,
     details,
-    `${created}\n\n${joinCommand(details, 'Worker')}\n\nTo add a manager, run: ruche join-token manager`,
+    `${created}\n\n${joinCommand(details, 'Worker')}\n\nTo add a manager, run: ${COMMAND.joinToken} manager`,
   );
 }
 
@@ -155,6 +154,6 @@ async function joinDetails(daemon: DaemonAddress): Promise<JoinDetails> {
 }
 
 function joinCommand({ Address, JoinTokens }: JoinDetails, role: 'Worker' | 'Manager'): string {
-  const command = `ruche join --token ${JoinTokens[role]} ${formatShellArgument(Address)}`;
+  const command = commandLine(COMMAND.join, '--token', JoinTokens[role], Address);
   return `To add a ${role.toLowerCase()}, run this command on its host:\n\n  ${command}`;
 }

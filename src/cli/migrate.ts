@@ -14,7 +14,7 @@ import {
   readSecrets,
   writeExport,
 } from '../migrate/index.ts';
-import { STACK_LABEL } from '../model/index.ts';
+import { commandOf, STACK_LABEL } from '../model/index.ts';
 import { readPassphrase } from './backup.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -124,7 +124,9 @@ async function importFile(file: string, flags: ImportFlags): Promise<void> {
     signal: interruption(),
     progress,
   });
-  progress('The import is complete. To see whether the services have started, run: ruche status');
+  progress(
+    `The import is complete. To see whether the services have started, run: ${commandOf({ Kind: 'show-status' })}`,
+  );
 }
 
 function report(inventory: Inventory): void {

@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type DrainEffect, type ServiceSummary, v1 } from '../contract/index.ts';
-import { isInProgress, type Node, nameOf, SSH_LABEL } from '../model/index.ts';
+import { COMMAND, commandOf, isInProgress, type Node, nameOf, SSH_LABEL } from '../model/index.ts';
 import { getNode, updateNode } from '../provision/index.ts';
 import { announceManagers, withdrawManager } from './access/endpoint-names.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
@@ -41,7 +41,7 @@ function collectNodeLabel(text: string, previous?: Readonly<Record<string, strin
 
 async function update(names: readonly string[], flags: UpdateFlags): Promise<void> {
   if ((flags.availability ?? flags.role ?? flags.labelAdd ?? flags.labelRm) === undefined)
-    throw cliError('node-update-invalid', { reason: 'name a change; see: ruche node update --help' });
+    throw cliError('node-update-invalid', { reason: `name a change; see: ${COMMAND.nodeUpdate} --help` });
   const daemon = await resolveDaemon(flags);
 
   // A mistyped name or label must be found before the first node changes.
@@ -67,14 +67,17 @@ async function update(names: readonly string[], flags: UpdateFlags): Promise<voi
     await announceManagers(daemon, sshTargets);
   }
   if (flags.availability === 'drain')
-    printPlain('Tasks take a while to leave a drained node. To see where they are, run: ruche ps --all-stacks');
-  if (flags.role !== undefined) printPlain('A change of role takes a moment. To check the managers, run: ruche status');
+    printPlain(
+      `Tasks take a while to leave a drained node. To see where they are, run: ${commandOf({ Kind: 'list-services' })}`,
+    );
+  if (flags.role !== undefined)
+    printPlain(`A change of role takes a moment. To check the managers, run: ${commandOf({ Kind: 'show-status' })}`);
 }
 
 function requireLabels(node: Node, keys: readonly string[]): void {
   const missing = keys.find((key) => !Object.hasOwn(node.Spec.Labels ?? {}, key));
   if (missing === undefined) return;
-  const reason = `${nameOf('node', node)} has no label ${missing}; to see the labels, run: ruche node ls --json`;
+  const reason = `${nameOf('node', node)} has no label ${missing}; to see the labels, run: ${commandOf({ Kind: 'list-node-labels' })}`;
   throw cliError('node-update-invalid', { reason });
 }
 

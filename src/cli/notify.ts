@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import { plural } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
 import { type DestinationInfo, type DestinationRequest, v1 } from '../contract/index.ts';
-import { DESTINATION_NAME, type DestinationFormat, destinationFormats } from '../model/index.ts';
+import { COMMAND, commandLine, DESTINATION_NAME, type DestinationFormat, destinationFormats } from '../model/index.ts';
 import { apiCommand, type CommonFlags } from './access/flags.ts';
 import { resolveDaemon } from './connection.ts';
 import { cliError } from './errors.ts';
@@ -71,7 +71,7 @@ async function create(name: string, url: string | undefined, flags: CreateFlags)
     added.Format === 'heartbeat'
       ? `The leader now requests ${added.MaskedURL} every ${added.IntervalSeconds} s.`
       : `Notifications now go to ${added.MaskedURL} in the format ${added.Format}.`;
-  printResult(flags, added, outcome, `To try it, run: ruche notify test ${name}`);
+  printResult(flags, added, outcome, `To try it, run: ${commandLine(COMMAND.notifyTest, name)}`);
 }
 
 async function list(flags: CommonFlags & ListFlags): Promise<void> {
@@ -95,7 +95,7 @@ function describeFailure({ Name, Failure, QueuedEvents }: DestinationInfo): stri
   return [
     '',
     `${Name} has been failing since ${formatUtcTime(Failure.Since)}, because ${Failure.Reason}.`,
-    `The leader keeps trying${retried}. To change the URL, use "ruche notify create --replace".`,
+    `The leader keeps trying${retried}. To change the URL, use "${COMMAND.notifyCreate} --replace".`,
   ];
 }
 

@@ -5,7 +5,7 @@ import { open } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { skipUnless } from '../../test/support/skip.ts';
-import { formatZonedTime, printableJson, terminalText } from './output.ts';
+import { formatRoughly, formatZonedTime, printableJson, terminalText } from './output.ts';
 
 async function printTwice(output: 'pipe' | number): Promise<[unknown, string]> {
   const script = `import { handleOutputErrors, print, printNote } from '${new URL('output.ts', import.meta.url)}';
@@ -54,4 +54,13 @@ test('text for a terminal keeps only its styles and its lines', () => {
 test('printed JSON keeps its values', () => {
   const value = 'é\x1b[2J\x9b1A\u202e\u2028';
   expect(JSON.parse(terminalText(printableJson(JSON.stringify(value))))).toBe(value);
+});
+
+test.each([
+  [-5_000, '1 minute'],
+  [90 * 60_000, '90 minutes'],
+  [36 * 3_600_000, '36 hours'],
+  [7 * 86_400_000 - 90_000, '7 days'],
+])('formats %d ms roughly as %s', (durationMs, text) => {
+  expect(formatRoughly(durationMs)).toBe(text);
 });

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { stripVTControlCharacters, styleText } from 'node:util';
-import { formatTimestamp, sanitizeLine, sanitizeText } from '../base/index.ts';
+import { formatTimestamp, plural, sanitizeLine, sanitizeText } from '../base/index.ts';
 import { errorCode } from '../os/index.ts';
 
 export type Style = 'bold' | 'dim' | 'inverse' | 'red' | 'green' | 'yellow';
@@ -129,6 +129,14 @@ export function formatZonedTime(time: string, timeZone: string): string {
   const withZoneName = new Date(time).toLocaleString('en', { timeZone, timeZoneName: 'longOffset' });
   const offset = /[+-](?!00:00)\d\d:\d\d$/.exec(withZoneName)?.[0] ?? 'Z';
   return localTime + offset;
+}
+
+/** Formats a duration for a sentence, such as `7 days`. It uses the largest unit of which there are two or more. */
+export function formatRoughly(durationMs: number): string {
+  const minutes = Math.max(1, Math.round(durationMs / 60_000));
+  if (minutes < 120) return plural(minutes, 'minute');
+  const hours = Math.round(minutes / 60);
+  return hours < 48 ? plural(hours, 'hour') : plural(Math.round(hours / 24), 'day');
 }
 
 /** Formats an age in its largest unit, such as `3h`. */

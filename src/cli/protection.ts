@@ -3,6 +3,7 @@ import { formatList, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import { type ClusterVolumes, type IngressStatus, type Resilience, v1 } from '../contract/index.ts';
 import type { Node } from '../model/index.ts';
+import { COMMAND, commandOf } from '../model/index.ts';
 import { listNodes, TOLERANT_MANAGERS } from '../provision/index.ts';
 import { printNote, printPlain } from './output.ts';
 
@@ -29,7 +30,9 @@ export async function printProtection(daemon: DaemonAddress): Promise<void> {
     const nodes = await listNodes(daemon);
     if (nodes.length <= MAX_NODES) printPlain('', ...describeProtection(await readSetup(daemon, nodes)));
   } catch (error) {
-    printNote(`Warning: it is unknown what a failure would break (${messageOf(error)}); run: ruche what-if`);
+    printNote(
+      `Warning: it is unknown what a failure would break (${messageOf(error)}); run: ${commandOf({ Kind: 'assess-failures' })}`,
+    );
   }
 }
 
@@ -57,10 +60,11 @@ function managerGaps({ nodes }: ClusterSetup): Gap[] {
       ? 'Everything stops if this server fails.'
       : 'With fewer than three managers, no task is replaced if a manager fails.';
   if (nodes.length === 1)
-    return [{ problem, fix: 'To grow to three servers, run: ruche node add USER@HOST USER@HOST' }];
-  if (workers.length < missing) return [{ problem, fix: 'Add a third server with: ruche node add USER@HOST' }];
+    return [{ problem, fix: `To grow to three servers, run: ${COMMAND.nodeAdd} USER@HOST USER@HOST` }];
+  if (workers.length < missing)
+    return [{ problem, fix: `Add a third server with: ${commandOf({ Kind: 'add-node' })}` }];
   const names = workers.slice(0, missing).map((worker) => argumentFor(worker, nodes));
-  return [{ problem, fix: `To have three, run: ruche node update --role manager ${names.join(' ')}` }];
+  return [{ problem, fix: `To have three, run: ${COMMAND.nodeUpdate} --role manager ${names.join(' ')}` }];
 }
 
 /** Names a node in a command. A node chooses its own host name, and servers from one image often have the same. */
@@ -84,12 +88,13 @@ function entryGaps({ nodes, ingress }: ClusterSetup): Gap[] {
   const hasFailover =
     ingress.FloatingAddress !== undefined || ingress.DNSZone !== undefined || ingress.TrustedProxies.length > 0;
   const [zoneProblem] = ingress.DNSZone?.Problems ?? [];
-  if (zoneProblem !== undefined) return [{ problem: `${zoneProblem}.`, fix: 'For details, run: ruche ingress status' }];
+  if (zoneProblem !== undefined)
+    return [{ problem: `${zoneProblem}.`, fix: `For details, run: ${commandOf({ Kind: 'inspect-ingress' })}` }];
   if (!ingress.Enabled || nodes.length === 1 || hasFailover) return [];
   return [
     {
       problem: 'Your sites are unreachable if the server in their DNS records fails.',
-      fix: 'Use a load balancer, or run: ruche ingress enable --dns-zone SUBDOMAIN',
+      fix: `Use a load balancer, or run: ${commandOf({ Kind: 'enable-zone' })}`,
     },
   ];
 }
@@ -99,7 +104,7 @@ function backupGaps({ volumes, hasRepository }: ClusterSetup): Gap[] {
   if (!hasRepository)
     gaps.push({
       problem: 'Nothing is backed up.',
-      fix: 'To choose a place, run: ruche backup repository set LOCATION',
+      fix: `To choose a place, run: ${commandOf({ Kind: 'set-repository' })}`,
     });
   const unsaved = volumes.filter(
     ({ Services, LastBackup, IsShared, IsSuperseded }) =>
@@ -108,7 +113,7 @@ function backupGaps({ volumes, hasRepository }: ClusterSetup): Gap[] {
   if (unsaved.length > 0)
     gaps.push({
       problem: `These volumes have no backup: ${formatList([...new Set(unsaved.map(({ Name }) => Name))])}.`,
-      fix: 'Make sure that their services have the label ruche.backup.schedule, and run: ruche backup now',
+      fix: `Make sure that their services have the label ruche.backup.schedule, and run: ${commandOf({ Kind: 'back-up' })}`,
     });
   return gaps;
 }

@@ -3,6 +3,7 @@ import { type Command, Option } from 'commander';
 import { formatList, messageOf, plural } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import { type RebalancePlan, type RebalanceStatus, v1 } from '../contract/index.ts';
+import { commandOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printResult, writeError } from './output.ts';
 import { POLL_MS, retryDuringOutage } from './polling.ts';
@@ -54,7 +55,9 @@ async function rebalance(daemon: DaemonAddress, names: readonly string[], option
   };
   const started = (await Promise.all(plan.Services.map(start))).flat();
   if (started.length === 0) return false;
-  print('\nThe cluster moves the tasks, even if this command ends. To stop it, run: ruche rebalance --cancel');
+  print(
+    `\nThe cluster moves the tasks, even if this command ends. To stop it, run: ${commandOf({ Kind: 'cancel-rebalance' })}`,
+  );
   const hasFinished = options.detach || (await follow(daemon, started));
   return hasFinished && coversRequest && started.length === plan.Services.length;
 }

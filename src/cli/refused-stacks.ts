@@ -3,6 +3,7 @@ import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import {
   anonymousPaths,
+  COMMAND,
   declaredAffinityOf,
   declaresSoleWriter,
   describeDumpChoice,
@@ -176,7 +177,7 @@ export function describeRefusedStacks(
   });
   if (sections.length === 0) return [];
   return [
-    'These stacks keep running as they are. Their next "ruche deploy" is refused, unless the file has the line below or no longer has the setting.',
+    `These stacks keep running as they are. Their next "${COMMAND.deploy}" is refused, unless the file has the line below or no longer has the setting.`,
     ...sections,
   ];
 }

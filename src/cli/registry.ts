@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { fetchApi } from '../client/index.ts';
 import { type RegistryLoginRequest, v1 } from '../contract/index.ts';
-import { parseRegistryHost } from '../model/index.ts';
+import { COMMAND, parseRegistryHost } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { type ListFlags, quietOption } from './options.ts';
@@ -27,7 +27,7 @@ export function registerRegistry(program: Command): void {
     .option('-u, --username <name>', 'User name (default: prompt)')
     .option('--password-file <file>', 'File with the password or token, or - for stdin (default: prompt)')
     .addOption(
-      new Option('--password-stdin', 'Read the password or token from stdin, as docker login does').conflicts(
+      new Option('--password-stdin', `Read the password or token from stdin, as ${COMMAND.dockerLogin} does`).conflicts(
         'passwordFile',
       ),
     )

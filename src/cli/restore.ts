@@ -4,7 +4,7 @@ import { statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type StackRestorePlan, type TrashedStackInfo, type VolumeOperationInfo, v1 } from '../contract/index.ts';
-import { describeVolumes } from '../model/index.ts';
+import { COMMAND, commandLine, commandOf, describeVolumes, quoteCommand } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { collect, parseTime } from './options.ts';
@@ -70,8 +70,8 @@ async function restoreByName(
     const isFile = typed !== undefined && statSync(typed, { throwIfNoEntry: false })?.isFile();
     throw usageError(
       isFile
-        ? `to restore a manager from a file, run: ruche cluster restore --offline ${typed}`
-        : 'choose a time, as in "ruche restore --at 10m", or undo a removal with --from-trash',
+        ? `to restore a manager from a file, run: ${commandLine(COMMAND.clusterRestore, '--offline', typed)}`
+        : `choose a time, as in "${COMMAND.restore} --at 10m", or undo a removal with --from-trash`,
     );
   }
   // A short name from the project must never reach another stack that happens to have that name.
@@ -91,14 +91,14 @@ async function restoreFromTrash(
   const removal = chooseByTime(removals, ({ RemovedAt }) => RemovedAt, flags.at);
   if (flags.at === undefined && removals.length > 1)
     printNote(
-      `The trash also has earlier removals of ${name}. To choose one, add --at with a time from: ruche volume ls --trash`,
+      `The trash also has earlier removals of ${name}. To choose one, add --at with a time from: ${commandOf({ Kind: 'list-trash' })}`,
     );
   if (removal !== undefined) return await restoreStack(daemon, removal, flags);
 
   const copy = await chooseTrashedVolume(daemon, volume, flags.at);
   if (copy !== undefined) return await restoreVolumes(daemon, [copy], flags);
   throw usageError(
-    `the trash has no stack or volume ${name}${removals.length > 0 ? ' from after that time' : ''}; to list it, run: ruche volume ls --trash`,
+    `the trash has no stack or volume ${name}${removals.length > 0 ? ' from after that time' : ''}; to list it, run: ${commandOf({ Kind: 'list-trash' })}`,
   );
 }
 
@@ -132,7 +132,7 @@ async function restoreStack(daemon: DaemonAddress, removal: TrashedStackInfo, fl
   }
   if (Operation !== undefined) await followRestore(daemon, Operation, report);
   if (Obstacle !== undefined) throw cliError('stack-not-started', { name, reason: printable(Obstacle) });
-  printPlain('To start the stack, run "ruche deploy" in its project.');
+  printPlain(`To start the stack, run ${quoteCommand({ Kind: 'deploy' })} in its project.`);
 }
 
 function describePlan({ Name, RemovedAt }: TrashedStackInfo, plan: StackRestorePlan): string[] {

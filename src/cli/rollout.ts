@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { formatBytes, formatMs } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type RolloutStatus, v1, type WorkloadUsage } from '../contract/index.ts';
+import { commandOf } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { alignColumns, paint, print, printable, printJson } from './output.ts';
 import { POLL_MS } from './polling.ts';
@@ -66,7 +67,7 @@ export async function followRollout(daemon: DaemonAddress, change: Change): Prom
   for (;;) {
     const { State, Message = '' } = await readProgress(daemon, change);
     if (State === 'failed') {
-      print(paint('red', printable(`${Message}; run: ruche explain ${ServiceName}`)));
+      print(paint('red', printable(`${Message}; run: ${commandOf({ Kind: 'explain', Service: ServiceName })}`)));
       return false;
     }
     const { Rollout, Current, Previous } = await readRollout(daemon, ServiceID);
@@ -97,7 +98,8 @@ function formatRollout(status: RolloutStatus, usage: WorkloadUsage): string {
     const remainingSeconds = Math.max(0, Math.round((Date.parse(PromotesAt) - Date.now()) / 1000));
     notes.push(`The canary is promoted in ${formatMs(remainingSeconds * 1000)}, unless one of its tasks fails.`);
   }
-  if (hasCanary) notes.push(`To return to the stable version, run: ruche rollout cancel ${ServiceName}`);
+  if (hasCanary)
+    notes.push(`To return to the stable version, run: ${commandOf({ Kind: 'cancel-canary', Service: ServiceName })}`);
   const sections = [[printable(headline)], alignColumns(rows), notes.map(printable)];
   return sections.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n');
 }

@@ -1,6 +1,6 @@
 import { delimiter, isAbsolute } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
-import { hintFor } from './hints.ts';
+import { hintFor } from './help/hints.ts';
 import { printableLines, writeError } from './output.ts';
 import { messageWithSuggestion, serviceArguments } from './service-names.ts';
 import { checkFileOptions, withoutSynonyms } from './spellings.ts';

@@ -3,6 +3,7 @@ import { RucheError } from '../base/index.ts';
 import { fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import type { PayloadKind } from '../model/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { print, printable, writeError } from './output.ts';
@@ -19,7 +20,7 @@ export function registerSecretsAndConfigs(program: Command): void {
   for (const kind of ['secret', 'config'] as const) {
     const parent = program.command(kind).description(`Create, list, rotate and remove ${kind}s`);
     registerPayloadCommands(parent, kind);
-    if (kind === 'config') parent.addHelpText('after', '\nTo check a Compose file, run: ruche deploy --offline');
+    if (kind === 'config') parent.addHelpText('after', `\nTo check a Compose file, run: ${COMMAND.deploy} --offline`);
     withConnection(parent.command('rotate'))
       .description(
         `Give a ${kind} new content, and update its services. If that breaks one of them, the old content returns, and the exit status is 1`,

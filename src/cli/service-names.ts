@@ -1,5 +1,6 @@
 import type { Argument, Command } from 'commander';
 import { formatList, messageOf, RucheError } from '../base/index.ts';
+import { COMMAND, commandLine } from '../model/index.ts';
 import type { ConnectionOptions } from './connection.ts';
 import type { LocalProject } from './find-project.ts';
 import { objectNames } from './object-names.ts';
@@ -62,7 +63,7 @@ function describeProfile(project: LocalProject, missing: readonly RequestedServi
   for (const [key, name] of project.services) {
     const profile = missing.some(({ resolved }) => resolved === name) ? project.profileOf(key) : undefined;
     if (profile === undefined) continue;
-    return `The service ${key} has a profile. Deploy it first: ruche deploy --profile ${profile} ${key}`;
+    return `The service ${key} has a profile. Deploy it first: ${commandLine(COMMAND.deploy, '--profile', profile, key)}`;
   }
   return undefined;
 }

@@ -9,6 +9,7 @@ import {
   v1,
   type WhatIf,
 } from '../contract/index.ts';
+import { quoteCommand } from '../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { PROBLEM_STATUS } from './exit-status.ts';
 import { collect } from './options.ts';
@@ -69,7 +70,7 @@ function formatDomains(result: Resilience | WhatIf): string {
 
 function formatCaveat(unconverged: readonly string[]): string {
   if (unconverged.length === 0) return '';
-  const note = `Tasks of ${formatList(unconverged)} are missing now. This assumes that those with a node start; see "ruche status".`;
+  const note = `Tasks of ${formatList(unconverged)} are missing now. This assumes that those with a node start; see ${quoteCommand({ Kind: 'show-status' })}.`;
   return `\n\n${paint('yellow', printable(note))}`;
 }
 

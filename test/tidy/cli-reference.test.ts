@@ -1,8 +1,8 @@
 import { Command, type Option } from 'commander';
 import { expect, test } from 'vitest';
 import { withConnection } from '../../src/cli/connection.ts';
-import { examples } from '../../src/cli/examples.ts';
-import { overview } from '../../src/cli/help.ts';
+import { examples } from '../../src/cli/help/examples.ts';
+import { overview } from '../../src/cli/help/overview.ts';
 import { createProgram } from '../../src/cli/program.ts';
 
 const INTRODUCTION = `# The \`ruche\` command

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { formatList, formatShellArgument, messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { type Node, nameOf, SSH_LABEL } from '../../model/index.ts';
+import { COMMAND, commandOf, type Node, nameOf, SSH_LABEL } from '../../model/index.ts';
 import { listNodes, sshHostName } from '../../provision/index.ts';
 import { printNote } from '../output.ts';
 import { lacksAdminRole } from './privilege.ts';
@@ -16,7 +16,7 @@ export async function announceManagers(daemon: DaemonAddress, sshTargets: readon
   if (sshTargets.length === 0) return;
   await addEndpointNames(daemon, sshTargets).catch((error: unknown) =>
     printNote(
-      `Warning: clients may not find the new managers behind a NAT (${messageOf(error)}); check the names in: ruche endpoint status`,
+      `Warning: clients may not find the new managers behind a NAT (${messageOf(error)}); check the names in: ${commandOf({ Kind: 'inspect-endpoint' })}`,
     ),
   );
 }
@@ -38,7 +38,7 @@ async function addEndpointNames(daemon: DaemonAddress, sshTargets: readonly stri
 export async function withdrawManager(daemon: DaemonAddress, node: Node): Promise<void> {
   await removeEndpointName(daemon, node).catch((error: unknown) =>
     printNote(
-      `Warning: the HTTPS endpoint may still list ${nameOf('node', node)} (${messageOf(error)}); check the names in: ruche endpoint status`,
+      `Warning: the HTTPS endpoint may still list ${nameOf('node', node)} (${messageOf(error)}); check the names in: ${commandOf({ Kind: 'inspect-endpoint' })}`,
     ),
   );
 }
@@ -85,7 +85,7 @@ export function describeRestoredNames(names: readonly string[], hosts: readonly 
 
 function describeKeptNames(kept: readonly string[], others: readonly string[]): string {
   const options = others.map((name) => `--name ${formatShellArgument(name)}`).join(' ') || '--name HOST';
-  return `the HTTPS endpoint still lists ${formatList(kept)}. To drop a name that no longer points to a manager, list those that do, as in: ruche endpoint enable ${options}`;
+  return `the HTTPS endpoint still lists ${formatList(kept)}. To drop a name that no longer points to a manager, list those that do, as in: ${COMMAND.endpointEnable} ${options}`;
 }
 
 /**

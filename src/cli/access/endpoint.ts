@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type EndpointUpdate, v1 } from '../../contract/index.ts';
-import { DEFAULT_HTTPS_PORT, formatGrants } from '../../model/index.ts';
+import { COMMAND, DEFAULT_HTTPS_PORT, formatGrants } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { readTextOrStdin } from '../input-files.ts';
@@ -68,7 +68,7 @@ export function registerEndpoint(program: Command): void {
       const body = { GraceSeconds: parseSeconds('--grace', flags.grace) };
       const info = await fetchApi(await resolveDaemon(flags), v1('POST /endpoint/rotate-ca', { body }));
       writeError(
-        'The CA was replaced, and the contexts from "ruche login" no longer work. Send the new login command to all users.\n' +
+        `The CA was replaced, and the contexts from "${COMMAND.login}" no longer work. Send the new login command to all users.\n` +
           'Tokens remain valid, but programs that use one must trust the new CA.\n\n',
       );
       show(flags, info);
@@ -140,7 +140,7 @@ function show(flags: CommonFlags, info: EndpointInfo, loginHost?: string): void 
     flags,
     info,
     ...alignColumns(rows),
-    ...(Enabled ? ['\nUsers log in with:\n', `    ruche login ${url}${trust}`] : []),
+    ...(Enabled ? ['\nUsers log in with:\n', `    ${COMMAND.login} ${url}${trust}`] : []),
   );
   if (info.Error !== undefined) throw cliError('endpoint-not-served', { reason: info.Error });
 }

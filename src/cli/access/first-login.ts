@@ -3,6 +3,7 @@ import { isIPv6 } from 'node:net';
 import { CERTIFICATE_MS } from '../../api/index.ts';
 import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type LoginRequest, v1 } from '../../contract/index.ts';
+import { COMMAND, commandLine } from '../../model/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
 import { cliError } from '../errors.ts';
 import { writeOutput } from '../output.ts';
@@ -74,7 +75,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
 async function ensureUser(manager: Machine, Username: string, supplied: string | undefined): Promise<LoginRequest> {
   const exists = (await manager.call(v1('GET /users'))).some(({ Name }) => Name === Username);
   if (exists && supplied === undefined) {
-    writeOutput(`  Password:   unchanged; to set a new one, run: ruche user passwd ${Username}\n`);
+    writeOutput(`  Password:   unchanged; to set a new one, run: ${commandLine(COMMAND.userPasswd, Username)}\n`);
     const request = { Name: `setup-${Date.now()}`, User: Username, TTLSeconds: TOKEN_TTL_SECONDS };
     const { Token = '' } = await manager.call(v1('POST /credentials', { body: request }));
     return { Token };

@@ -13,7 +13,7 @@ import {
   parseEndpoint,
 } from '../../client/index.ts';
 import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
-import { formatGrants } from '../../model/index.ts';
+import { COMMAND, commandLine, commandOf, formatGrants } from '../../model/index.ts';
 import { DEFAULT_CONTEXT, isLoginSelected, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { readTextOrStdin } from '../input-files.ts';
@@ -83,8 +83,8 @@ export async function saveLogin(
   const managers = session.URLs?.flatMap((text) => parseEndpoint(text) ?? []);
   context.save({ ca, cert: session.Certificate, key }, managers);
   const advice = (await isLoginSelected(context.name))
-    ? `The ruche command now uses this cluster. For the docker CLI, run: docker context use ${context.name}`
-    : `To use the cluster, run "docker context use ${context.name}", or set DOCKER_CONTEXT=${context.name}.`;
+    ? `The ruche command now uses this cluster. For the docker CLI, run: ${commandLine(COMMAND.dockerContextUse, context.name)}`
+    : `To use the cluster, run "${commandLine(COMMAND.dockerContextUse, context.name)}", or set DOCKER_CONTEXT=${context.name}.`;
   writeOutput(`${describeSession(session)}\n${advice}\n`);
 }
 
@@ -103,7 +103,7 @@ async function chooseCa(
   const actual = fingerprintOf(ca);
   const known = context.trustedCa();
   if (actual === (fingerprint ?? (known && fingerprintOf(known)))) return ca;
-  const advice = 'an administrator can print the correct one with: ruche endpoint status';
+  const advice = `an administrator can print the correct one with: ${commandOf({ Kind: 'inspect-endpoint' })}`;
   if (fingerprint !== undefined) throw cliError('login-fingerprint-differs', { advice });
   if (known !== undefined) throw cliError('login-ca-changed', { context: context.name });
   writeError(`The endpoint has the fingerprint ${actual}; ${advice}\n`);

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type UserInfo, v1 } from '../../contract/index.ts';
-import { formatGrants, trustWarnings } from '../../model/index.ts';
+import { formatGrants, quoteCommand, trustWarnings } from '../../model/index.ts';
 import { resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, type ListFlags, parseSeconds, parseWholeNumber, quietOption } from '../options.ts';
@@ -75,7 +75,9 @@ async function addRule(Name: string, flags: AddFlags): Promise<void> {
     ...describeLostPrivileges(previous?.Grants ?? [], Grants),
     ...(endpoint.Enabled
       ? []
-      : ['Jobs cannot connect yet. Run "ruche endpoint enable", which prints the address and the fingerprint.']),
+      : [
+          `Jobs cannot connect yet. Run ${quoteCommand({ Kind: 'enable-endpoint' })}, which prints the address and the fingerprint.`,
+        ]),
   ];
   for (const warning of warnings) writeError(`Warning: ${printable(warning)}\n`);
 }

@@ -12,7 +12,14 @@ import { callApi, type DaemonAddress, fetchApi, responseError } from '../../clie
 import { type Stack, type StackService, stackRequestOf } from '../../compose/index.ts';
 import { type CatalogImage, v1 } from '../../contract/index.ts';
 import { parseImageConfig, type SavedLayer } from '../../images/index.ts';
-import { imageReferenceOf, isInProgress, normalImageTag, parentStackOf, type Service } from '../../model/index.ts';
+import {
+  COMMAND,
+  imageReferenceOf,
+  isInProgress,
+  normalImageTag,
+  parentStackOf,
+  type Service,
+} from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import type { Checkout } from '../checkout/checkout.ts';
 import { showLayerProgress, type UploadSource, uploadImage } from '../image-upload.ts';
@@ -139,7 +146,7 @@ export async function buildStack(
     return { stack: { ...stack, services }, nameImages: () => nameImages(builder, images, signal) };
   if (needed.some(({ target }) => target.services.some(({ build }) => build?.tags?.length)))
     report(
-      'Warning: "tags" is not applied, because all stacks share the names on a node. Use "docker tag" to share an image.',
+      `Warning: "tags" is not applied, because all stacks share the names on a node. Use "${COMMAND.dockerTag}" to share an image.`,
     );
   return { stack: { ...stack, services } };
 }

@@ -1,6 +1,7 @@
 /** Chooses the daemon that builds the images of a deployment. */
 import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, dockerAddress, fetchApi, formatAddress, singleManager } from '../../client/index.ts';
+import { COMMAND } from '../../model/index.ts';
 import { exec, execOutput, findOnPath } from '../../os/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { printable, writeError } from '../output.ts';
@@ -79,7 +80,8 @@ export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags,
     if (!(await canRun(['--version'], env))) throw unusable('the docker CLI is not installed');
     const contexts = await listContexts(env);
     const endpoint = contexts.find((context) => context.name === name);
-    if (endpoint === undefined) throw unusable('it does not exist; to list the contexts, run: docker context ls');
+    if (endpoint === undefined)
+      throw unusable(`it does not exist; to list the contexts, run: ${COMMAND.dockerContextLs}`);
     const version = await versionOf(endpoint).catch((error: unknown) => Promise.reject(unusable(messageOf(error))));
     return describeBuilder(endpoint, version, false);
   }

@@ -1,8 +1,8 @@
 import { defineErrors } from '../../base/index.ts';
+import { COMMAND } from '../../model/index.ts';
 
 /** Builders report a denied pull only as text. */
-const LOGIN_HINT =
-  '\nA build pulls with the credentials of "docker login" on this machine. Those of "ruche registry login" are only for services.';
+const LOGIN_HINT = `\nA build pulls with the credentials of "${COMMAND.dockerLogin}" on this machine. Those of "${COMMAND.registryLogin}" are only for services.`;
 
 export const deployBuildError = defineErrors({
   'deploy-builder-unusable': {
@@ -25,7 +25,7 @@ export const deployBuildError = defineErrors({
   'deploy-build-failed': {
     kind: 'invalid',
     message: ({ service, reason }: { service: string; reason: string }) =>
-      `the build of ${service} failed, and no service was changed: ${reason}${reason.includes('docker login') ? LOGIN_HINT : ''}`,
+      `the build of ${service} failed, and no service was changed: ${reason}${reason.includes(COMMAND.dockerLogin) ? LOGIN_HINT : ''}`,
   },
   'deploy-build-interrupted': {
     kind: 'unavailable',

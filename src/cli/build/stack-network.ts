@@ -1,6 +1,7 @@
 /** The builds that join a network of their stack. Such a network exists only on the cluster, so they must run there. */
 import { callApi, type DaemonAddress, responseError } from '../../client/index.ts';
 import type { Stack, StackService } from '../../compose/index.ts';
+import { COMMAND } from '../../model/index.ts';
 import { printable } from '../output.ts';
 import { type Builder, CLUSTER } from './builder.ts';
 import { deployBuildError } from './errors.ts';
@@ -37,6 +38,6 @@ export async function checkStackNetworks(
     if (response.status !== 404) throw responseError(response);
     const dependencies = stack.services.find((service) => service.key === key)?.dependsOn ?? [];
     const names = dependencies.map(({ service }) => service).join(' ') || 'SERVICE';
-    throw invalid(`this network does not exist yet; first deploy what the build needs: ruche deploy ${names}`);
+    throw invalid(`this network does not exist yet; first deploy what the build needs: ${COMMAND.deploy} ${names}`);
   }
 }

@@ -71,6 +71,8 @@ export class Checkout {
   readonly builds = new Map<string, BuildRecord>();
   /** The line of a plan that names the files which the project has read. */
   filesNote: string | undefined;
+  /** Whether the project has read more than one Compose file. */
+  hasSeveralComposeFiles = false;
   /** Whether the project has read a Compose file that Git does not track. The commit then does not describe the release. */
   hasUntrackedComposeFile = false;
   readonly #keptImages: string[] = [];
@@ -236,9 +238,15 @@ export class Checkout {
   }
 
   /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */
-  describe(plan: Plan): { notes: string[]; warnings: string[]; risks: string[]; questions: string[] } {
+  describe(
+    plan: Plan,
+    isVerbose = false,
+  ): { notes: string[]; warnings: string[]; risks: string[]; questions: string[] } {
     const kept = [...this.kept].sort();
-    const notes = this.filesNote === undefined ? [...this.notes] : [this.filesNote, ...this.notes];
+    const notes = [...this.notes];
+    // A later release repeats the files only if the user may not know which ones apply.
+    const areFilesObvious = plan.Current !== undefined && !this.hasSeveralComposeFiles && !this.hasUntrackedComposeFile;
+    if (this.filesNote !== undefined && (isVerbose || !areFilesObvious)) notes.unshift(this.filesNote);
     if (this.#source !== undefined && !plan.Unchanged) notes.unshift(`Commit: ${describeSource(this.#source)}`);
     if (kept.length > 0) notes.push(`Kept as deployed, because this checkout does not send them: ${formatList(kept)}.`);
     const warnings = [...this.warnings];

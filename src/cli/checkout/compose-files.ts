@@ -56,5 +56,6 @@ export function recordProjectFiles(checkout: Checkout, { composeFiles, variableU
   // A file of variables that only the cluster has is named in the note on kept files.
   const variableFiles = [...variableUsage.files.keys()].filter((path) => existsSync(path));
   checkout.filesNote = `Files: ${[...composeFiles, ...variableFiles].map(describe).join(', ')}`;
+  checkout.hasSeveralComposeFiles = composeFiles.length > 1;
   checkout.hasUntrackedComposeFile = untracked.length > 0;
 }

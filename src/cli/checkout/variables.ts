@@ -1,6 +1,6 @@
 import { formatList } from '../../base/index.ts';
 import type { ClusterValue, KeptVariableFiles, Project, UntrustedValue, VariableUsage } from '../../compose/index.ts';
-import { equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
+import { COMMAND, equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
 import type { Checkout } from './checkout.ts';
 
 type Line = Pick<ClusterValue, 'value' | 'template'>;
@@ -90,7 +90,7 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
   recordStoredVariables(checkout, usage);
   if (usage.unseen.length > 0)
     checkout.warnings.add(
-      `The references in deployed and imported files do not see your value of ${formatList(usage.unseen)}. To change it for them too, use "ruche env set".`,
+      `The references in deployed and imported files do not see your value of ${formatList(usage.unseen)}. To change it for them too, use "${COMMAND.envSet}".`,
     );
   for (const name of usage.withValues) checkout.variablesWithValues.add(name);
   recordDefinedVariables(checkout, usage);
@@ -118,7 +118,7 @@ export function warnOfShadowedVariables(checkout: Checkout, { model, variableUsa
     if (shadowing.length === 0) continue;
     const names = formatList(shadowing.map(([name]) => name));
     checkout.warnings.add(
-      `Services get ${names} from ${path}, and not from "ruche env". Change that file, or list the variables under "environment".`,
+      `Services get ${names} from ${path}, and not from "${COMMAND.env}". Change that file, or list the variables under "environment".`,
     );
   }
 }
@@ -144,7 +144,7 @@ function withoutStored(checkout: Checkout, lines: Lines, stored: Lines): Lines {
     (name) => isStored(name) && !isSameLine(stored.get(name), lines.get(name), stored),
   );
   if (differing.length > 0)
-    checkout.notes.add(`The values from "ruche env" override those in .env: ${formatList(differing)}.`);
+    checkout.notes.add(`The values from "${COMMAND.env}" override those in .env: ${formatList(differing)}.`);
   const remaining = new Map<string, Line>();
   for (const [name, { value, template }] of lines)
     if (!isStored(name)) remaining.set(name, { value, template: template && withoutFallbacks(template, isStored) });
@@ -155,15 +155,15 @@ function recordStoredVariables(checkout: Checkout, { stored, overridden }: Varia
   for (const name of stored) checkout.usedVariables.add(name);
   // The revision records who has accepted a removal, as it does for a value, so that `--trust` is needed only once.
   for (const [name, authors] of removedVariables(checkout)) if (authors.length === 0) checkout.usedVariables.add(name);
-  if (stored.length > 0) checkout.notes.add(`Variables from "ruche env": ${formatList(stored)}.`);
+  if (stored.length > 0) checkout.notes.add(`Variables from "${COMMAND.env}": ${formatList(stored)}.`);
   if (overridden.length > 0)
-    checkout.warnings.add(`The shell or --env-file overrides values from "ruche env": ${formatList(overridden)}.`);
+    checkout.warnings.add(`The shell or --env-file overrides values from "${COMMAND.env}": ${formatList(overridden)}.`);
   const unused = [...storedVariables(checkout).keys()].filter(
     (name) => !stored.includes(name) && !overridden.includes(name),
   );
   if (unused.length > 0)
     checkout.notes.add(
-      `No service gets these variables from "ruche env", because the Compose files do not refer to them: ${formatList(unused)}.`,
+      `No service gets these variables from "${COMMAND.env}", because the Compose files do not refer to them: ${formatList(unused)}.`,
     );
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../../compose/index.ts';
 import type { SavedImage } from '../../images/index.ts';
 import {
+  COMMAND,
   type ContainerSpec,
   equalCanonical,
   isWithinPath,
@@ -100,7 +101,7 @@ async function pack(
     if (!(error instanceof RucheError)) throw error;
     const advice =
       error.code === 'directory-unsuitable'
-        ? '; mount a named volume instead, and fill it with "ruche volume import"'
+        ? `; mount a named volume instead, and fill it with "${COMMAND.volumeImport}"`
         : '';
     return fail(directory.location, error.message + advice, 'relative-bind-mount');
   }

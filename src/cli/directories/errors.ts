@@ -1,4 +1,5 @@
-import { type CodeOf, defineErrors, formatShellArgument } from '../../base/index.ts';
+import { type CodeOf, defineErrors } from '../../base/index.ts';
+import { COMMAND, commandLine } from '../../model/index.ts';
 
 export const directoryError = defineErrors({
   /** The files cannot be a part of a revision. */
@@ -41,7 +42,7 @@ export const directoryError = defineErrors({
   'directory-node-unknown': {
     kind: 'conflict',
     message: ({ path, volume, stack }: { path: string; volume: string; stack: string }) =>
-      `the plan does not put ${path} on exactly one node; copy it with "ruche volume import ${formatShellArgument(volume)} ${formatShellArgument(path)} --stack ${stack} --node NODE", and deploy again`,
+      `the plan does not put ${path} on exactly one node; copy it with "${commandLine(COMMAND.volumeImport, volume, path, '--stack', stack, '--node', 'NODE')}", and deploy again`,
   },
 });
 

@@ -4,7 +4,7 @@ import { posix } from 'node:path';
 import { formatBytes, formatShellArgument } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type Plan, v1 } from '../../contract/index.ts';
-import { projectImageName } from '../../model/index.ts';
+import { COMMAND, projectImageName } from '../../model/index.ts';
 import { showLayerProgress, uploadImage } from '../image-upload.ts';
 import { printable, printNote } from '../output.ts';
 import { choose } from '../prompt.ts';
@@ -92,7 +92,7 @@ export async function chooseLocalData(
 
 function adviceForExistingVolume({ path, volume }: PackedDirectory, wantsCopy: boolean): string {
   return wantsCopy
-    ? `To replace its data, run "ruche volume import ${formatShellArgument(volume)} ${printable(formatShellArgument(path))}".`
+    ? `To replace its data, run "${COMMAND.volumeImport} ${formatShellArgument(volume)} ${printable(formatShellArgument(path))}".`
     : 'To send a file of settings, give it a mount of its own.';
 }
 

@@ -2,6 +2,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import type { Command } from 'commander';
 import { formatList } from '../../base/index.ts';
+import { quoteCommand } from '../../model/index.ts';
 import { ExecError } from '../../os/index.ts';
 import { Repository } from '../checkout/repository.ts';
 import { cliError } from '../errors.ts';
@@ -63,7 +64,7 @@ async function add(name: string, { directory = name }: { readonly directory?: st
 async function create(release: RecipeRelease, directory: string): Promise<void> {
   await createCopy(release, directory);
   printPlain(
-    `Created ${directory}. Add this to your Compose file, and run "ruche deploy":`,
+    `Created ${directory}. Add this to your Compose file, and run ${quoteCommand({ Kind: 'deploy' })}:`,
     '',
     `  include: [${join(directory, 'compose.yaml')}]`,
     '',
@@ -79,7 +80,7 @@ async function update(release: RecipeRelease, directory: string): Promise<void> 
   const hasConflicts = [...results.values()].includes('conflict');
   const nextStep = hasConflicts
     ? `The files depend on each other, so merge and delete each ${CONFLICT_SUFFIX} file before you deploy.`
-    : 'Review the changes, and run "ruche deploy".';
+    : `Review the changes, and run ${quoteCommand({ Kind: 'deploy' })}.`;
   printPlain(...lines, '', nextStep);
   if (hasConflicts) process.exitCode = 1;
 }

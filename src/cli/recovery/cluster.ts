@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type ClusterRestoreInfo, type ClusterRestoreRequest, v1 } from '../../contract/index.ts';
-import { parseBackupLocation } from '../../model/index.ts';
+import { commandOf, parseBackupLocation } from '../../model/index.ts';
 import type { Report } from '../../provision/index.ts';
 import { formatUtcTime, printPlain } from '../output.ts';
 import { retryDuringOutage } from '../polling.ts';
@@ -113,7 +113,7 @@ async function requireSameRestore(
   const isOldEnough = Before === undefined || Date.parse(found.SavedAt) < Date.parse(Before);
   if (isSameSource && isOldEnough && found.IsRehearsal === IsRehearsal) return found;
   throw usageError(
-    `${first.name} has a ${found.IsRehearsal ? 'rehearsal' : 'restore'} of ${found.Location} with other options; repeat those, or start over by running on each machine: ruche leave --force`,
+    `${first.name} has a ${found.IsRehearsal ? 'rehearsal' : 'restore'} of ${found.Location} with other options; repeat those, or start over by running on each machine: ${commandOf({ Kind: 'leave-cluster', IsForced: true })}`,
   );
 }
 

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes, poll } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type RecoveryPlan, type RecoveryProgress, v1 } from '../../contract/index.ts';
+import { commandOf } from '../../model/index.ts';
 import { systemClock } from '../../os/index.ts';
 import { formatUtcTime, printable, printPlain, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
@@ -87,5 +88,5 @@ export async function warnIfDegraded(daemon: DaemonAddress): Promise<void> {
   const isHealthy = async () =>
     (await retryDuringOutage('recovery', () => fetchApi(daemon, v1('GET /status')))).Health === 'healthy';
   await poll(systemClock(), { timeoutMs: HEALTH_TIMEOUT_MS, intervalMs: POLL_MS }, isHealthy);
-  if (!(await isHealthy())) printPlain('Warning: the cluster is degraded; run: ruche status');
+  if (!(await isHealthy())) printPlain(`Warning: the cluster is degraded; run: ${commandOf({ Kind: 'show-status' })}`);
 }

@@ -2,7 +2,7 @@
 import { messageOf, plural, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeReplacement, nodeAddCommand, type RecoveryPlan, v1 } from '../../contract/index.ts';
-import { inheritedLabels, type Node } from '../../model/index.ts';
+import { COMMAND, commandOf, inheritedLabels, type Node } from '../../model/index.ts';
 import { getNode, type NodeSettings, type Report } from '../../provision/index.ts';
 import { withdrawManager } from '../access/endpoint-names.ts';
 import { warnAboutFormerManager } from '../former-manager.ts';
@@ -58,12 +58,16 @@ export class NodeReplacement {
     if (this.#flags.dryRun) return;
     if (!this.#flags.yes) await confirm(`Give up ${this.#name}, with all data that exists only there?`);
 
-    this.advice = [`If ${this.#name} is still in "ruche node ls", run the command again with: --role ${settings.role}`];
+    this.advice = [
+      `If ${this.#name} is still in "${COMMAND.nodeLs}", run the command again with: --role ${settings.role}`,
+    ];
     const plan = await this.#submit(node.ID, { DryRun: false });
     this.#report(this.#name, 'removed');
-    const statusAdvice = `${this.#name} is removed. To see what the cluster still waits for, run: ruche status`;
+    const statusAdvice = `${this.#name} is removed. To see what the cluster still waits for, run: ${commandOf({ Kind: 'show-status' })}`;
     const addAdvice = `To add a machine in its place, run: ${addCommand(settings, this.#flags, machine?.target ?? 'USER@HOST')}`;
-    const backupAdvice = plan.CanBackUp ? ['When all services are running, run: ruche backup now'] : [];
+    const backupAdvice = plan.CanBackUp
+      ? [`When all services are running, run: ${commandOf({ Kind: 'back-up' })}`]
+      : [];
     this.advice = [statusAdvice, addAdvice, ...backupAdvice];
     await withdrawManager(this.#daemon, node);
 
@@ -94,8 +98,8 @@ export class NodeReplacement {
     } catch (error) {
       if (error instanceof RucheError && error.code === 'daemon-rejected' && error.params.status === 404)
         this.advice = [
-          'If an earlier run has removed it, the cluster restores its data by itself. To follow that, run: ruche status',
-          'To add the new machine, or to finish adding it, run "ruche node add" with the --role and --label of that plan.',
+          `If an earlier run has removed it, the cluster restores its data by itself. To follow that, run: ${commandOf({ Kind: 'show-status' })}`,
+          `To add the new machine, or to finish adding it, run "${COMMAND.nodeAdd}" with the --role and --label of that plan.`,
         ];
       throw error;
     }

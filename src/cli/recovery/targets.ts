@@ -1,6 +1,7 @@
 /** The hosts on which a cluster is restored: machines that are reached over SSH, or those of a lab. */
-import { formatShellArgument, messageOf } from '../../base/index.ts';
+import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { COMMAND, commandLine } from '../../model/index.ts';
 import { execOutput } from '../../os/index.ts';
 import { type Membership, type PreparedMachines, type Report, readJoinTokens } from '../../provision/index.ts';
 import type { prepareFirstLogin } from '../access/first-login.ts';
@@ -46,7 +47,7 @@ export async function openLab(name: string, report: Report): Promise<RestoreTarg
   const [first, ...others] = labs.find(({ Name }) => Name === name)?.Hosts ?? [];
   if (first === undefined)
     throw usageError(
-      `there is no such lab; create it with: ruche lab up --lab ${formatShellArgument(name)} --no-swarm --managers 1 --workers 0`,
+      `there is no such lab; create it with: ${commandLine(COMMAND.labUp, '--lab', name, '--no-swarm', '--managers', '1', '--workers', '0')}`,
     );
   const isMember = async (socket: string) =>
     (await fetchApi<{ Swarm: Membership }>(socket, '/info')).Swarm.LocalNodeState !== 'inactive';

@@ -11,7 +11,7 @@ import {
   type StackSummary,
   v1,
 } from '../../contract/index.ts';
-import { isInProgress } from '../../model/index.ts';
+import { commandOf, isInProgress } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
@@ -150,7 +150,7 @@ function formatStacks(stacks: readonly StackSummary[]): string[] {
     Name,
     String(Services),
     String(Current ?? '-'),
-    Latest === undefined ? 'not deployed with ruche deploy' : describeRevisionState(Latest),
+    Latest === undefined ? `not deployed with ${commandOf({ Kind: 'deploy' })}` : describeRevisionState(Latest),
     Latest === undefined ? '' : formatTimestamp(Latest.CreatedAt),
     ...(hasPreviews ? [Preview && Latest?.Origin !== 'removal' ? formatTimestamp(Preview.ExpiresAt) : '-'] : []),
   ]);

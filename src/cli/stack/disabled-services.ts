@@ -2,6 +2,7 @@
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import type { Stack } from '../../compose/index.ts';
 import type { Service } from '../../model/index.ts';
+import { quoteCommand } from '../../model/index.ts';
 
 /** Returns the names of the services that exist on the cluster, and that only their profiles leave out of a deployment. */
 export async function runningDisabledServices(
@@ -15,5 +16,5 @@ export async function runningDisabledServices(
 }
 
 export function describeDisabledService(name: string): string {
-  return `${name} stays as it is, because its profile is not enabled. To update it, add --profile. To remove it, run "docker service rm ${name}".`;
+  return `${name} stays as it is, because its profile is not enabled. To update it, add --profile. To remove it, run ${quoteCommand({ Kind: 'remove-service', Service: name })}.`;
 }

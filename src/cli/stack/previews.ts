@@ -1,10 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { formatBytes, formatList, formatMs, formatTimestamp, plural } from '../../base/index.ts';
+import { formatBytes, formatList, formatMs, plural } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import {
   belongsToPreview,
+  COMMAND,
+  commandOf,
   DEFAULT_PREVIEW_DISK_BYTES,
   DEFAULT_PREVIEW_LIMIT,
   DEFAULT_PREVIEW_MEMBERS,
@@ -21,7 +23,7 @@ import {
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { collect, parseSeconds, parseWholeNumber } from '../options.ts';
-import { printable, printNote, printPlain, terminalText } from '../output.ts';
+import { formatRoughly, printable, printNote, printPlain, terminalText } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
 import { requireStack } from '../project.ts';
 import { confirm } from '../prompt.ts';
@@ -47,7 +49,7 @@ export function registerPreviews(stack: Command): void {
   const previews = stack.command('previews').description('Allow temporary copies of a stack, as for pull requests');
   const argument = ['[stack]', 'Name of the stack (default: the project in this directory)'] as const;
   withConnection(previews.command('enable'))
-    .description('Allow "ruche deploy --preview" for a stack, or change its settings. Previews get its secrets')
+    .description(`Allow "${COMMAND.deploy} --preview" for a stack, or change its settings. Previews get its secrets`)
     .argument(...argument)
     .option('--limit <count>', `Most previews at a time (default: ${DEFAULT_PREVIEW_LIMIT})`, parseWholeNumber)
     .option('--ttl <duration>', 'How long a preview stays after its last deployment (default: 7d)')
@@ -185,7 +187,7 @@ export function describeReachablePorts(
       return ports.length === 0 ? [] : `${Spec.Name} (${formatList([...new Set(ports.map(String))])})`;
     });
   if (entries.length === 0) return undefined;
-  return `Warning: Previews can connect to the published ports of ${stack} with its passwords, and so read or change its data: ${entries.sort().join(', ')}. Remove the ports that only its own services need, and use "ruche port-forward" instead.`;
+  return `Warning: Previews can connect to the published ports of ${stack} with its passwords, and so read or change its data: ${entries.sort().join(', ')}. Remove the ports that only its own services need, and use "${COMMAND.portForward}" instead.`;
 }
 
 /**
@@ -216,7 +218,7 @@ async function disablePreviews(argument: string | undefined, flags: ConnectionOp
   for (const { Name, Preview } of await fetchApi(daemon, v1('GET /stacks')))
     if (Preview !== undefined && parentStackOf(Name) === name)
       printPlain(
-        `${Name} keeps its copy of the secrets until it expires. To remove it now, run: ruche stack rm ${Name}`,
+        `${Name} keeps its copy of the secrets until it expires. To remove it now, run: ${commandOf({ Kind: 'remove-stack', Stack: Name })}`,
       );
 }
 
@@ -224,7 +226,8 @@ async function disablePreviews(argument: string | undefined, flags: ConnectionOp
 export async function printExpiry(daemon: DaemonAddress, name: string, flags: { readonly json?: true }): Promise<void> {
   const { Preview } = await fetchApi(daemon, v1('GET /stacks/{name}', { name }));
   if (Preview === undefined) return;
-  const line = `Unless it is deployed again, the preview and its volumes are removed at ${formatTimestamp(Preview.ExpiresAt)}.`;
+  const remaining = formatRoughly(Date.parse(Preview.ExpiresAt) - Date.now());
+  const line = `Unless it is deployed again, the preview and its volumes are removed in ${remaining}.`;
   screenOf(flags).write(terminalText(`${line}\n`));
 }
 

@@ -1,7 +1,6 @@
-import { formatShellArgument } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
-import { isHostPath, parentStackOf, STACK_LABEL } from '../../model/index.ts';
+import { commandOf, isHostPath, parentStackOf, STACK_LABEL } from '../../model/index.ts';
 import { lacksPrivilege } from '../access/privilege.ts';
 import { cliError } from '../errors.ts';
 import { printable, writeOutput } from '../output.ts';
@@ -54,7 +53,9 @@ export async function removeStack(
 
 async function printRemainder(daemon: DaemonAddress, name: string): Promise<void> {
   for (const { Name } of await fetchApi<Array<{ Name: string }>>(daemon, `/networks?filters=${stackFilter(name)}`))
-    writeOutput(`${printable(`The network ${Name} stays. When nothing uses it, run: ruche network rm ${Name}`)}\n`);
+    writeOutput(
+      `${printable(`The network ${Name} stays. When nothing uses it, run: ${commandOf({ Kind: 'remove-network', Name })}`)}\n`,
+    );
   const rest = await callApi(daemon, v1('GET /stacks/{name}', { name }));
   for (const { Name, Hostname } of rest.ok ? rest.body.Volumes : [])
     writeOutput(`${printable(`The volume ${Name} stays on ${Hostname}.`)}\n`);
@@ -62,7 +63,7 @@ async function printRemainder(daemon: DaemonAddress, name: string): Promise<void
     writeOutput('Its secrets, configs and last revision stay with its volumes.\n');
   const variables = await callApi(daemon, v1('GET /stacks/{name}/variables', { name }));
   if (variables.ok && variables.body.some(({ State }) => State !== 'removed'))
-    writeOutput(`Its variables stay. To list them, run: ruche env ls -p ${name}\n`);
+    writeOutput(`Its variables stay. To list them, run: ${commandOf({ Kind: 'list-variables', Stack: name })}\n`);
 }
 
 async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<void> {
@@ -70,18 +71,18 @@ async function printTrashAdvice(daemon: DaemonAddress, stack: string): Promise<v
   const names = [...new Set(Snapshots.flatMap(({ Stack, Volume = '' }) => (Stack === stack ? Volume : [])))].sort();
   if ((await fetchTrashedStacks(daemon)).some(({ Name }) => Name === stack))
     writeOutput(
-      `It stays in the trash for seven days, unless the disk runs low. To bring it back, run: ruche restore ${stack} --from-trash\n`,
+      `It stays in the trash for seven days, unless the disk runs low. To bring it back, run: ${commandOf({ Kind: 'restore-stack', Stack: stack })}\n`,
     );
   else if (names.length > 0)
     writeOutput(
-      'Its data stays in the trash for seven days, unless the disk runs low. To list or restore it, run: ruche volume ls --trash\n',
+      `Its data stays in the trash for seven days, unless the disk runs low. To list or restore it, run: ${commandOf({ Kind: 'list-trash' })}\n`,
     );
   // A purge deletes everything with a name, on all nodes.
   const others = [...Snapshots, ...Unverified].filter(({ Stack }) => Stack !== stack);
   const purgeable = names.filter((name) => others.every(({ Volume }) => Volume !== name));
   if (purgeable.length === 0) return;
   writeOutput(
-    `${printable(`To free the space now, run: ruche volume rm --purge ${purgeable.map(formatShellArgument).join(' ')}`)}\n`,
+    `${printable(`To free the space now, run: ${commandOf({ Kind: 'purge-volumes', Volumes: purgeable })}`)}\n`,
   );
 }
 

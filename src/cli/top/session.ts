@@ -5,6 +5,7 @@ import { messageOf, plural } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeSplitRisk, type FeedObject, type ServiceSummary } from '../../contract/index.ts';
 import type { Service } from '../../model/index.ts';
+import { COMMAND, commandLine } from '../../model/index.ts';
 import { spawn, waitForExit } from '../../os/index.ts';
 import { cliError } from '../errors.ts';
 import { writeOutput } from '../output.ts';
@@ -242,7 +243,7 @@ export class TopSession {
     const { ID, Name } = service;
     if (!/^\d{1,9}$/.test(count)) throw cliError('replica-count-invalid', { count });
     if (describeSplitRisk(service, Number(count)) !== undefined)
-      return `Not scaled, because that can split its data. To confirm, run: ruche scale ${Name}=${count}`;
+      return `Not scaled, because that can split its data. To confirm, run: ${commandLine(COMMAND.scale, `${Name}=${count}`)}`;
     const { Spec, Version } = await fetchApi<Service>(this.#daemon, `/services/${ID}`);
     const body = { ...Spec, Mode: { Replicated: { Replicas: Number(count) } } };
     await fetchApi(this.#daemon, `/services/${ID}/update?version=${Version.Index}`, { body });

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { assert, formatBytes, formatList, messageOf } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
 import { type BackupStatus, describeSavedSnapshots, usersOf, type VolumeRecordInfo, v1 } from '../../contract/index.ts';
-import { isHostPath } from '../../model/index.ts';
+import { COMMAND, commandOf, isHostPath } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -22,8 +22,7 @@ export interface BackupFlags extends ConnectionOptions {
 
 /** A backup that has read nothing for this long gets an explanation. */
 const SILENCE_MS = 15_000;
-const OPERATOR_ADVICE =
-  'only an administrator can back up the whole cluster; to save a service with its group, run: ruche backup now SERVICE';
+const OPERATOR_ADVICE = `only an administrator can back up the whole cluster; to save a service with its group, run: ${COMMAND.backupNow} SERVICE`;
 
 /** Adds the options for the backup of one service. */
 export function withBackupOptions(command: Command): Command {
@@ -50,7 +49,7 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
   const started = await fetchApi(daemon, v1('POST /services/{id}/backup', { id: service, body }));
   // A backup that has already ended is reported as usual, because it may have failed.
   if (flags.detach && started.PendingRequest !== undefined) {
-    const advice = `Started a backup of ${service}. To see its state, run: ruche backup ls`;
+    const advice = `Started a backup of ${service}. To see its state, run: ${commandOf({ Kind: 'list-backups' })}`;
     return printResult(flags, started, printable(advice));
   }
   const status = await cancelOnInterrupt(cancel, () => follow(daemon, started));
@@ -107,7 +106,9 @@ export async function backUpEverything(flags: ConnectionOptions): Promise<void> 
     printNote(`${name}: ${problem}`);
     failed.push(name);
   };
-  const stopDetaching = detachOnInterrupt(() => 'The backups continue. To see their state, run: ruche backup ls');
+  const stopDetaching = detachOnInterrupt(
+    () => `The backups continue. To see their state, run: ${commandOf({ Kind: 'list-backups' })}`,
+  );
   for (const started of response.body) {
     try {
       for (const status of await withPeers(daemon, await follow(daemon, started))) {
@@ -222,8 +223,9 @@ function protectionProblem(record: VolumeRecordInfo, scheduled: ReadonlySet<stri
   if (users.length > 0 && !users.some((name) => scheduled.has(name)))
     return `${users[0]} has no label ruche.backup.schedule`;
   // Only services have backups. An earlier one is missing the last writes before the stack was removed.
-  if (users.length === 0) return 'no service writes to it, so it gets no new backup; save it with: ruche volume export';
-  return record.LastBackup === undefined ? 'run: ruche backup now' : undefined;
+  if (users.length === 0)
+    return `no service writes to it, so it gets no new backup; save it with: ${COMMAND.volumeExport}`;
+  return record.LastBackup === undefined ? `run: ${commandOf({ Kind: 'back-up' })}` : undefined;
 }
 
 function printUnprotected(unprotected: readonly UnprotectedData[]): void {

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../../base/index.ts';
+import { commandOf } from '../../model/index.ts';
 
 export const volumeCliError = defineErrors({
   'volume-usage': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
@@ -18,7 +19,7 @@ export const volumeCliError = defineErrors({
   'backups-missing': {
     kind: 'internal',
     message: ({ names }: { names: string }) =>
-      `the repository no longer has the last backup of ${names}, although its remaining data can be read; scheduled backups are repeated now, and for the others, run: ruche backup now`,
+      `the repository no longer has the last backup of ${names}, although its remaining data can be read; scheduled backups are repeated now, and for the others, run: ${commandOf({ Kind: 'back-up' })}`,
   },
   'volume-operation-unsuccessful': {
     kind: 'internal',

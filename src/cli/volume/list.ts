@@ -1,6 +1,7 @@
 import { formatBytes } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { describeStandby, v1 } from '../../contract/index.ts';
+import { commandOf } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printTable } from '../output.ts';
@@ -23,7 +24,7 @@ export async function listVolumes(flags: ConnectionOptions & ListFlags & { reado
     formatBackup(LastBackup),
   ]);
   for (const { Name, Hostname, Replicas, StandbyID, LastBackup } of Recorded) {
-    const standby = StandbyID === undefined ? '-' : 'see ruche status';
+    const standby = StandbyID === undefined ? '-' : `see ${commandOf({ Kind: 'show-status' })}`;
     rows.push([Name, `${Hostname} (no response)`, '-', Replicas.join(', ') || '-', standby, formatBackup(LastBackup)]);
   }
   if (flags.json) printJson({ ...listing, Recorded });

@@ -1,5 +1,6 @@
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeMovePlan, describeMoveResult, type MoveRequest, parseReplica, v1 } from '../../contract/index.ts';
+import { COMMAND, commandOf } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
@@ -26,7 +27,7 @@ export async function move(name: string | undefined, node: string | undefined, f
   }
   if (name === undefined || node === undefined)
     throw usageError(
-      'name a service and the node to move it to: ruche volume move SERVICE NODE; to list the moves, run: ruche volume history',
+      `name a service and the node to move it to: ${COMMAND.volumeMove} SERVICE NODE; to list the moves, run: ${commandOf({ Kind: 'list-operations' })}`,
     );
   const daemon = await resolveDaemon(flags);
   const replica = parseReplica(name);
@@ -48,6 +49,7 @@ export async function moveReplica(daemon: DaemonAddress, request: MoveRequest, o
   if (plan.NeedsConfirmation && !options.yes) await confirm('Move?');
 
   const { ID = '' } = await submit({ ...request, Confirmed: plan.NeedsConfirmation });
-  if (options.detach) return printPlain(`Started move ${ID}. To see its progress, run: ruche volume history`);
+  if (options.detach)
+    return printPlain(`Started move ${ID}. To see its progress, run: ${commandOf({ Kind: 'list-operations' })}`);
   await awaitOperation(daemon, 'move', ID, (result) => print(describeMoveResult(plan, result)), print);
 }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { describeOperationStep, type VolumeOperationInfo, v1 } from '../../contract/index.ts';
-import { OPERATION_NOUNS, removalsOf } from '../../model/index.ts';
+import { COMMAND, OPERATION_NOUNS, removalsOf } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
@@ -52,7 +52,7 @@ function describeOldCopies({ OldCopies, Target }: Pick<VolumeOperationInfo, 'Old
     if (!isTrashed) return `${hostname} keeps the old copy. To remove it, run: ${command}`;
     if (hostname === Target)
       return `${hostname} keeps the old copy in its trash for seven days. To free the space now, run: ${command}`;
-    return `${hostname} will keep the old copy in its trash for seven days, unless it is empty. To free the space once "ruche volume ls --trash" lists it, run: ${command}`;
+    return `${hostname} will keep the old copy in its trash for seven days, unless it is empty. To free the space once "${COMMAND.volumeLs} --trash" lists it, run: ${command}`;
   });
 }
 

@@ -1,5 +1,6 @@
 import { fetchApi } from '../../client/index.ts';
 import { type VolumeResetRequest, v1 } from '../../contract/index.ts';
+import { commandOf } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { printJson, printPlain } from '../output.ts';
 import { confirm } from '../prompt.ts';
@@ -18,7 +19,9 @@ export async function inspectVolumes(names: readonly string[], flags: Connection
   const records = await fetchApi(await resolveDaemon(flags), v1('GET /volume-records'));
   const unknown = names.find((name) => !records.some(({ Name }) => Name === name));
   if (unknown !== undefined)
-    throw usageError(`the cluster has no record of a volume named ${unknown}; see: ruche volume ls`);
+    throw usageError(
+      `the cluster has no record of a volume named ${unknown}; see: ${commandOf({ Kind: 'list-volumes' })}`,
+    );
   printJson(records.filter(({ Name }) => names.length === 0 || names.includes(Name)));
 }
 

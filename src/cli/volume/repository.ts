@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { plural } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
 import { type RepositoryInfo, type RepositoryRequest, v1 } from '../../contract/index.ts';
-import { DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
+import { COMMAND, commandOf, DEFAULT_RETENTION, type Retention } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { parseWholeNumber } from '../options.ts';
 import { formatUtcTime, printJson, printPlain } from '../output.ts';
@@ -75,7 +75,8 @@ export function registerRepository(backup: Command): void {
         printPlain(
           `It is append-only, and has kept ${plural(UnprunedSnapshots, 'expired snapshot')}. Prune it from a machine with full access.`,
         );
-      if (info.Damage) printPlain(`It is damaged: ${info.Damage.Reason}`, 'Run: ruche backup verify --repair');
+      if (info.Damage)
+        printPlain(`It is damaged: ${info.Damage.Reason}`, `Run: ${commandOf({ Kind: 'repair-backups' })}`);
     });
   withConnection(repository.command('rm'))
     .description('Forget the repository and its credentials. Its snapshots remain')
@@ -130,8 +131,8 @@ async function setRepository(Location: string, flags: SetFlags): Promise<void> {
   if (info.IsNew) printPlain("Keep the repository's password outside the cluster. Nothing can be restored without it.");
   if (info.HasNewPassword)
     printPlain(
-      'The password has changed, so the cluster state is saved again. To see when that is complete, run: ruche backup ls',
-      'Warning: keep the former password. To restore an earlier cluster state, give it to "ruche cluster restore" with --passphrase-file.',
+      `The password has changed, so the cluster state is saved again. To see when that is complete, run: ${commandOf({ Kind: 'list-backups' })}`,
+      `Warning: keep the former password. To restore an earlier cluster state, give it to "${COMMAND.clusterRestore}" with --passphrase-file.`,
     );
   if (Location.startsWith('/'))
     printPlain('Any manager can become the leader, so each must mount the same storage on this directory.');

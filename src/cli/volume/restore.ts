@@ -10,7 +10,7 @@ import {
   type VolumeOperationInfo,
   v1,
 } from '../../contract/index.ts';
-import { type BackupSnapshot, describeVolumes } from '../../model/index.ts';
+import { type BackupSnapshot, commandOf, describeVolumes } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { printPlain, writeError } from '../output.ts';
@@ -47,7 +47,7 @@ export async function restoreAsTyped(fullName: string | undefined, flags: Restor
 export async function restore(name: string | undefined, flags: RestoreFlags, stack = name): Promise<void> {
   if ((flags.snapshot ?? flags.at ?? flags.cancel) === undefined)
     throw usageError(
-      'choose what to restore with --snapshot or --at; to list the snapshots, run: ruche volume snapshot ls',
+      `choose what to restore with --snapshot or --at; to list the snapshots, run: ${commandOf({ Kind: 'search-snapshots' })}`,
     );
   const daemon = await resolveDaemon(flags);
   if (flags.cancel !== undefined) return printPlain(await cancelOperation(daemon, flags.cancel, flags.yes === true));

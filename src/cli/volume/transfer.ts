@@ -1,5 +1,3 @@
-/** Implements `ruche volume import` and `ruche volume export`. */
-import { formatShellArgument } from '../../base/index.ts';
 import { clientError, type DaemonAddress, fetchApi, openDownload, putBytes } from '../../client/index.ts';
 import {
   describeSnapshot,
@@ -8,6 +6,7 @@ import {
   type VolumeOperationInfo,
   v1,
 } from '../../contract/index.ts';
+import { commandOf } from '../../model/index.ts';
 import { errorCode } from '../../os/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
@@ -122,7 +121,7 @@ async function planSnapshotExport(daemon: DaemonAddress, name: string, choice: S
   const [snapshot, other] = Steps.flat().filter(({ Volume }) => Volume === name);
   if (snapshot === undefined || other !== undefined)
     throw usageError(
-      `an export needs one snapshot of the files of a volume; to list them, run: ruche volume snapshot ls ${formatShellArgument(name)}`,
+      `an export needs one snapshot of the files of a volume; to list them, run: ${commandOf({ Kind: 'search-snapshots', Name: name })}`,
     );
   const { ID, NodeID, Hostname } = snapshot;
   const plan: TransferPlan = {

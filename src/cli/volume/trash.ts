@@ -2,6 +2,7 @@ import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { lastStatesOf, type TrashedStackInfo, v1 } from '../../contract/index.ts';
 import {
   type BackupSnapshot,
+  COMMAND,
   chooseFromTrash,
   describeCopyOrigin,
   describeVolumes,
@@ -106,9 +107,9 @@ function printTrash(
   for (const { Name, RemovedAt } of stacks) printNote(`The stack ${Name} was removed at ${formatUtcTime(RemovedAt)}.`);
   if (rows.length + stacks.length === 0) return;
   if (Unverified.length > 0) printNote(UNVERIFIED_NOTE);
-  printNote('To bring a stack or a volume back, run: ruche restore NAME --from-trash');
-  printNote('To choose the copies, run: ruche volume restore --snapshot SNAPSHOT [--snapshot SNAPSHOT]...');
-  printNote('To free the space of a volume, run: ruche volume rm --purge NAME');
+  printNote(`To bring a stack or a volume back, run: ${COMMAND.restore} NAME --from-trash`);
+  printNote(`To choose the copies, run: ${COMMAND.volumeRestore} --snapshot SNAPSHOT [--snapshot SNAPSHOT]...`);
+  printNote(`To free the space of a volume, run: ${COMMAND.volumeRm} --purge NAME`);
 }
 
 function describeContents(copy: BackupSnapshot): string {

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatList } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type RepositoryInfo, v1 } from '../../contract/index.ts';
+import { COMMAND, commandOf } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import { cancelOnInterrupt } from '../interrupt.ts';
 import { formatUtcTime, printable, printNote, printPlain, printTable } from '../output.ts';
@@ -28,16 +29,19 @@ export async function verifyRepository(flags: VerifyFlags): Promise<void> {
     throw volumeCliError('backups-missing', { names: printable(formatList(MissingBackups)) });
   if (damage === undefined) return printPlain('The repository is intact: all of its data can be read.');
   printDamage(damage);
-  if (!flags.repair) throw volumeCliError('backup-repository-damaged', { advice: 'run: ruche backup verify --repair' });
+  if (!flags.repair)
+    throw volumeCliError('backup-repository-damaged', { advice: `run: ${commandOf({ Kind: 'repair-backups' })}` });
 
   const deleted = damage.Snapshots.length > 0 ? 'these snapshots, including their intact parts' : 'the damaged data';
   if (!flags.yes) await confirm(`Rebuild the index, and delete ${deleted}?`);
   printNote('Repairing the repository, and reading it again.');
   const { Damage: remaining } = await verify(daemon, { Repair: { Snapshots: damage.Snapshots.map(({ ID }) => ID) } });
   if (remaining === undefined)
-    return printPlain('The repository is repaired. To see which backups must be repeated, run: ruche backup ls');
+    return printPlain(
+      `The repository is repaired. To see which backups must be repeated, run: ${commandOf({ Kind: 'list-backups' })}`,
+    );
   printDamage(remaining);
-  const advice = 'repeat the repair, or continue in a new location: ruche backup repository set';
+  const advice = `repeat the repair, or continue in a new location: ${COMMAND.backupRepositorySet}`;
   throw volumeCliError('backup-repository-damaged', { advice });
 }
 

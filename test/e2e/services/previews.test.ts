@@ -158,7 +158,7 @@ describe('previews', { ...requiresBtrfs, ...requiresRestic }, () => {
     await ok('shop', "exec web sh -c 'echo photo > /uploads/photo'");
     await ok('shop', "exec db sh -c 'echo order > /db/rows'");
     const output = await ok('pr-1', 'deploy --preview pr-1 --pull never', job);
-    expect(output).toMatch(/The image of web is unchanged.*https:\/\/pr-1\.shop\.test.*are removed at/s);
+    expect(output).toMatch(/The image of web is unchanged.*https:\/\/pr-1\.shop\.test.*are removed in 7 days/s);
     expect(await get('pr-1.shop.test')).toBe('main, tracked, untracked, the key, staging pr-1.shop.test');
     expect(await get('pr-1.shop.test', '/uploads/photo')).toBe('404');
   });

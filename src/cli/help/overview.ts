@@ -1,6 +1,6 @@
 /** `ruche --help` fits on one screen, and leads from a first server to a restore. `ruche help --all` lists every command. */
 import { type Command, Help } from 'commander';
-import { alignColumns } from './output.ts';
+import { alignColumns } from '../output.ts';
 
 /** The commands of the short help, in the order in which a new user needs them. */
 export const overview: Readonly<Record<string, Readonly<Record<string, string>>>> = {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { createClientProgram, createProgram } from '../program.ts';
 import { hintFor } from './hints.ts';
-import { createClientProgram, createProgram } from './program.ts';
 
 test.each([
   ['service ls', 'docker service ls'],

@@ -218,6 +218,15 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche lab down': ['ruche lab down --lab large'],
 };
 
+export const packExample = `
+Example: package a website together with this host's Node.js:
+
+  ruche image pack site --at /site --program node --tag site:v1 \\
+    --change 'ENTRYPOINT ["node", "/site/server.js"]' --change 'EXPOSE 8080' --change 'USER nobody' \\
+    --change 'HEALTHCHECK --interval=2s CMD ["node", "/site/check.js"]'
+
+To load the image into another daemon, add: --output - | docker load`;
+
 /** Appends the examples to the help of a command and of its subcommands. */
 export function addExamples(command: Command, name = command.name()): void {
   const lines = examples[name];

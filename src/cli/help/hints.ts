@@ -1,6 +1,6 @@
 /** Advice for the commands that users guess, or know from Docker and Compose, but that `ruche` does not have. It never runs them. */
 import type { Command } from 'commander';
-import { formatShellArgument } from '../base/index.ts';
+import { formatShellArgument } from '../../base/index.ts';
 
 const dockerCommands = [
   /^(attach|container|context|cp|events|info|inspect|kill|plugin|pull|push|service|swarm|system|tag) /,
