@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
+import { COMMAND, quoteCommand } from '../model/index.ts';
 
 export const caError = defineErrors({
   'join-token-malformed': { kind: 'invalid', message: () => 'invalid join token' },
@@ -32,7 +33,7 @@ export const caError = defineErrors({
   'backup-managers-live': {
     kind: 'conflict',
     message: ({ addresses }: { addresses: string }) =>
-      `other managers of this swarm are still running (${addresses}), and restoring would replace their state with this backup. To replace one manager, run "ruche join" on this host. If the swarm does not work, run "ruche status" on one of them for advice. To restore anyway, add --force`,
+      `other managers of this swarm are still running (${addresses}), and restoring would replace their state with this backup. To replace one manager, run "${COMMAND.join}" on this host. If the swarm does not work, run ${quoteCommand({ Kind: 'show-status' })} on one of them for advice. To restore anyway, add --force`,
   },
   'backup-without-key': {
     kind: 'invalid',
@@ -46,15 +47,15 @@ export const caError = defineErrors({
   'external-ca-invalid': invalidArgument(({ reason }: { reason: string }) => `invalid external CA: ${reason}`),
   'external-ca-missing': invalidArgument(
     ({ root }: { root: 'current' | 'desired' }) =>
-      `there must be at least one valid, reachable external CA corresponding to the ${root} CA certificate, because the managers do not have its key: use --external-ca, or provide the key with "docker swarm ca --rotate --ca-cert FILE --ca-key FILE"`,
+      `there must be at least one valid, reachable external CA corresponding to the ${root} CA certificate, because the managers do not have its key: use --external-ca, or provide the key with "${COMMAND.dockerSwarmCa} --rotate --ca-cert FILE --ca-key FILE"`,
   ),
   'external-ca-root-missing': invalidArgument(
     () =>
-      'the root certificate of the external CA is required: add cacert=FILE to --external-ca. If your docker CLI does not send it, create the swarm without --external-ca, and then run "docker swarm ca --rotate --ca-cert FILE --external-ca ..."',
+      `the root certificate of the external CA is required: add cacert=FILE to --external-ca. If your docker CLI does not send it, create the swarm without --external-ca, and then run "${COMMAND.dockerSwarmCa} --rotate --ca-cert FILE --external-ca ..."`,
   ),
   'external-ca-to-external': invalidArgument(
     () =>
-      'rotating from one external CA to a different external CA is not supported: run "docker swarm ca --rotate" without options first',
+      `rotating from one external CA to a different external CA is not supported: run ${quoteCommand({ Kind: 'rotate-ca' })} without options first`,
   ),
   'external-ca-response': {
     kind: 'unavailable',

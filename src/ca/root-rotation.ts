@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import type { Instant, Random } from '../base/index.ts';
-import { type Cluster, equalCanonical, type NodeId, newId, type SwarmSpec } from '../model/index.ts';
+import { type Cluster, COMMAND, equalCanonical, type NodeId, newId, type SwarmSpec } from '../model/index.ts';
 import { createRoot, crossSign, type KeyedCertificate, trustInfo } from './authority.ts';
 import { parseCustomRoot } from './custom-root.ts';
 import { caError } from './errors.ts';
@@ -73,7 +73,7 @@ async function checkIssuer(before: Cluster, after: Cluster, { now, random, clien
   const known = [...used, ...(before.Spec.CAConfig?.ExternalCAs ?? [])];
   if (config?.ExternalCAs?.some(({ CACert }) => !known.some((server) => server.CACert === CACert)))
     throw caError('external-ca-invalid', {
-      reason: "its root is not the swarm's; use docker swarm ca --rotate to change the root",
+      reason: `its root is not the swarm's; use ${COMMAND.dockerSwarmCa} --rotate to change the root`,
     });
   if (!issuer.servers?.length) {
     if (issuer.privateKey !== '') return;

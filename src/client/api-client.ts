@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { RucheError } from '../base/index.ts';
-import { parseV1Endpoint, type V1Endpoint, type V1Request, v1 } from '../contract/index.ts';
+import { COMMAND, parseV1Endpoint, quoteCommand, type V1Endpoint, type V1Request, v1 } from '../contract/index.ts';
 import { errorCode } from '../os/index.ts';
 import { type DaemonAddress, type Failover, formatAddress, type RemoteAddress } from './address.ts';
 import { connectionOptions } from './connect.ts';
@@ -432,8 +432,14 @@ export function responseError({ status, message }: { readonly status: number; re
 /** The daemon repeats these sentences of Docker word for word. A user of this client may not have the docker CLI. */
 function withRucheAdvice(message: string): string {
   return message
-    .replace('Use "docker swarm init" or "docker swarm join" to connect', 'Use "ruche init" or "ruche join" to connect')
-    .replace('Use "docker swarm leave" to leave this swarm', 'Use "ruche leave" to leave this swarm');
+    .replace(
+      `Use "${COMMAND.dockerSwarmInit}" or "${COMMAND.dockerSwarmJoin}" to connect`,
+      `Use ${quoteCommand({ Kind: 'create-cluster' })} or "${COMMAND.join}" to connect`,
+    )
+    .replace(
+      `Use "${COMMAND.dockerSwarmLeave}" to leave this swarm`,
+      `Use ${quoteCommand({ Kind: 'leave-cluster' })} to leave this swarm`,
+    );
 }
 
 export function rejectionOf({ statusCode = 0 }: IncomingMessage, body: string): RucheError {

@@ -3,6 +3,7 @@ import { connect, isIP, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { assert, formatShellArgument } from '../base/index.ts';
+import { COMMAND } from '../contract/index.ts';
 import { type ChildProcess, describeExit, spawn, waitForExit } from '../os/index.ts';
 import type { DaemonAddress, RemoteAddress } from './address.ts';
 import { clientError } from './errors.ts';
@@ -50,7 +51,7 @@ function dial({ url, ip, tls, sshArguments: custom }: RemoteAddress): Duplex {
 export function sshArguments(url: URL): string[] {
   const socket = decodeURIComponent(url.pathname);
   const host = socket.length > 1 ? ` --host ${formatShellArgument(`unix://${socket}`)}` : '';
-  const script = `command -v docker >/dev/null && exec docker${host} system dial-stdio; exec ruche dial-stdio${host}`;
+  const script = `command -v docker >/dev/null && exec docker${host} system dial-stdio; exec ${COMMAND.dialStdio}${host}`;
   return [
     ...(url.username ? ['-l', decodeURIComponent(url.username)] : []),
     ...(url.port ? ['-p', url.port] : []),

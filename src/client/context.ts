@@ -2,11 +2,12 @@ import { hash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { COMMAND } from '../contract/index.ts';
 import { ifExists } from '../os/index.ts';
 import { clientError } from './errors.ts';
 
 /** It marks the contexts that a later login may replace. */
-const DESCRIPTION = 'Created by ruche login';
+const DESCRIPTION = `Created by ${COMMAND.login}`;
 
 /** The file `meta.json` of a docker context. The docker CLI keeps additional fields of `Metadata`. */
 export interface ContextMetadata {

@@ -1,10 +1,11 @@
 import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
+import { COMMAND, commandOf, quoteCommand } from '../contract/index.ts';
 
 /** Without a login, commands use the local socket. It does not exist on a workstation. */
 function adviceForUnreachable(cause: unknown): string {
   const isSocketMissing = cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
   return isSocketMissing
-    ? 'on a server, check that it is running. On your own machine, run "ruche login SERVER", or "ruche cluster create SERVER..." if you have no cluster yet'
+    ? `on a server, check that it is running. On your own machine, run "${COMMAND.login} SERVER", or "${COMMAND.clusterCreate} SERVER..." if you have no cluster yet`
     : 'check that it is running, or select another daemon with --host';
 }
 
@@ -59,7 +60,7 @@ export const clientError = defineErrors({
   'endpoint-unrecognized': {
     kind: 'unavailable',
     message: ({ host, reason }: { host: string; reason: string }) =>
-      `${host} does not respond like the endpoint of a Ruche manager (${reason}); use an address that "ruche endpoint status" prints`,
+      `${host} does not respond like the endpoint of a Ruche manager (${reason}); use an address that "${COMMAND.endpointStatus}" prints`,
   },
   'response-too-large': {
     kind: 'unavailable',
@@ -73,17 +74,17 @@ export const clientError = defineErrors({
   'fingerprint-differs': {
     kind: 'invalid',
     message: ({ host }: { host: string }) =>
-      `the endpoint at ${host} does not match RUCHE_FINGERPRINT, so the token was not sent; an administrator can print the correct value with: ruche endpoint status`,
+      `the endpoint at ${host} does not match RUCHE_FINGERPRINT, so the token was not sent; an administrator can print the correct value with: ${commandOf({ Kind: 'inspect-endpoint' })}`,
   },
   'token-server-unverified': {
     kind: 'invalid',
     message: ({ address, cause }: { address: string; cause: unknown }) =>
-      `cannot verify the certificate of ${address} (${messageOf(cause)}), so the token was not sent; set RUCHE_FINGERPRINT to the value that "ruche endpoint status" prints`,
+      `cannot verify the certificate of ${address} (${messageOf(cause)}), so the token was not sent; set RUCHE_FINGERPRINT to the value that "${COMMAND.endpointStatus}" prints`,
   },
   'daemon-ca-unknown': {
     kind: 'unavailable',
     message: ({ address, cause }: { address: string; cause: unknown }) =>
-      `cannot reach the daemon at ${address} (${messageOf(cause)}); if its CA was rotated, ask an administrator for the "ruche login" command that "ruche endpoint status" prints`,
+      `cannot reach the daemon at ${address} (${messageOf(cause)}); if its CA was rotated, ask an administrator for the "${COMMAND.login}" command that "${COMMAND.endpointStatus}" prints`,
   },
   'daemon-request-timeout': {
     kind: 'unavailable',
@@ -94,7 +95,7 @@ export const clientError = defineErrors({
   'daemon-too-old': {
     kind: 'conflict',
     message: ({ address }: { address: string }) =>
-      `the daemon at ${address} is too old for this command; upgrade the cluster with "ruche cluster upgrade"`,
+      `the daemon at ${address} is too old for this command; upgrade the cluster with ${quoteCommand({ Kind: 'upgrade-cluster' })}`,
   },
   /** The daemon reported a failure within a response that had started well. */
   'daemon-stream-failed': { kind: 'internal', message: ({ text }: { text: string }) => text },
@@ -105,7 +106,7 @@ export const clientError = defineErrors({
   'download-incomplete': {
     kind: 'unavailable',
     message: ({ file }: { file: string; cause: unknown }) =>
-      `the download was cut off, so ${file} was not written; check the cluster with "ruche status", and try again`,
+      `the download was cut off, so ${file} was not written; check the cluster with ${quoteCommand({ Kind: 'show-status' })}, and try again`,
   },
   'manager-silent': { kind: 'unavailable', message: () => 'the manager stopped responding' },
   'feed-closed': { kind: 'unavailable', message: () => 'the manager closed the connection' },
@@ -113,7 +114,7 @@ export const clientError = defineErrors({
   'context-unknown': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `the docker context "${name}" does not exist; to list the contexts, run: docker context ls`,
+      `the docker context "${name}" does not exist; to list the contexts, run: ${COMMAND.dockerContextLs}`,
   },
   'daemon-address-has-password': {
     kind: 'invalid',

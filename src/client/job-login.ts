@@ -3,7 +3,7 @@
 import { createHmac } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../base/index.ts';
-import { v1 } from '../contract/index.ts';
+import { COMMAND, v1 } from '../contract/index.ts';
 import { fetchThroughProxy } from '../os/index.ts';
 import type { DaemonAddress, RemoteAddress } from './address.ts';
 import { fetchApi } from './api-client.ts';
@@ -39,7 +39,7 @@ export function jobIdentity(env: Readonly<Record<string, string | undefined>>): 
   if (!audience.startsWith('ruche:'))
     throw clientError('token-variable-invalid', {
       name: 'RUCHE_AUDIENCE',
-      expected: 'an audience that "ruche sso trust ls" prints',
+      expected: `an audience that "${COMMAND.ssoTrustLs}" prints`,
     });
   const url = URL.parse(env.ACTIONS_ID_TOKEN_REQUEST_URL ?? '');
   const requestToken = env.ACTIONS_ID_TOKEN_REQUEST_TOKEN;

@@ -1,5 +1,6 @@
 /** The address of a pipeline, which has environment variables instead of a login. */
 import { RucheError } from '../base/index.ts';
+import { COMMAND } from '../contract/index.ts';
 import { type DaemonAddress, parseEndpoint } from './address.ts';
 import { downloadEndpointCa, fingerprintOf } from './endpoint-ca.ts';
 import { clientError } from './errors.ts';
@@ -31,9 +32,9 @@ export async function tokenAddress(
   if (token && job) throw clientError('credential-variables-conflict', { other: job.variable });
   // These errors do not quote the value, which may be a misplaced token.
   const invalid = (name: string, expected: string) => clientError('token-variable-invalid', { name, expected });
-  if (token && !/^[\w-]+$/.test(token)) throw invalid('RUCHE_TOKEN', 'the output of "ruche token create"');
+  if (token && !/^[\w-]+$/.test(token)) throw invalid('RUCHE_TOKEN', `the output of "${COMMAND.tokenCreate}"`);
   if (fingerprint && !/^sha256:[0-9a-f]{64}$/.test(fingerprint))
-    throw invalid('RUCHE_FINGERPRINT', 'the value that "ruche endpoint status" prints, including "sha256:"');
+    throw invalid('RUCHE_FINGERPRINT', `the value that "${COMMAND.endpointStatus}" prints, including "sha256:"`);
   const parseUrl = (text: string) => {
     const url = text.startsWith('ruche_') ? undefined : parseEndpoint(text);
     if (url === undefined) throw invalid('RUCHE_URL', 'https://HOST:PORT, or several such addresses with commas');

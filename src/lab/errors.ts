@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { COMMAND, commandLine } from '../model/index.ts';
 
 export const labError = defineErrors({
   'lab-not-root': {
@@ -50,30 +51,33 @@ export const labError = defineErrors({
   'lab-groups-invalid': {
     kind: 'invalid',
     message: () =>
-      'specify at least two groups of hosts separated by /, for example: ruche lab partition node1 node2 / node3',
+      `specify at least two groups of hosts separated by /, for example: ${COMMAND.labPartition} node1 node2 / node3`,
   },
   'lab-exists': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
-      `lab "${name}" already exists; remove it with "ruche lab down --lab ${name}" or choose another name with --lab`,
+      `lab "${name}" already exists; remove it with "${commandLine(COMMAND.labDown, '--lab', name)}" or choose another name with --lab`,
   },
   'lab-too-many': {
     kind: 'conflict',
     message: ({ max }: { max: number }) =>
-      `this host already has the maximum of ${max} labs; list them with "ruche lab ls"`,
+      `this host already has the maximum of ${max} labs; list them with "${COMMAND.labLs}"`,
   },
   'lab-being-built': {
     kind: 'conflict',
     message: ({ name, pid }: { name: string; pid: number }) =>
       `lab "${name}" is being built by process ${pid}; stop that process first, and it will remove the incomplete lab`,
   },
-  'lab-interrupted': { kind: 'unavailable', message: () => 'interrupted; run "ruche lab ls" to see the current state' },
+  'lab-interrupted': {
+    kind: 'unavailable',
+    message: () => `interrupted; run "${COMMAND.labLs}" to see the current state`,
+  },
   'lab-unknown': {
     kind: 'notFound',
     message: ({ name, labs }: { name: string; labs: string }) =>
-      `lab "${name}" not found${labs === '' ? '; create it with "ruche lab up"' : `; existing labs: ${labs}`}`,
+      `lab "${name}" not found${labs === '' ? `; create it with "${COMMAND.labUp}"` : `; existing labs: ${labs}`}`,
   },
-  'lab-none': { kind: 'notFound', message: () => 'no lab exists; create one with "ruche lab up"' },
+  'lab-none': { kind: 'notFound', message: () => `no lab exists; create one with "${COMMAND.labUp}"` },
   'lab-ambiguous': {
     kind: 'invalid',
     message: ({ labs }: { labs: string }) => `multiple labs exist; select one with --lab (${labs})`,
@@ -85,7 +89,7 @@ export const labError = defineErrors({
   },
   'lab-no-manager': {
     kind: 'unavailable',
-    message: () => 'no manager of the lab is responding; start the hosts with "ruche lab start"',
+    message: () => `no manager of the lab is responding; start the hosts with "${COMMAND.labStart}"`,
   },
   'lab-dashboard-failed': {
     kind: 'unavailable',
@@ -93,7 +97,7 @@ export const labError = defineErrors({
   },
   'lab-link-invalid': {
     kind: 'unauthorized',
-    message: () => 'this login link is invalid or has been used; get another one with "ruche lab dashboard"',
+    message: () => `this login link is invalid or has been used; get another one with "${COMMAND.labDashboard}"`,
   },
   'lab-request-denied': { kind: 'forbidden', message: ({ reason }: { reason: string }) => `access denied: ${reason}` },
   'lab-control-unknown': {

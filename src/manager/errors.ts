@@ -1,11 +1,12 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { quoteCommand } from '../model/index.ts';
 
 export const managerError = defineErrors({
   'session-duplicate-node': {
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId }: { nodeId: string }) =>
-      `node ${nodeId} already has a session with another manager. If the host just restarted, this resolves itself; if it is a clone of another node, run "ruche leave --force" on it and join it again`,
+      `node ${nodeId} already has a session with another manager. If the host just restarted, this resolves itself; if it is a clone of another node, run ${quoteCommand({ Kind: 'leave-cluster', IsForced: true })} on it and join it again`,
   },
   'join-token-invalid': {
     kind: 'invalid',
@@ -52,7 +53,7 @@ export const managerError = defineErrors({
   'cluster-state-empty': {
     kind: 'internal',
     message: () =>
-      'the state directory contains no swarm because the daemon exited during initialization. Run "ruche init" again',
+      `the state directory contains no swarm because the daemon exited during initialization. Run ${quoteCommand({ Kind: 'create-cluster' })} again`,
   },
   'node-logs-unavailable': {
     kind: 'unavailable',

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, messageOf } from '../base/index.ts';
+import { commandOf } from '../model/index.ts';
 
 export const migrateError = defineErrors({
   'import-blocked': {
@@ -33,7 +34,7 @@ export const migrateError = defineErrors({
   'secret-reader-not-removed': {
     kind: 'internal',
     message: ({ cause, service }: { cause: unknown; service: string }) =>
-      `failed to remove the temporary service (${messageOf(cause)}); run: docker service rm ${service}`,
+      `failed to remove the temporary service (${messageOf(cause)}); run: ${commandOf({ Kind: 'remove-service', Service: service })}`,
   },
   'secret-reader-not-started': {
     kind: 'unavailable',

@@ -4,6 +4,7 @@ import { createReadStream } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { type Random, RucheError } from '../base/index.ts';
 import { encryptBackup, openBackup } from '../ca/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { replaceFile } from '../os/index.ts';
 import { migrateError } from './errors.ts';
 import type { Inventory } from './inventory.ts';
@@ -29,7 +30,7 @@ export async function writeExport(
 }
 
 const problems: Readonly<Record<string, string>> = {
-  'backup-unreadable': 'it is not a file from "ruche migrate export"',
+  'backup-unreadable': `it is not a file from "${COMMAND.migrateExport}"`,
   'backup-key-wrong': 'the passphrase is wrong, or the start of the file is damaged',
   'backup-damaged': 'the file is damaged or incomplete; copy or export it again',
 };

@@ -4,6 +4,7 @@ import { messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
 import type { NetworkSpec, Node, Service, ServiceSpec, Task } from '../model/index.ts';
+import { COMMAND, quoteCommand } from '../model/index.ts';
 import { migrateError } from './errors.ts';
 import { hostnameOf, type Inventory, type ListedNetwork, portableNetwork, type SourceNode } from './inventory.ts';
 import { type ImportOptions, planImport, type RequiredVolume, type Target } from './plan.ts';
@@ -83,7 +84,7 @@ async function findMissingVolumes(
     const existing = new Set(Volumes?.map(({ Name }) => Name));
     for (const { name, service } of expected.filter((volume) => !existing.has(volume.name)))
       problems.add(
-        `${hostname} has no volume ${name}, so ${service} would start without its data. Copy the volume. To start empty on purpose, create it there with "docker volume create".`,
+        `${hostname} has no volume ${name}, so ${service} would start without its data. Copy the volume. To start empty on purpose, create it there with "${COMMAND.dockerVolumeCreate}".`,
       );
   }
   return [...problems];
@@ -106,7 +107,9 @@ async function findUnplaced({ daemon, target, signal }: Context, specs: readonly
     const { Problems } = await fetchApi(daemon, v1('GET /services/{id}/explanation', { id }), { signal });
     const problem = Problems.find(({ Reason }) => Reason === 'placement');
     if (problem !== undefined)
-      warnings.push(`${name} cannot be placed: ${problem.Message}. See "ruche explain ${name}".`);
+      warnings.push(
+        `${name} cannot be placed: ${problem.Message}. See ${quoteCommand({ Kind: 'explain', Service: name })}.`,
+      );
   }
   return warnings;
 }

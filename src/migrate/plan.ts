@@ -1,4 +1,4 @@
-import { expandTemplate, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
+import { COMMAND, expandTemplate, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
 import { checkInventory } from './check.ts';
 import { hostnameOf, type Inventory, runsOnce, type SourceNode, type SourceService } from './inventory.ts';
 
@@ -68,7 +68,7 @@ export function planImport(source: Inventory, target: Target, options: ImportOpt
     for (const { SecretName } of service.spec.TaskTemplate?.ContainerSpec?.Secrets ?? [])
       if (!target.secrets.has(SecretName) && !source.secrets.some(({ Name, Data }) => Name === SecretName && Data))
         problems.push(
-          `The export does not have the value of the secret ${SecretName}. Create it with "ruche secret create".`,
+          `The export does not have the value of the secret ${SecretName}. Create it with "${COMMAND.secretCreate}".`,
         );
   }
   return {
@@ -108,7 +108,7 @@ function managerWarnings(source: Inventory, target: Target): string[] {
   const [before, after] = [countIn(source.nodes), countIn(target.nodes)];
   if (after >= before) return [];
   return [
-    `The Swarm had ${before} managers, but this cluster has ${after}. Add the others with "ruche node update --role manager".`,
+    `The Swarm had ${before} managers, but this cluster has ${after}. Add the others with "${COMMAND.nodeUpdate} --role manager".`,
   ];
 }
 

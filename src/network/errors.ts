@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { COMMAND, quoteCommand } from '../model/index.ts';
 
 export const networkError = defineErrors({
   'agent-state-write-failed': {
@@ -16,7 +17,7 @@ export const networkError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ namespace }: { namespace?: string | undefined }) =>
-      `another daemon already manages networks on this host: run each daemon in its own network namespace, as \`ruche lab\` does, or make the other daemon leave its swarm${
+      `another daemon already manages networks on this host: run each daemon in its own network namespace, as \`${COMMAND.lab}\` does, or make the other daemon leave its swarm${
         namespace === undefined
           ? ''
           : `; if that daemon no longer exists, stop its containers and run \`ip netns delete ${namespace}\``
@@ -32,7 +33,7 @@ export const networkError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: () =>
-      'encrypted networks require WireGuard, which is not available on this node: run `ruche doctor` for installation instructions',
+      `encrypted networks require WireGuard, which is not available on this node: run ${quoteCommand({ Kind: 'check-host' })} for installation instructions`,
   },
   'nft-missing': {
     kind: 'unavailable',

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { messageOf, type RucheError, Semaphore } from '../base/index.ts';
 import type { EndpointRecord, NodeId, TaskId } from '../model/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { osError, replaceFile } from '../os/index.ts';
 import { networkError } from './errors.ts';
 import type { NodeNetworksOptions } from './node-networks.ts';
@@ -52,7 +53,7 @@ export class NodeBridges {
     const tasks = displacedTasks(this.#leases, { leases, errors });
     if (tasks.length > 0)
       this.#options.log.warn(
-        { tasks, advice: 'ruche restart' },
+        { tasks, advice: COMMAND.restart },
         "bridge subnet conflicts with a swarm network; the bridge's tasks lost their addresses",
       );
     this.#leases = leases;

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { COMMAND, quoteCommand } from '../model/index.ts';
 
 export const nodeError = defineErrors({
   'api-starting': { kind: 'unavailable', retryable: true, message: () => 'its daemon is still starting' },
@@ -53,7 +54,7 @@ export const nodeError = defineErrors({
   'join-waiting': {
     kind: 'unavailable',
     message: ({ reason }: { reason: string }) =>
-      `this node is waiting to join the swarm, because ${reason}. It keeps trying in the background. Run "docker info" to see its status, or "ruche leave" to cancel`,
+      `this node is waiting to join the swarm, because ${reason}. It keeps trying in the background. Run "${COMMAND.dockerInfo}" to see its status, or ${quoteCommand({ Kind: 'leave-cluster' })} to cancel`,
   },
   'join-encryption-failed': {
     kind: 'conflict',
@@ -63,7 +64,7 @@ export const nodeError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: () =>
-      'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.',
+      `Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "${COMMAND.dockerInfo}" command to see the current swarm status of your node.`,
   },
   'payloads-require-tmpfs': {
     kind: 'internal',
@@ -120,12 +121,12 @@ export const nodeError = defineErrors({
   'network-config-missing': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `configuration network "${name}" does not exist on this node: create it on this node with docker network create --config-only`,
+      `configuration network "${name}" does not exist on this node: create it on this node with ${COMMAND.dockerNetworkCreate} --config-only`,
   },
   'certificate-replaced': {
     kind: 'conflict',
     message: ({ role }: { role: string }) =>
-      `the swarm has replaced this node's certificate with a newer one, probably because the node was restored from an old snapshot or cloned. Run ${role === 'manager' ? '"ruche leave --force" and then ' : ''}"ruche join" with a current token to join as a new node`,
+      `the swarm has replaced this node's certificate with a newer one, probably because the node was restored from an old snapshot or cloned. Run ${role === 'manager' ? `${quoteCommand({ Kind: 'leave-cluster', IsForced: true })} and then ` : ''}"${COMMAND.join}" with a current token to join as a new node`,
   },
   'former-manager': {
     kind: 'unavailable',
@@ -158,18 +159,18 @@ export const nodeError = defineErrors({
     kind: 'conflict',
     message: ({ file, version, supported }: { file: string; version: number; supported: number }) =>
       `${file} has format version ${version}, but this version of Ruche requires ${supported}. Nothing was changed. ` +
-      'Run the version of Ruche that wrote it, or run "ruche leave --force" and then create or join a swarm again',
+      `Run the version of Ruche that wrote it, or run ${quoteCommand({ Kind: 'leave-cluster', IsForced: true })} and then create or join a swarm again`,
   },
   'engine-changed': {
     kind: 'conflict',
     message: ({ previous, engine }: { previous: string; engine: string }) =>
       `this node's swarm containers run on the ${previous} engine and are not visible to the ${engine} engine: start with --engine ${previous} ` +
-      `("engine": "${previous}" in the configuration). To switch engines, first run "ruche leave --force" with the previous engine`,
+      `("engine": "${previous}" in the configuration). To switch engines, first run ${quoteCommand({ Kind: 'leave-cluster', IsForced: true })} with the previous engine`,
   },
   'node-removed': {
     kind: 'unavailable',
     message: () =>
-      'this node was removed from the swarm and its tasks were stopped. Run "ruche leave" on it before joining again',
+      `this node was removed from the swarm and its tasks were stopped. Run ${quoteCommand({ Kind: 'leave-cluster' })} on it before joining again`,
   },
   'swarm-disk-full': {
     kind: 'unavailable',
@@ -186,7 +187,7 @@ export const nodeError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: () =>
-      'timed out leaving the swarm; the container engine may not be responding. The operation continues in the background. Use "docker info" to see when this node has left',
+      `timed out leaving the swarm; the container engine may not be responding. The operation continues in the background. Use "${COMMAND.dockerInfo}" to see when this node has left`,
   },
   'membership-changing': {
     kind: 'unavailable',

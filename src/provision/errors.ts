@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { commandOf, quoteCommand } from '../model/index.ts';
 
 export const provisionError = defineErrors({
   'ssh-target-invalid': {
@@ -19,11 +20,12 @@ export const provisionError = defineErrors({
     kind: 'conflict',
     message: ({ level, version, through }: { level: number; version: string; through: string }) =>
       `the cluster has feature level ${level}, which is from before Ruche ${through}, so it cannot be upgraded directly to ${version}. Nothing was changed. ` +
-      `First upgrade all nodes with the ruche command of version ${through}, and end any hold with "ruche cluster release"`,
+      `First upgrade all nodes with the ruche command of version ${through}, and end any hold with ${quoteCommand({ Kind: 'release-upgrade' })}`,
   },
   'join-tokens-hidden': {
     kind: 'forbidden',
-    message: () => 'permission denied: adding a node requires the admin role; to see your roles, run: ruche whoami',
+    message: () =>
+      `permission denied: adding a node requires the admin role; to see your roles, run: ${commandOf({ Kind: 'show-roles' })}`,
   },
   'machine-failed': {
     kind: 'unavailable',

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import { formatBytes, isOlderVersion } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type Finding, missingNftFeaturesFinding, nftFeaturesScript } from '../diagnostics/index.ts';
+import { COMMAND, commandOf } from '../model/index.ts';
 import { packageCommand, parseDistribution, readScript } from '../os/index.ts';
 import type { Machine } from './machine.ts';
 import type { Packages } from './packages.ts';
@@ -35,9 +36,9 @@ apt-get -qy --no-remove --reinstall -o DPkg::Lock::Timeout=600 install ./ruche.d
 const INSTALL_TARBALL = 'tar -xzf ruche.tar.gz && sh ruche/install.sh';
 
 /** Prints the findings of `ruche doctor` as JSON. */
-const START = `ruche doctor --json || { ruche doctor | sed -n '/^MISSING/,$p' >&2; exit 1; }
+const START = `${COMMAND.doctor} --json || { ${COMMAND.doctor} | sed -n '/^MISSING/,$p' >&2; exit 1; }
 systemctl enable --quiet ruche.service; systemctl start ruche.service`;
-const START_FAILURE = 'the daemon cannot start; for details, run there: journalctl -u ruche';
+const START_FAILURE = `the daemon cannot start; for details, run there: ${commandOf({ Kind: 'read-daemon-log' })}`;
 
 type SystemInfo = Readonly<Partial<Record<string, string>>>;
 
@@ -124,7 +125,7 @@ echo '${hash('sha256', archive)}  ruche.${format}' | sha256sum --quiet -c >&2
   await machine.run('systemctl restart ruche.service', START_FAILURE);
   const running = await runningVersion(machine.daemon);
   if (running !== version)
-    throw machine.error(`it still runs Ruche ${running}; check the unit with: systemctl cat ruche`);
+    throw machine.error(`it still runs Ruche ${running}; check the unit with: ${COMMAND.systemctlCat} ruche`);
 }
 
 /** Runs `ruche doctor`, reports outdated programs, and starts the daemon unless it is running. Returns all findings. */

@@ -4,6 +4,8 @@ import { DEFAULT_LISTEN_ADDR } from '../api/index.ts';
 import { formatList, formatShellArgument, messageOf, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import {
+  COMMAND,
+  commandOf,
   DEFAULT_DATA_PATH_PORT,
   ENCRYPTION_LABEL,
   isClusterEncrypted,
@@ -249,7 +251,7 @@ async function checkJoiningMachines(
     const checked = await checkMachine(machine, options.packages);
     if (checked.isInSwarm)
       throw machine.error(
-        'it is a node of a Docker Swarm, which uses the same ports; move the Swarm with "ruche migrate" (see the migration guide), or run there: docker swarm leave',
+        `it is a node of a Docker Swarm, which uses the same ports; move the Swarm with "${COMMAND.migrate}" (see the migration guide), or run there: ${COMMAND.dockerSwarmLeave}`,
       );
     const address = await chooseAddress(machine, options.advertise, managerAddress);
     if (addresses.has(address))
@@ -261,13 +263,13 @@ async function checkJoiningMachines(
     await startDaemon(machine);
     // The daemon may still be working on the request of an interrupted run.
     await waitUntilClear(
-      { failure: `${machine.target} is busy`, advice: 'check it with: journalctl -u ruche' },
+      { failure: `${machine.target} is busy`, advice: `check it with: ${commandOf({ Kind: 'read-daemon-log' })}` },
       async () =>
         (await machine.membership()).LocalNodeState === 'pending' ? 'it is joining or leaving a cluster' : undefined,
     );
     const membership = await machine.membership();
     if (membership.LocalNodeState === 'locked')
-      throw machine.error('it is locked; unlock it with: docker swarm unlock');
+      throw machine.error(`it is locked; unlock it with: ${commandOf({ Kind: 'unlock-manager' })}`);
     return { ...checked, address, membership: membership.LocalNodeState === 'inactive' ? undefined : membership };
   });
 }
@@ -321,24 +323,24 @@ async function requireSameCluster(
   const others = nodes.filter((node) => !isListed(node, candidates) && !isUnverified(node));
   if (others.length > 0)
     throw manager.error(
-      `it is already in a cluster with ${formatList(others.map(nameOf))}; to extend that cluster, use: ruche node add`,
+      `it is already in a cluster with ${formatList(others.map(nameOf))}; to extend that cluster, use: ${COMMAND.nodeAdd}`,
     );
   if (managers !== undefined && nodes.filter(isManager).length > managers)
     throw manager.error(
-      'its cluster already has more managers; omit --managers, or use: ruche node update --role worker NODE',
+      `its cluster already has more managers; omit --managers, or use: ${COMMAND.nodeUpdate} --role worker NODE`,
     );
   const { DefaultAddrPool, Spec } = await manager.call<SwarmDetails>('/swarm');
   if (encryption === true && !isClusterEncrypted(Spec))
     throw manager.error(
-      'its cluster is not encrypted; add --no-encryption, or first run there: ruche cluster update --encryption',
+      `its cluster is not encrypted; add --no-encryption, or first run there: ${commandOf({ Kind: 'enable-encryption' })}`,
     );
   if (encryption === false && isClusterEncrypted(Spec))
     throw manager.error(
-      'its cluster is encrypted; omit --no-encryption, or first run there: ruche cluster update --no-encryption',
+      `its cluster is encrypted; omit --no-encryption, or first run there: ${commandOf({ Kind: 'decline-encryption' })}`,
     );
   if (defaultAddrPool !== undefined && String(defaultAddrPool) !== String(DefaultAddrPool))
     throw manager.error(
-      'its cluster has another address pool; to start over, run on each machine: ruche leave --force',
+      `its cluster has another address pool; to start over, run on each machine: ${commandOf({ Kind: 'leave-cluster', IsForced: true })}`,
     );
 }
 
@@ -353,11 +355,11 @@ async function requireJoinable(
   for (const { machine, membership } of candidates) {
     if (membership !== undefined && !nodes.some(({ ID }) => ID === membership.NodeID))
       throw machine.error(
-        'it belongs to another cluster, or was removed from this one; to take it out, run there: ruche leave',
+        `it belongs to another cluster, or was removed from this one; to take it out, run there: ${commandOf({ Kind: 'leave-cluster' })}`,
       );
     if (membership === undefined && required !== version)
       throw machine.error(
-        `the cluster runs ${required ?? 'Docker'}, but the packages have version ${version}; use --packages, or first run: ruche cluster upgrade`,
+        `the cluster runs ${required ?? 'Docker'}, but the packages have version ${version}; use --packages, or first run: ${commandOf({ Kind: 'upgrade-cluster' })}`,
       );
   }
 }
@@ -430,7 +432,7 @@ export async function verifyIdentity(cluster: DaemonAddress, machine: Machine, n
   if (recorded === machine.target) return;
   if (recorded !== undefined)
     throw machine.error(
-      `it claims to be ${nameOf(node)}, whose SSH address is ${recorded}; if that is true, run: ruche node update --label-add ${SSH_LABEL}=${machine.target} ${node.ID}`,
+      `it claims to be ${nameOf(node)}, whose SSH address is ${recorded}; if that is true, run: ${commandOf({ Kind: 'set-node-label', Label: SSH_LABEL, Value: machine.target, Node: node.ID })}`,
     );
   if (!isManager(node)) return;
   const expected = await readJoinTokens(cluster);

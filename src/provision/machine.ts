@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatShellArgument, messageOf } from '../base/index.ts';
 import { type ApiTarget, type DaemonAddress, fetchApi } from '../client/index.ts';
+import { COMMAND } from '../model/index.ts';
 import { describeExit, exec, execOutput } from '../os/index.ts';
 import { machineError, provisionError } from './errors.ts';
 
@@ -73,7 +74,7 @@ export class Machine {
       '-T',
       ...targetArguments(target),
     ];
-    const sshArguments = this.#command('DOCKER_HOST= DOCKER_CONTEXT=default exec ruche dial-stdio');
+    const sshArguments = this.#command(`DOCKER_HOST= DOCKER_CONTEXT=default exec ${COMMAND.dialStdio}`);
     this.daemon = { url: new URL(`ssh://${target}`), sshArguments };
   }
 

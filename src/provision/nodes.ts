@@ -1,5 +1,5 @@
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { type Node, SSH_LABEL, type Task, type TaskSpec } from '../model/index.ts';
+import { commandOf, type Node, SSH_LABEL, type Task, type TaskSpec } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, SshSession } from './machine.ts';
 
@@ -38,7 +38,7 @@ export function healthProblem(node: Node): string | undefined {
 export async function connectToNode(session: SshSession, node: Node): Promise<Machine> {
   const target = node.Spec.Labels?.[SSH_LABEL];
   if (target !== undefined) return await session.connect(target);
-  const command = `ruche node update --label-add ${SSH_LABEL}=USER@HOST ${node.ID}`;
+  const command = commandOf({ Kind: 'set-node-label', Label: SSH_LABEL, Node: node.ID, Value: 'USER@HOST' });
   throw machineError(nameOf(node), `its SSH address is unknown; set it with: ${command}`);
 }
 

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { formatList, messageOf, plural, trueFirst } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type ResponseOf, v1, type WhatIf } from '../contract/index.ts';
-import { type Node, previewOfObjectName, REBOOT_LABEL } from '../model/index.ts';
+import { commandOf, type Node, previewOfObjectName, REBOOT_LABEL } from '../model/index.ts';
 import { undefinedIfNotFound } from '../os/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, SshSession } from './machine.ts';
@@ -85,7 +85,10 @@ async function connect(session: SshSession, node: Node): Promise<Machine> {
   if (!NodeID && !(LocalNodeState === 'locked' && isUnfinished(node)))
     throw machine.error(`its identity cannot be checked, because its state is ${LocalNodeState}`);
   requireSameNode(machine, NodeID, node);
-  await machine.run('systemctl is-enabled ruche', 'Ruche would not start after a reboot; run: systemctl enable ruche');
+  await machine.run(
+    'systemctl is-enabled ruche',
+    `Ruche would not start after a reboot; run: ${commandOf({ Kind: 'enable-daemon' })}`,
+  );
   const identity = await machine.run('cat /etc/machine-id; uname -n', 'it has no machine ID');
   const ownId = await readFile('/etc/machine-id', 'utf8').catch(undefinedIfNotFound);
   if (identity.trim() === `${ownId}${hostname()}`)
@@ -101,10 +104,11 @@ async function predictDrain({ cluster, node }: Step): Promise<WhatIf> {
     .filter(({ Outcome }) => Outcome === 'moves-without-data')
     .map(({ ServiceID }) => prediction.Services.find(({ ID }) => ID === ServiceID)?.Name ?? ServiceID)
     .filter((name) => !isInPreview(name));
-  if (names.length === 0) return prediction;
+  const [first] = names;
+  if (first === undefined) return prediction;
   throw machineError(
     nameOf(node),
-    `${formatList(names)} would start elsewhere with empty volumes; to make a service wait for its data, run: docker service update --label-add ruche.volume.affinity=require ${names[0]}`,
+    `${formatList(names)} would start elsewhere with empty volumes; to make a service wait for its data, run: ${commandOf({ Kind: 'require-affinity', Service: first })}`,
   );
 }
 
@@ -231,7 +235,7 @@ function reactivate(step: Step): Promise<void> {
 }
 
 function wait({ machine }: Step, failure: string, obstacle: () => Promise<string | undefined>): Promise<void> {
-  const advice = 'check the cluster with: ruche status';
+  const advice = `check the cluster with: ${commandOf({ Kind: 'show-status' })}`;
   return waitUntilClear({ failure, advice, timeoutMs: STEP_TIMEOUT_MS, report: machine.report }, obstacle);
 }
 

@@ -1,7 +1,7 @@
-import { formatList, formatShellArgument, messageOf } from '../base/index.ts';
+import { formatList, messageOf } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { type DataReplica, type VolumeRecordInfo, v1 } from '../contract/index.ts';
-import { isTerminal, type Node, ZONE_WITHDRAWAL_MS } from '../model/index.ts';
+import { COMMAND, commandOf, isTerminal, type Node, quoteCommand, ZONE_WITHDRAWAL_MS } from '../model/index.ts';
 import { machineError } from './errors.ts';
 import type { Machine, Membership, SshSession } from './machine.ts';
 import {
@@ -41,7 +41,10 @@ export async function removeNode(
   const node = await getNode(cluster, reference);
   const name = nameOf(node);
   if ((await fetchApi<{ Swarm: Membership }>(cluster, '/info')).Swarm.NodeID === node.ID)
-    throw machineError(name, 'you are connected through this manager; select another one with "ruche login" or --host');
+    throw machineError(
+      name,
+      `you are connected through this manager; select another one with "${COMMAND.login}" or --host`,
+    );
   if (!force) await requireNoLastCopy(cluster, node);
   if (!force && node.Status.State !== 'down') await requireNoDelegation(cluster, node);
   // With force, a standby that cannot take over must not prevent the removal. The drain still moves what it can.
@@ -61,7 +64,10 @@ export async function removeNode(
   const machine = await connection?.catch((error) => {
     if (!force && node.Status.State !== 'down')
       throw machineError(name, `to remove it without SSH, use --force\n${messageOf(error)}`);
-    session.report(name, 'warning: it cannot be reached; before you reuse it, run there: ruche leave --force');
+    session.report(
+      name,
+      `warning: it cannot be reached; before you reuse it, run there: ${commandOf({ Kind: 'leave-cluster', IsForced: true })}`,
+    );
     return undefined;
   });
   await confirmRemoval();
@@ -92,7 +98,7 @@ export async function waitUntilDrained(
   node: Node,
   report: (message: string) => void,
 ): Promise<void> {
-  const advice = 'check the cluster with: ruche status';
+  const advice = `check the cluster with: ${commandOf({ Kind: 'show-status' })}`;
   const drainedAt = performance.now();
   await waitUntilClear(
     { failure: `${nameOf(node)} was not drained`, advice, timeoutMs: DRAIN_TIMEOUT_MS, report },
@@ -120,7 +126,7 @@ async function requireNoDelegation(cluster: DaemonAddress, node: Node): Promise<
   if ((await findInZone(cluster, node))?.Delegated !== true) return;
   throw machineError(
     nameOf(node),
-    'the DNS zone of the ingress is delegated to it; choose other name servers with "ruche ingress enable --dns-servers" and change the records at your DNS provider, or use --force',
+    `the DNS zone of the ingress is delegated to it; choose other name servers with "${COMMAND.ingressEnable} --dns-servers" and change the records at your DNS provider, or use --force`,
   );
 }
 
@@ -139,7 +145,10 @@ async function describeDeparture(cluster: DaemonAddress, node: Node): Promise<st
 export async function demoteNode(cluster: DaemonAddress, reference: string): Promise<void> {
   const node = await getNode(cluster, reference);
   if (isManager(node)) await updateNode(cluster, node.ID, () => ({ Role: 'worker' }));
-  const wait = { failure: `${nameOf(node)} was not demoted`, advice: 'check the cluster with: ruche status' };
+  const wait = {
+    failure: `${nameOf(node)} was not demoted`,
+    advice: `check the cluster with: ${commandOf({ Kind: 'show-status' })}`,
+  };
   await waitUntilClear(wait, async () =>
     (await getNode(cluster, node.ID)).ManagerStatus ? 'it is still a manager' : undefined,
   );
@@ -156,7 +165,7 @@ async function requireNoLastCopy(cluster: DaemonAddress, node: Node): Promise<vo
   if (lost === undefined) return;
   throw machineError(
     nameOf(node),
-    `it is the standby of volume ${lost.Name}, which is not available on ${lost.Hostname}, so it may have the last copy; see "ruche status", or use --force to give that copy up`,
+    `it is the standby of volume ${lost.Name}, which is not available on ${lost.Hostname}, so it may have the last copy; see ${quoteCommand({ Kind: 'show-status' })}, or use --force to give that copy up`,
   );
 }
 
@@ -167,7 +176,7 @@ async function waitForImageCopies(
   report: (message: string) => void,
 ): Promise<void> {
   const name = nameOf(node);
-  const advice = 'see "ruche image ls", or use --force to give that copy up';
+  const advice = `see ${quoteCommand({ Kind: 'list-images' })}, or use --force to give that copy up`;
   await waitUntilClear({ failure: `${name} was not removed`, advice, report }, async () => {
     const images = await fetchApi(cluster, v1('GET /images'));
     const last = images.find(({ Services, Copies }) => Services.length > 0 && Copies.join() === name);
@@ -189,14 +198,14 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
   if (replicas.length > 0 && node.Status.State === 'down')
     throw machineError(
       name,
-      'it has the data of services, and it is down; if its machine has joined again, see "ruche status"; otherwise, continue from its standbys and backups with "ruche node replace", or use --force to leave the data behind',
+      `it has the data of services, and it is down; if its machine has joined again, see ${quoteCommand({ Kind: 'show-status' })}; otherwise, continue from its standbys and backups with "${COMMAND.nodeReplace}", or use --force to leave the data behind`,
     );
   if (replicas.length > 0)
     throw machineError(
       name,
       [
         'it has the data of services; add --move-to NODE to move all of it, use --force to leave it behind, or first run:',
-        ...replicas.map(({ Name }) => `  ruche volume move ${formatShellArgument(Name)} NODE`),
+        ...replicas.map(({ Name }) => `  ${commandOf({ Kind: 'move-data', Replica: Name, Node: 'NODE' })}`),
       ].join('\n'),
     );
   // Global services need no copy.
@@ -206,8 +215,8 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
     .filter((volume) => !survives(volume));
   if (required.length > 0) {
     const remedy = (await hasJoinedAgain(cluster, node))
-      ? 'its machine has joined again, so see "ruche status" for how to keep it'
-      : 'discard it with "ruche volume rm"';
+      ? `its machine has joined again, so see ${quoteCommand({ Kind: 'show-status' })} for how to keep it`
+      : `discard it with "${COMMAND.volumeRm}"`;
     throw machineError(
       name,
       `it has data in ${formatList(required)} that no move covers; ${remedy}, or use --force to leave it behind`,

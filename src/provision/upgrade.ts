@@ -2,7 +2,7 @@ import { engineVersion } from '../api/index.ts';
 import { isOlderVersion, releaseOf, trueFirst } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../client/index.ts';
 import { v1 } from '../contract/index.ts';
-import { featureLevels, type Node, releaseOfLevel } from '../model/index.ts';
+import { commandOf, featureLevels, type Node, quoteCommand, releaseOfLevel } from '../model/index.ts';
 import { provisionError } from './errors.ts';
 import { checkMachine, install, runningVersion } from './install.ts';
 import type { Machine, SshSession } from './machine.ts';
@@ -77,7 +77,7 @@ export async function upgradeCluster(
     }
     const trustedAtMs = performance.now() + (isCurrent ? 0 : RESTART_GRACE_MS);
     const failure = `the upgrade stopped, because ${nameOf(node)} did not come back healthy`;
-    const advice = 'run "journalctl -u ruche" there, and check that it reaches the managers (usually on 2377/tcp)';
+    const advice = `run ${quoteCommand({ Kind: 'read-daemon-log' })} there, and check that it reaches the managers (usually on 2377/tcp)`;
     await waitUntilClear({ failure, advice }, async () => {
       const problem = await resumeMembership(cluster, machine, node, UnlockKey);
       if (problem !== undefined) return problem;
@@ -125,7 +125,7 @@ export async function resumeMembership(
     throw machine.error(`it asks for the unlock key, but ${nameOf(node)} has been removed`);
   if (!isManager(current?.ok ? current.body : node))
     throw machine.error(
-      `it asks for the unlock key, but ${nameOf(node)} is a worker; if it was demoted while it was down, run there: docker swarm unlock`,
+      `it asks for the unlock key, but ${nameOf(node)} is a worker; if it was demoted while it was down, run there: ${commandOf({ Kind: 'unlock-manager' })}`,
     );
   await machine.call('/swarm/unlock', { UnlockKey });
   return 'it is being unlocked';

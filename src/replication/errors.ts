@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
+import { quoteCommand } from '../model/index.ts';
 
 export const replicationError = defineErrors({
   'manager-starting': {
@@ -26,7 +27,7 @@ export const replicationError = defineErrors({
     message: ({ index, term, reason }: { index: number; term: number; reason: string }) =>
       `failed to apply Raft log entry ${index} (term ${term}): ${reason}. Nothing was changed, and containers keep running. ` +
       'Start the version of Ruche that wrote the entry or a newer one, or restore the state directory from a backup. ' +
-      'To abandon this swarm, run "ruche leave --force"',
+      `To abandon this swarm, run ${quoteCommand({ Kind: 'leave-cluster', IsForced: true })}`,
   },
   'request-canceled': {
     kind: 'unavailable',

@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, formatBytes, type RucheError } from '../base/index.ts';
+import { quoteCommand } from '../model/index.ts';
 
 export const rpcError = defineErrors({
   'message-too-large': {
@@ -59,7 +60,7 @@ export const rpcError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId, address, other }: { nodeId: string; address: string; other: string }) =>
-      `two hosts use the identity of node ${nodeId}, at ${other} and ${address}: one of them is a clone. Run "ruche leave --force" on the clone and join it again`,
+      `two hosts use the identity of node ${nodeId}, at ${other} and ${address}: one of them is a clone. Run ${quoteCommand({ Kind: 'leave-cluster', IsForced: true })} on the clone and join it again`,
   },
   'peer-removed': {
     kind: 'forbidden',

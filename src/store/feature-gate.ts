@@ -8,6 +8,7 @@ import {
   isFeatureLevelHeld,
   kinds,
   nameOf,
+  quoteCommand,
   releaseOfLevel,
   rucheVersionOf,
 } from '../model/index.ts';
@@ -71,6 +72,7 @@ function describeRemedy(view: View, cluster: Cluster, level: number): string {
   }
   const steps: string[] = [];
   if (outdated.length > 0) steps.push(`upgrade ${formatList(outdated.sort())}`);
-  if (isFeatureLevelHeld(cluster)) steps.push('end the hold on the feature level with "ruche cluster release"');
+  if (isFeatureLevelHeld(cluster))
+    steps.push(`end the hold on the feature level with ${quoteCommand({ Kind: 'release-upgrade' })}`);
   return steps.length > 0 ? steps.join(', and then ') : 'the feature level is about to rise, so try again';
 }

@@ -1,3 +1,4 @@
+import { COMMAND } from '../../model/index.ts';
 import { MAX_DEPTH } from '../budget.ts';
 import { fail, type Location, type UntrustedValue } from '../diagnostics.ts';
 import { changedAt, charge, type Scope, type Tree } from './tree.ts';
@@ -148,7 +149,7 @@ function closingBrace(text: string, start: number): number | undefined {
 /** @param isNested Whether the reference is inside another one. Stack files often have a password hash there. */
 function unsetVariable(name: string, isNested: boolean, at: Location, scope: Scope): string {
   const advice = isNested
-    ? ' Unlike "docker stack deploy", Compose also substitutes variables in a default value. Write $$ for a literal dollar sign.'
+    ? ` Unlike "${COMMAND.dockerStackDeploy}", Compose also substitutes variables in a default value. Write $$ for a literal dollar sign.`
     : '';
   scope.note('warning', at, `The variable ${name} is not set, so it is empty.${advice}`);
   return '';

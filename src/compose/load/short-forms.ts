@@ -1,7 +1,7 @@
 // Each function converts the short form of one key to its long form, and returns a long form unchanged.
 
 import { compareText } from '../../base/index.ts';
-import { cleanPath, parseAddress } from '../../model/index.ts';
+import { COMMAND, cleanPath, parseAddress } from '../../model/index.ts';
 import { fail, type Location, quote, suggestion } from '../diagnostics.ts';
 import { cut } from '../records.ts';
 import { failType } from './fields.ts';
@@ -22,8 +22,7 @@ const MAX_PORT = 65_535;
 const propagations = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'];
 const consistencies = ['cached', 'delegated', 'consistent'];
 const commandEscapes: Readonly<Record<string, string>> = { n: '\n', t: '\t' };
-const COMMENT_WARNING =
-  'The command gets "#" and the rest as arguments, as in Docker Compose. "docker stack deploy" drops them as a comment. Remove the comment, or quote the argument.';
+const COMMENT_WARNING = `The command gets "#" and the rest as arguments, as in Docker Compose. "${COMMAND.dockerStackDeploy}" drops them as a comment. Remove the comment, or quote the argument.`;
 
 function requireText(tree: Tree): string {
   return textOf(tree) ?? failType(tree, 'a string');

@@ -1,5 +1,5 @@
 /** Records and resolves the references in the variables that the cluster keeps. See docs/design/checkouts.md. */
-import { fallbackKey, TEMPLATE_TEXT, type VariableTemplate } from '../../model/index.ts';
+import { COMMAND, fallbackKey, TEMPLATE_TEXT, type VariableTemplate } from '../../model/index.ts';
 import { fail, type Location } from '../diagnostics.ts';
 import { own } from '../records.ts';
 import { interpolate } from './interpolate.ts';
@@ -71,8 +71,8 @@ export interface Origin {
 
 export const STORED: Origin = {
   source: { kind: 'stored' },
-  phrase: 'with "ruche env"',
-  at: { file: 'ruche env', line: 0, key: '' },
+  phrase: `with "${COMMAND.env}"`,
+  at: { file: COMMAND.env, line: 0, key: '' },
 };
 
 /**

@@ -1,3 +1,4 @@
+import { COMMAND } from '../../model/index.ts';
 import type { ComposeService } from '../load/schema.ts';
 import type { Place } from './context.ts';
 
@@ -45,7 +46,7 @@ const serviceHandling: { readonly [K in keyof ComposeService]-?: Handling<NonNul
   credential_spec: { error: 'credential specs exist only on Windows; remove the key' },
   depends_on: 'translated',
   deploy: 'translated',
-  develop: { note: 'This key has no effect, because only "docker compose watch" uses it.' },
+  develop: { note: `This key has no effect, because only "${COMMAND.dockerComposeWatch}" uses it.` },
   device_cgroup_rules: 'translated',
   devices: 'translated',
   dns: 'translated',

@@ -1,6 +1,7 @@
 import { compareText } from '../../base/index.ts';
 import {
   acceptNetworkSpec,
+  COMMAND,
   checkEffective,
   isPredefinedNetwork,
   type NetworkSpec,
@@ -54,7 +55,7 @@ function translateNetwork(network: ComposeNetwork, place: Place): StackNetwork {
   }
   if (driver === 'bridge') place.key('driver').note('The network is an overlay network, so that it spans the nodes.');
   if (driver === 'macvlan' || driver === 'ipvlan') {
-    const advice = 'create it with "docker network create --scope swarm --config-from", and mark it as external';
+    const advice = `create it with "${COMMAND.dockerNetworkCreate} --scope swarm --config-from", and mark it as external`;
     place.key('driver').reject('unsupported', `this network needs its own addresses on each node; ${advice}`);
   }
   const { driver_opts = {} } = network;

@@ -1,5 +1,6 @@
 import { compareText } from '../../base/index.ts';
 import {
+  COMMAND,
   describeExposure,
   explicitPortLine,
   exposureOf,
@@ -63,7 +64,7 @@ function refuseExposure(port: PortConfig, service: ComposeService, place: Place)
   const alternative =
     exposure.kind === 'route'
       ? 'Remove this port, because the route and other services do not need it.'
-      : 'Remove this port, because other services do not need it, and connect with "ruche port-forward".';
+      : `Remove this port, because other services do not need it, and connect with "${COMMAND.portForward}".`;
   const line = `To publish it anyway, write: ${explicitPortLine(port)}`;
   place.reject('refused', `${describeExposure({ port, exposure })}. ${alternative} ${line}`);
 }

@@ -1,6 +1,7 @@
 /** Adapts a project to what a manager accepts from a preview. See docs/design/previews.md. */
 import { formatBytes, formatList } from '../../base/index.ts';
 import {
+  COMMAND,
   commonDomain,
   DEFAULT_PREVIEW_TASK_BYTES,
   findLabel,
@@ -88,7 +89,7 @@ class PreviewConverter {
   #service(service: ComposeService, key: string): ComposeService {
     const { deploy, labels, ports } = service;
     if (ports !== undefined)
-      this.#note(['services', key, 'ports'], 'A preview publishes no ports. Use a route or "ruche port-forward".');
+      this.#note(['services', key, 'ports'], `A preview publishes no ports. Use a route or "${COMMAND.portForward}".`);
     if (service.pre_stop !== undefined)
       this.#note(['services', key, 'pre_stop'], 'A preview stops without these commands, so that it delays no drain.');
     if (service.gpus !== undefined || deploy?.resources?.reservations?.devices !== undefined)

@@ -1,5 +1,6 @@
 import type { SwarmMembership } from '../../api/index.ts';
 import type { Manager } from '../../manager/index.ts';
+import { COMMAND, quoteCommand } from '../../model/index.ts';
 import type { MemberReport } from '../../node/index.ts';
 
 /** A disk write that takes longer than this many milliseconds is considered hung. */
@@ -29,9 +30,9 @@ export function healthProblem(diskBusyMs: number): Problem {
 export function readinessProblem(membership: SwarmMembership, member: ReadinessInput | undefined): Problem {
   switch (membership.kind) {
     case 'inactive':
-      return 'this node is not part of a swarm; run "ruche init" or "ruche join"';
+      return `this node is not part of a swarm; run ${quoteCommand({ Kind: 'create-cluster' })} or "${COMMAND.join}"`;
     case 'locked':
-      return 'the swarm is locked; run "docker swarm unlock" on this node';
+      return `the swarm is locked; run ${quoteCommand({ Kind: 'unlock-manager' })} on this node`;
     case 'error':
       return membership.error;
     case 'pending':

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
+import { COMMAND } from '../../model/index.ts';
 import {
   defectOf,
   exec,
@@ -53,7 +54,7 @@ const FEATURE_PROGRAMS: readonly ProgramName[] = ['haproxy', 'perl', 'keepalived
 
 const root: Check = async ({ engine }) => {
   if (process.getuid?.() === 0) return { name: 'root', state: 'ok', detail: 'running as root' };
-  const fix = 'sudo ruche daemon';
+  const fix = `sudo ${COMMAND.daemon}`;
   if (engine === 'embedded')
     return { name: 'root', state: 'missing', detail: 'the embedded engine requires root', fix };
   const detail =
@@ -119,7 +120,12 @@ const wireguard: Check = async () => {
   if (stdout.trim() === 'yes') return found;
   const detail =
     'installed, but a device with a key cannot be set up; this node cannot run tasks on encrypted networks';
-  return { ...found, state: 'note', detail, fix: 'enable IPv6, and look for denials of wg in: journalctl -k' };
+  return {
+    ...found,
+    state: 'note',
+    detail,
+    fix: `enable IPv6, and look for denials of wg in: ${COMMAND.journalctlKernel}`,
+  };
 };
 
 const netfilter: Check = async () =>
@@ -268,6 +274,6 @@ export function engineRestartFinding(info: { readonly LiveRestoreEnabled?: boole
     name,
     state: 'note',
     detail: 'restarting the engine stops all containers on this node; their tasks fail and are restarted',
-    fix: 'set "live-restore": true in /etc/docker/daemon.json, then run: systemctl reload docker',
+    fix: `set "live-restore": true in /etc/docker/daemon.json, then run: ${COMMAND.systemctlReload} docker`,
   };
 }

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';
+import { commandOf } from '../../model/index.ts';
 import { findProgram, installCommand } from '../../os/index.ts';
 import type { Finding } from '../findings.ts';
 
@@ -38,7 +39,7 @@ export function wireguardFinding(hasTool: boolean, modules: string, userspacePat
     name,
     state: 'note',
     detail: 'not found; this node cannot run tasks on encrypted networks',
-    fix: `${installCommand(isInKernel ? ['wg'] : ['wg', 'wireguard-go'])} && systemctl restart ruche`,
+    fix: `${installCommand(isInKernel ? ['wg'] : ['wg', 'wireguard-go'])} && ${commandOf({ Kind: 'restart-daemon' })}`,
   };
 }
 

@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, isIPv4 } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
-import { DEFAULT_DATA_PATH_PORT } from '../../model/index.ts';
+import { COMMAND, commandOf, DEFAULT_DATA_PATH_PORT } from '../../model/index.ts';
 import { followProcess, NAME_SERVER, tableName } from '../../network/index.ts';
 import type { Finding } from '../findings.ts';
 import { inspectNetworks, type ObservedNetwork, type Run, runOnHost } from './inspect.ts';
@@ -108,7 +108,7 @@ async function checkRules(run: Run): Promise<Finding> {
   return failed(
     'rules',
     `nftables table ${table} does not exist`,
-    'start the daemon, which creates the table: systemctl start ruche',
+    `start the daemon, which creates the table: ${commandOf({ Kind: 'start-daemon' })}`,
   );
 }
 
@@ -135,7 +135,7 @@ async function checkPeer(
       ? failed(
           name,
           `reachable directly, but not over the overlay network; UDP port ${port} is blocked`,
-          `open UDP port ${port} between the nodes${commands}, and run ruche network doctor on that node too`,
+          `open UDP port ${port} between the nodes${commands}, and run ${COMMAND.networkDoctor} on that node too`,
         )
       : failed(
           name,
@@ -158,7 +158,7 @@ async function checkPeer(
   return failed(
     name,
     `packets of ${bytes} bytes are dropped; the path MTU or the MTU of ${device} is too small`,
-    `ip link set ${device} mtu ${bytes}, or if a link between the nodes cannot carry that size, lower the MTU of ${device} to that of the path, or create networks with a smaller MTU: docker network create --opt com.docker.network.driver.mtu=…`,
+    `ip link set ${device} mtu ${bytes}, or if a link between the nodes cannot carry that size, lower the MTU of ${device} to that of the path, or create networks with a smaller MTU: ${COMMAND.dockerNetworkCreate} --opt com.docker.network.driver.mtu=…`,
   );
 }
 
@@ -206,7 +206,7 @@ async function checkPublishedPorts(run: Run): Promise<readonly Finding[]> {
         : failed(
             `port ${port}`,
             'published, but not accepting connections',
-            `check that its service has running tasks: ruche ps --all-stacks`,
+            `check that its service has running tasks: ${commandOf({ Kind: 'list-services' })}`,
           ),
     ),
   );

@@ -1,4 +1,5 @@
 import { messageOf } from '../../base/index.ts';
+import { quoteCommand } from '../../model/index.ts';
 import { mtuAt } from '../../network/index.ts';
 import { respondsToPing } from './probes.ts';
 
@@ -33,7 +34,7 @@ export async function warnOnLowPathMtu(
   try {
     if (!(await probe.respondsToPing({ address }))) return;
     if (await probe.respondsToPing({ address }, bytes)) return;
-    const fix = `set the MTU of the interface with address ${localAddress} to the path MTU; run "ruche network doctor" to check all nodes`;
+    const fix = `set the MTU of the interface with address ${localAddress} to the path MTU; run ${quoteCommand({ Kind: 'check-network' })} to check all nodes`;
     log.warn(
       { manager: address, bytes, fix },
       'path MTU to the manager is below the interface MTU; large overlay packets will be dropped',

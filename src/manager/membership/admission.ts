@@ -10,6 +10,7 @@ import {
 } from '../../ca/index.ts';
 import {
   type Cluster,
+  commandOf,
   DEFAULT_DATA_PATH_PORT,
   dataPathAddressOf,
   featureLevelError,
@@ -147,8 +148,7 @@ export class Admission {
       .catch((error: unknown) =>
         log.warn({ address: target, reason: messageOf(error) }, 'failed to probe a joining node'),
       );
-    const text =
-      'the cluster is encrypted, so only a node with overlay networks and WireGuard can join; run: ruche doctor';
+    const text = `the cluster is encrypted, so only a node with overlay networks and WireGuard can join; run: ${commandOf({ Kind: 'check-host' })}`;
     return { kind: 'joinRejected', reason: 'other', text, portProbe: { ...shared, address } };
   }
 

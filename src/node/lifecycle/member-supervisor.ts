@@ -1,6 +1,7 @@
 import { apiError } from '../../api/index.ts';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { writeKeyFile } from '../../ca/index.ts';
+import { quoteCommand } from '../../model/index.ts';
 import { nodeError } from '../errors.ts';
 import type { MemberContext } from '../member-context.ts';
 import { ActiveMember, type ActiveMemberOptions, type MemberHooks } from './active-member.ts';
@@ -92,7 +93,7 @@ export class MemberSupervisor {
       if (code === 'unlock-key-wrong' || code === 'unlock-key-malformed') throw error;
       if (code === 'swarm-locked') {
         this.#state = { kind: 'locked' };
-        this.#context.log.warn({}, 'the swarm is locked; run "docker swarm unlock" on this node');
+        this.#context.log.warn({}, `the swarm is locked; run ${quoteCommand({ Kind: 'unlock-manager' })} on this node`);
       } else this.#handleStartFailure(error, member, unlockKey);
     }
   }
@@ -234,7 +235,7 @@ export class MemberSupervisor {
       if (former !== undefined) await this.#idle.start(former, RESPOND_AFTER_LEAVE_MS);
       this.#state = { kind: 'inactive' };
     } catch (error) {
-      const reason = `failed to leave the swarm: ${messageOf(error)}. Run "ruche leave --force" again`;
+      const reason = `failed to leave the swarm: ${messageOf(error)}. Run ${quoteCommand({ Kind: 'leave-cluster', IsForced: true })} again`;
       this.#state = { kind: 'error', error: reason };
       this.#context.log.error({ reason }, 'failed to leave the swarm');
       throw error;

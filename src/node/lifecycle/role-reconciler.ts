@@ -1,5 +1,6 @@
 import { type Cancel, type Instant, messageOf, RucheError, withTimeout } from '../../base/index.ts';
 import type { NodeRole } from '../../model/index.ts';
+import { quoteCommand } from '../../model/index.ts';
 import { osError } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
@@ -109,8 +110,7 @@ export class RoleReconciler<Component extends RunningComponent> {
         reason: 'the Raft log is missing, and there is no other manager',
       });
     if (this.#isLogLost) {
-      const advice =
-        'promote this node again once it is a worker; if it stays a manager, run "ruche status" on another manager';
+      const advice = `promote this node again once it is a worker; if it stays a manager, run ${quoteCommand({ Kind: 'show-status' })} on another manager`;
       context.log.error(
         { directory: directory.logDirectory, advice },
         'the Raft log is missing; this manager will become a worker',

@@ -4,7 +4,7 @@
  */
 import { plural, sanitizeLine, unreachable } from '../../base/index.ts';
 import type { Delivery } from '../../control/index.ts';
-import { isOutage, type Notification, type NotificationEvent } from '../../model/index.ts';
+import { commandOf, isOutage, type Notification, type NotificationEvent } from '../../model/index.ts';
 
 export interface WebhookRequest {
   readonly method: 'GET' | 'POST';
@@ -115,7 +115,8 @@ function listLines(notification: Notification, now: number, limitBytes: number, 
   }
   const unlisted = Events.length - lines.length + OmittedEvents;
   if (unlisted > 0) lines.push(`... and ${unlisted} more`);
-  if (OpenProblems > 0) lines.push(`Open problems: ${OpenProblems}. For details, run: ruche status`);
+  if (OpenProblems > 0)
+    lines.push(`Open problems: ${OpenProblems}. For details, run: ${commandOf({ Kind: 'show-status' })}`);
   else if (Events.some(({ Type }) => Type === 'problem-ended')) lines.push('No problem is open.');
   return lines.join('\n');
 }
