@@ -1,8 +1,11 @@
 import { useMutation } from '@tanstack/react-query';
 import { Component, type ReactNode, Suspense, useEffect, useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
+import { ApiError } from '../data/api.ts';
 import { ago, number, sentence } from '../data/format.ts';
+import { pageOf } from '../data/remedy-pages.ts';
 import type { State, Tone } from '../data/states.ts';
+import type { Remedy } from '../data/types.ts';
 import { Icon, type IconName } from './icon.tsx';
 
 type Parent<Props = unknown> = Props & { children?: ReactNode };
@@ -86,8 +89,23 @@ export function Notice({ tone, children }: Parent<{ tone: Tone }>) {
   );
 }
 
+/** Links to the pages that have the remedies of a message. The message itself has their commands. */
+export function RemedyLinks({ remedies }: { remedies: readonly Remedy[] }) {
+  const pages = new Map(remedies.flatMap((remedy) => pageOf(remedy) ?? []).map(({ href, label }) => [href, label]));
+  return Array.from(pages, ([href, label]) => (
+    <Link key={href} className="button" href={href}>
+      {label}
+    </Link>
+  ));
+}
+
 export const Failure = ({ error }: { error: Error | null | undefined }) =>
-  error && <Notice tone="bad">{sentence(error.message)}</Notice>;
+  error && (
+    <Notice tone="bad">
+      {sentence(error.message)}
+      {error instanceof ApiError && <RemedyLinks remedies={error.remedies} />}
+    </Notice>
+  );
 
 export function Loading({ error }: { error?: Error | null }) {
   return error ? (

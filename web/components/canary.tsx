@@ -1,3 +1,4 @@
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { send, USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { bytes, cores, shortImage, sum } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -32,12 +33,17 @@ export function CanaryCard({ service: { ID, Name, Stack, Version } }: { service:
         subject={Name}
         denied={denial.operate(Stack) ?? (isPaused ? 'The canary has failed.' : undefined)}
       >
-        <Confirm verb="Promote" command={`ruche rollout promote ${Name}`} run={decide('promote')}>
+        <Confirm verb="Promote" command={commandLine(COMMAND.rolloutPromote, Name)} run={decide('promote')}>
           The remaining replicas are updated to {data.Current.Image}.
         </Confirm>
       </Action>
       <Action label="Cancel canary" subject={Name} denied={denial.operate(Stack)}>
-        <Confirm verb="Cancel canary" isDestructive command={`ruche rollout cancel ${Name}`} run={decide('abort')}>
+        <Confirm
+          verb="Cancel canary"
+          isDestructive
+          command={commandLine(COMMAND.rolloutCancel, Name)}
+          run={decide('abort')}
+        >
           The service is rolled back to its previous spec, with {data.Previous?.Image}.
         </Confirm>
       </Action>

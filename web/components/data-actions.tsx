@@ -1,7 +1,6 @@
 // The dialogs that back up, restore and move the data of volumes. Each follows its work to the end, as its command does.
 import { type ReactNode, useEffect, useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
-import { commandOf } from '../../src/contract/wording/remedies.ts';
 import {
   describeMovePlan,
   describeMoveResult,
@@ -12,6 +11,8 @@ import {
   describeSnapshot,
   parseReplica,
 } from '../../src/contract/wording/volumes.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { commandOf } from '../../src/model/commands/render.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../../src/model/wording/index.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
@@ -139,7 +140,7 @@ export function SwitchToStandby({
       command={
         acceptsDataLoss
           ? commandOf({ Kind: 'switch-to-standby', Replica: replica, Node: node })
-          : `ruche volume move ${quote(replica)} ${quote(node)}`
+          : commandLine(COMMAND.volumeMove, replica, node)
       }
       fetchPlan={() => submit({ DryRun: true })}
       describe={describe}
@@ -256,7 +257,7 @@ export function RestoreSnapshots({
     <PlannedAction
       verb="Restore"
       name={name}
-      command={['ruche volume restore', ...flags].join(' ')}
+      command={[COMMAND.volumeRestore, ...flags].join(' ')}
       fetchPlan={() => submit({ ...(nodeId && { Node: nodeId }), DryRun: true })}
       describe={describe}
       run={(plan) => submit({ Node: plan.NodeID, Confirmed: plan.NeedsConfirmation })}
@@ -305,7 +306,7 @@ export function TakeSnapshot({ volume }: { volume: string }) {
   return (
     <Confirm
       verb="Take the snapshot"
-      command={`ruche volume snapshot create ${quote(volume)}`}
+      command={commandLine(COMMAND.volumeSnapshotCreate, volume)}
       run={() => send(v1('POST /local-snapshots', { body: { Name: volume } }))}
       result={(snapshots) => (
         <Success lines={snapshots.map((snapshot) => `Created ${describeSnapshot(snapshot, dateTime)}.`)} />

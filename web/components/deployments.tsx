@@ -10,6 +10,7 @@ import {
   planRisks,
   progressRow,
 } from '../../src/contract/wording/stacks.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -156,7 +157,7 @@ function Cancel({ name, revision: { State, RollbackTo } }: { name: string; revis
       <Confirm
         verb={State === 'rolling-back' ? 'Stop the rollback' : 'End the deployment'}
         isDestructive
-        command={`ruche stack cancel ${quote(name)}`}
+        command={commandLine(COMMAND.stackCancel, name)}
         run={() => send(v1('POST /stacks/{name}/cancel', { name })).then(refresh(STACKS))}
       >
         {State === 'rolling-back' ? 'The stack may then match no revision.' : `The deployment fails. ${effect}`}
@@ -262,7 +263,7 @@ export function RollBack({ name, number }: { name: string; number?: number }) {
   return (
     <Confirm
       verb="Roll back"
-      command={`ruche rollback ${words.join(' ')}`}
+      command={`${COMMAND.rollback} ${words.join(' ')}`}
       run={async () => plan && applyPlan(change, plan)}
       typedName={Data && plan ? name : undefined}
       isDestructive={plan !== undefined && planRisks(plan).length > 0}

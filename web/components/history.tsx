@@ -1,9 +1,10 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { describeCircumstances, describeIncomplete, describeLog } from '../../src/contract/wording/history.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { clock, dateTime, number, quote, sentence } from '../data/format.ts';
+import { clock, dateTime, number, sentence } from '../data/format.ts';
 import type { HistoryEntry, QueryOf } from '../data/types.ts';
 import { Badge, Card, Command, Failure, Loading, Notice, useNow, useParam } from './basics.tsx';
 import { Select } from './fields.tsx';
@@ -88,7 +89,7 @@ export function Timeline({ filter = {}, args = [] }: Scope) {
           )}
         </Card>
       )}
-      <Command text={['ruche history', ...flags.map(quote)].join(' ')} />
+      <Command text={commandLine(COMMAND.history, ...flags)} />
     </>
   );
 }

@@ -1,5 +1,6 @@
 // The host controls. Only the server of `ruche lab` has these routes.
 import { useQuery } from '@tanstack/react-query';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { get, isLab, post, queries } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { denial } from '../data/session.ts';
@@ -14,7 +15,7 @@ function useLab(refetchInterval: number | false = false): LabInfo | undefined {
 
 const control = (path: string) => async () => queries.setQueryData(['lab'], await post(`/lab/${path}`));
 const command = (lab: LabInfo | undefined, words: string) =>
-  `ruche lab ${words}${lab?.Name === 'lab' ? '' : ` --lab ${lab?.Name}`}`;
+  `${COMMAND.lab} ${words}${lab?.Name === 'lab' ? '' : ` --lab ${lab?.Name}`}`;
 
 export function HostControls({ name }: { name: string }) {
   const lab = useLab();

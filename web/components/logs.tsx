@@ -1,5 +1,6 @@
 import { useVirtualizer } from '@tanstack/react-virtual';
 import { useEffect, useRef, useState } from 'react';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { messageOf } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, quote } from '../data/format.ts';
@@ -112,7 +113,7 @@ export default function Logs({ scope, name, command }: { scope: SearchScope; nam
   const isSearching = searchText !== '' && search === undefined;
   const emptyText = isSearching ? 'Searching…' : searchText === '' ? 'Waiting for output…' : 'No lines match.';
   const searchCommand = [
-    'ruche logs',
+    COMMAND.logs,
     ...scope.services.map((id) => cluster.serviceById.get(id)?.Name ?? id),
     ...(scope.task === undefined ? [] : ['--task', scope.task]),
     `-i --grep ${quote(toPattern(searchText))}`,

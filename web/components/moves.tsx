@@ -1,10 +1,11 @@
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
 import { describeMovePlan, describeOperationStep } from '../../src/contract/wording/volumes.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { OPERATION_NOUNS } from '../../src/model/wording/index.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { quote, sentence } from '../data/format.ts';
+import { sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { isActive, type State } from '../data/states.ts';
 import type { DataReplica, DrainEffect, MoveRequest, NodeSummary, VolumeOperationInfo } from '../data/types.ts';
@@ -159,7 +160,7 @@ function MoveForm({ source, replicas }: { source: NodeSummary; replicas: readonl
         />
       </div>
       {plan && <PlanSteps steps={describeMovePlan(plan)} warnings={plan.Warnings} />}
-      <Command text={`ruche volume move ${quote(replica.Name)} ${quote(target.Name)}`} />
+      <Command text={commandLine(COMMAND.volumeMove, replica.Name, target.Name)} />
       <div className="row">
         <button
           type="button"

@@ -3,8 +3,8 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { describeFailure } from '../../src/contract/wording/stacks.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
-import { quote } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { isInProgress, STACKS } from '../data/stacks.ts';
 import { Action, Confirm } from './action.tsx';
@@ -56,7 +56,7 @@ function RemovalForm({ name }: { name: string }) {
     <Confirm
       verb="Remove"
       typedName={name}
-      command={`ruche stack rm ${volumes ? '--volumes ' : ''}${quote(name)}`}
+      command={commandLine(COMMAND.stackRm, volumes && '--volumes', name)}
       run={() => send(v1('DELETE /stacks/{name}', { name, query: { volumes } })).then(refresh(STACKS))}
     >
       {volumes
@@ -75,7 +75,7 @@ export function RestoreRemovedStack({ name, removedAt: RemovedAt }: { name: stri
     <PlannedAction
       verb="Restore"
       name={name}
-      command={`ruche restore ${quote(name)} --from-trash --at ${RemovedAt}`}
+      command={commandLine(COMMAND.restore, name, '--from-trash', '--at', RemovedAt)}
       fetchPlan={() => submit(true)}
       describe={({ Volumes, Revision, Warnings }) => ({
         steps: [

@@ -9,7 +9,7 @@ import { count, sentence } from '../data/format.ts';
 import { hasWork } from '../data/stacks.ts';
 import type { Tone } from '../data/states.ts';
 import type { FieldChange, Plan } from '../data/types.ts';
-import { Notice } from './basics.tsx';
+import { Notice, RemedyLinks } from './basics.tsx';
 
 type ChangeAction = Plan['Changes'][number]['Action'] | Plan['Objects'][number]['Action'];
 
@@ -54,10 +54,18 @@ function FieldLines({ Field, Action, Before, After, Redacted, OverwritesManual }
   );
 }
 
-export function Notices({ tone, texts }: { tone: Tone; texts: readonly string[] }) {
+interface NoticesProps {
+  tone: Tone;
+  texts: readonly string[];
+  /** The same warnings with their remedies. */
+  details?: Plan['WarningDetails'];
+}
+
+export function Notices({ tone, texts, details = [] }: NoticesProps) {
   return [...new Set(texts)].map((text) => (
     <Notice key={text} tone={tone}>
       {text}
+      <RemedyLinks remedies={details.find(({ Message }) => Message === text)?.Remedies ?? []} />
     </Notice>
   ));
 }
@@ -114,8 +122,12 @@ export function PlanDetails({ plan }: { plan: Plan }) {
           <Notices tone="warn" texts={repeated} />
         </details>
       )}
-      <Notices tone="warn" texts={[...notes.filter((note) => !repeated.includes(note)), ...unknownFit]} />
-      <Notices tone="bad" texts={[...plan.DataWarnings, ...unplaced]} />
+      <Notices
+        tone="warn"
+        texts={[...notes.filter((note) => !repeated.includes(note)), ...unknownFit]}
+        details={plan.WarningDetails}
+      />
+      <Notices tone="bad" texts={[...plan.DataWarnings, ...unplaced]} details={plan.WarningDetails} />
     </>
   );
 }

@@ -1,3 +1,4 @@
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { count } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -22,7 +23,7 @@ function PlanForm() {
   return (
     <Confirm
       verb="Move tasks"
-      command="ruche rebalance"
+      command={COMMAND.rebalance}
       run={() => startMoves(data.Services)}
       isDisabled={rows.length === 0}
     >
@@ -82,7 +83,7 @@ export function RebalanceNotice({ service }: { service: ServiceSummary }) {
         <Action label="Stop rebalancing" subject={Name} denied={denial.operate(Stack)}>
           <Confirm
             verb="Stop"
-            command={`ruche rebalance --cancel ${Name}`}
+            command={commandLine(COMMAND.rebalance, '--cancel', Name)}
             run={() => send(v1('POST /services/{id}/rebalance/cancel', { id: ID }))}
           >
             The tasks that have moved stay on their new nodes.

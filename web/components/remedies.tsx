@@ -1,14 +1,13 @@
 import type { ReactNode } from 'react';
 import { Link, useLocation } from 'wouter';
-import { commandOf, isKnownRemedy } from '../../src/contract/wording/remedies.ts';
+import { commandOf, isKnownRemedy } from '../../src/model/commands/render.ts';
 import { useCluster } from '../data/cluster.ts';
 import type { Finding } from '../data/findings.ts';
+import { pageOf } from '../data/remedy-pages.ts';
 import { denial } from '../data/session.ts';
-import { stackHref } from '../data/stacks.ts';
 import type { Remedy } from '../data/types.ts';
-import { volumeHref } from '../data/volumes.ts';
 import { Action, requestAction } from './action.tsx';
-import { Command } from './basics.tsx';
+import { Command, RemedyLinks } from './basics.tsx';
 import { BackUp, ResetVolume, SwitchToStandby } from './data-actions.tsx';
 import { Icon } from './icon.tsx';
 import { ReplaceNode } from './replace-node.tsx';
@@ -52,12 +51,6 @@ export function Findings({ findings }: { findings: readonly Finding[] }) {
     </ul>
   );
 }
-
-const link = (label: string, href: string) => (
-  <Link className="button" href={href}>
-    {label}
-  </Link>
-);
 
 /** It shows nothing for a kind that only a newer manager knows. */
 function RemedyButton({ remedy, stack, isBest }: { remedy: Remedy; stack: string | undefined; isBest: boolean }) {
@@ -119,32 +112,14 @@ function RemedyButton({ remedy, stack, isBest }: { remedy: Remedy; stack: string
         )
       );
     }
-    case 'inspect-node':
-      return link('Open the node', `/nodes/${remedy.NodeID}`);
-    case 'list-snapshots':
-      return link('Open the timeline', volumeHref(remedy.RecordID));
-    case 'explain':
-      return link('See why', `/services/${remedy.Service}`);
-    case 'read-logs':
-      return link('Read the logs', `/services/${remedy.Service}/logs`);
-    case 'list-revisions':
-      return link('Open the deployments', `${stackHref(remedy.Stack)}/deployments`);
-    case 'inspect-ingress':
-      return link('Open the ingress', '/ingress');
-    case 'list-operations':
-      return link('See the progress', '/volumes');
-    case 'list-images':
-      return link('Open the images', '/images');
-    case 'list-destinations':
-      return link('Open the destinations', '/notifications');
     case 'restart':
       return serviceAction('Restart', remedy.Service);
-    case 'roll-back-stack':
-      return link('Choose a revision to roll back to', `${stackHref(remedy.Stack)}/deployments`);
-    case 'restore-stack':
-      return link('Open the trash', '/volumes');
     default:
-      return isKnownRemedy(remedy) && <CommandRemedy remedy={remedy} />;
+      return pageOf(remedy) ? (
+        <RemedyLinks remedies={[remedy]} />
+      ) : (
+        isKnownRemedy(remedy) && <CommandRemedy remedy={remedy} />
+      );
   }
 }
 

@@ -2,7 +2,7 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { describeReplacement, nodeAddCommand } from '../../src/contract/wording/recovery.ts';
-import { commandOf } from '../../src/contract/wording/remedies.ts';
+import { commandOf } from '../../src/model/commands/render.ts';
 import { inheritedLabels } from '../../src/model/node/machine-labels.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { dateTime, sentence } from '../data/format.ts';

@@ -1,5 +1,6 @@
 import { Link } from 'wouter';
 import { formatMs } from '../../src/base/index.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -24,7 +25,7 @@ export function RunsCard({ service: { ID, Name, Stack, Version } }: { service: S
       <Action label="Run" subject={Name} denied={denial.operate(Stack) ?? (isBlocked ? 'A run is active.' : undefined)}>
         <Confirm
           verb="Run now"
-          command={`ruche cron run ${Name}`}
+          command={commandLine(COMMAND.cronRun, Name)}
           run={() => send(v1('POST /services/{id}/runs', { id: ID })).then(refresh(runs))}
         >
           {isActive && data.Concurrency === 'replace'
@@ -40,7 +41,7 @@ export function RunsCard({ service: { ID, Name, Stack, Version } }: { service: S
         <Confirm
           verb="Stop"
           isDestructive
-          command={`ruche cron cancel ${Name}`}
+          command={commandLine(COMMAND.cronCancel, Name)}
           run={() => send(v1('POST /services/{id}/runs/stop', { id: ID })).then(refresh(runs))}
         >
           The tasks of the active runs stop. The schedule continues.

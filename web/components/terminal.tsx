@@ -1,8 +1,9 @@
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal as Xterm } from '@xterm/xterm';
 import { useEffect, useRef, useState } from 'react';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { get, messageOf, post, SESSION_KEY } from '../data/api.ts';
-import { quote, sentence } from '../data/format.ts';
+import { sentence } from '../data/format.ts';
 import type { Task } from '../data/types.ts';
 import { Command } from './basics.tsx';
 
@@ -113,7 +114,7 @@ export default function Terminal({ taskId, name }: { taskId: string; name: strin
       <div className="console">
         <div ref={box} style={{ height: '100%' }} />
       </div>
-      <Command text={`ruche exec ${[name, ...command].map(quote).join(' ')}`} />
+      <Command text={commandLine(COMMAND.exec, name, ...command)} />
     </>
   );
 }

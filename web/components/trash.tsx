@@ -1,7 +1,8 @@
 import { lastStatesOf } from '../../src/contract/wording/volumes.ts';
+import { commandOf } from '../../src/model/commands/render.ts';
 import { describeCopyOrigin, isSetAside } from '../../src/model/wording/index.ts';
 import { useApi, v1 } from '../data/api.ts';
-import { dateTime, quote } from '../data/format.ts';
+import { dateTime } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { BackupSnapshot } from '../data/types.ts';
 import { LOCAL_SNAPSHOTS } from '../data/volumes.ts';
@@ -84,7 +85,7 @@ export function Trash() {
               {stackNames.has(copy.Stack ?? '') && (
                 <div className="field">
                   <small>This restores only the volume. To bring back its removed stack with the passwords, run</small>
-                  <Command text={`ruche restore ${quote(copy.Stack ?? '')} --from-trash`} />
+                  <Command text={commandOf({ Kind: 'restore-stack', Stack: copy.Stack ?? '' })} />
                 </div>
               )}
               <Restore

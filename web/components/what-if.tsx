@@ -1,4 +1,5 @@
 import { Link } from 'wouter';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, sentence } from '../data/format.ts';
@@ -61,7 +62,7 @@ export function ResilienceCard() {
         <div className="stack">
           Trying the loss of each node takes a while in a cluster of this size. Use the command, or preview one failure
           on the map.
-          <Command text="ruche what-if" />
+          <Command text={COMMAND.whatIf} />
         </div>
       )}
     </Card>

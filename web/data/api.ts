@@ -2,6 +2,7 @@ import { QueryClient, type QueryFilters, useQuery } from '@tanstack/react-query'
 import { plainMessageOf } from '../../src/base/index.ts';
 import type { StreamTransport } from '../../src/client/live/transport.ts';
 import { type V1Request, v1 } from '../../src/contract/request.ts';
+import type { Remedy } from './types.ts';
 
 export { v1 };
 
@@ -22,10 +23,12 @@ export const queries = new QueryClient({
 
 export class ApiError extends Error {
   readonly status: number;
+  readonly remedies: readonly Remedy[];
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, remedies: readonly Remedy[] = []) {
     super(message);
     this.status = status;
+    this.remedies = remedies;
   }
 }
 
@@ -49,8 +52,9 @@ export async function request(path: string, init?: RequestInit): Promise<Respons
     else void queries.invalidateQueries({ queryKey: ['session'] }, { cancelRefetch: false });
   }
   const isJson = response.headers.get('content-type')?.includes('json');
-  const message = isJson ? plainMessageOf((await response.json()).message) : `HTTP status ${response.status}`;
-  throw new ApiError(response.status, message);
+  if (!isJson) throw new ApiError(response.status, `HTTP status ${response.status}`);
+  const { message, Remedies } = await response.json();
+  throw new ApiError(response.status, plainMessageOf(message), Remedies);
 }
 
 /** Sends a request for Ruche's own API. `get`, `post` and `remove` are for the Docker API. */

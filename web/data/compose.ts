@@ -11,6 +11,7 @@ import {
   translateProject,
 } from '../../src/compose/index.ts';
 import type { DeployedCheckout } from '../../src/contract/index.ts';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { send, v1 } from './api.ts';
 import type { StackChange } from './stacks.ts';
 
@@ -73,7 +74,7 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
     .filter((path) => variableFiles.has(path))
     .map((path) => path.slice(DIRECTORY.length));
   const variableNotes = [
-    ...(Names.length === 0 ? [] : [`Variables from "ruche env": ${Names.join(', ')}.`]),
+    ...(Names.length === 0 ? [] : [`Variables from "${COMMAND.env}": ${Names.join(', ')}.`]),
     ...KeptPaths.map((path) => `The variables of the deployed ${path} apply, because you have added no such file.`),
   ];
   const incompleteFiles = KeptPaths.filter(
@@ -84,7 +85,7 @@ export async function translateDraft({ name, compose, files: others }: Draft): P
   const built = stack.services.find(({ build }) => build !== undefined);
   if (built !== undefined)
     throw new Error(
-      `the dashboard cannot build the image of ${built.key}; run "ruche deploy", or replace the key "build" with "image"`,
+      `the dashboard cannot build the image of ${built.key}; run "${COMMAND.deploy}", or replace the key "build" with "image"`,
     );
   const linesOf = (level: 'info' | 'warning') =>
     stack.notes.filter((note) => note.level === level).map(formatDiagnostic);

@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'react';
 import { useSearchParams } from 'wouter';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { Badge, Card, Command, Failure, Loading, Notice, Page, Table, useParam } from '../components/basics.tsx';
 import { Field, Select } from '../components/fields.tsx';
 import { useApi, v1 } from '../data/api.ts';
@@ -119,7 +120,7 @@ export function Audit() {
           />
         </Card>
       )}
-      <Command text={['ruche audit', ...filters.map(([name, value]) => `--${name} ${quote(value)}`)].join(' ')} />
+      <Command text={[COMMAND.audit, ...filters.map(([name, value]) => `--${name} ${quote(value)}`)].join(' ')} />
     </Page>
   );
 }

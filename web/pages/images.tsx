@@ -1,3 +1,4 @@
+import { COMMAND } from '../../src/model/commands/names.ts';
 import {
   Badge,
   Blank,
@@ -47,7 +48,11 @@ export function Images() {
         </Notice>
       ))}
       {images.data.length === 0 ? (
-        <Blank icon="image" title="No images without a registry" command="docker save IMAGE | ruche image upload">
+        <Blank
+          icon="image"
+          title="No images without a registry"
+          command={`${COMMAND.dockerSave} IMAGE | ${COMMAND.imageUpload}`}
+        >
           Upload an image, or build it on a manager and use it in a service.
         </Blank>
       ) : (
@@ -70,7 +75,7 @@ export function Images() {
       <Card title="Registry logins">
         <Table
           rows={logins.data.map((login) => ({ ...login, ID: `${login.Stack} ${login.Registry}` }))}
-          empty='There are no logins. Add one with "ruche registry login".'
+          empty={`There are no logins. Add one with "${COMMAND.registryLogin}".`}
           columns={{
             Registry: ({ Registry }) => <code>{Registry}</code>,
             Stack: ({ Stack }) => (Stack ? <StackLink name={Stack} /> : 'All stacks'),

@@ -1,3 +1,4 @@
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Badge,
@@ -16,7 +17,7 @@ import { ServiceLink } from '../components/objects.tsx';
 import { RouteAddress } from '../components/traffic.tsx';
 import { send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { count, dateTime, quote, sentence } from '../data/format.ts';
+import { count, dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { Tone } from '../data/states.ts';
 import type { CertificateStatus, IngressStatus } from '../data/types.ts';
@@ -57,7 +58,7 @@ export function Ingress() {
     >
       <Failure error={error} />
       {isUnused ? (
-        <Blank icon="ingress" title="The ingress is disabled" command="ruche ingress enable">
+        <Blank icon="ingress" title="The ingress is disabled" command={COMMAND.ingressEnable}>
           Enable it to serve services on domains, with automatic HTTPS.
         </Blank>
       ) : (
@@ -83,7 +84,7 @@ function Details({ status }: { status: IngressStatus }) {
       {!Enabled && (
         <Notice tone="warn">
           <span>
-            No proxy serves these routes. To start the ingress, run <code>ruche ingress enable</code>.
+            No proxy serves these routes. To start the ingress, run <code>{COMMAND.ingressEnable}</code>.
           </span>
         </Notice>
       )}
@@ -208,7 +209,7 @@ function CertificateNotice({
         <Action label="Retry" subject={Host} denied={denial.admin()}>
           <Confirm
             verb="Retry"
-            command={`ruche ingress renew ${quote(Host)}`}
+            command={commandLine(COMMAND.ingressRenew, Host)}
             run={() => send(v1('POST /ingress/certificates/{id}/renew', { id: Host }))}
           >
             This orders the certificate now. Each attempt counts toward the rate limits of the CA, so fix the cause

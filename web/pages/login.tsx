@@ -1,4 +1,5 @@
 import { useMutation } from '@tanstack/react-query';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { Failure } from '../components/basics.tsx';
 import { isLab, useApi, v1 } from '../data/api.ts';
 import { logIn, startSso } from '../data/session.ts';
@@ -40,11 +41,11 @@ export function Login({ error }: { error: Error | undefined }) {
         <small>
           {isLab ? (
             <>
-              For a new login link, run <code>ruche lab dashboard</code>.
+              For a new login link, run <code>{COMMAND.labDashboard}</code>.
             </>
           ) : (
             <>
-              Administrators add users with <code>ruche user create</code>.
+              Administrators add users with <code>{COMMAND.userCreate}</code>.
             </>
           )}
         </small>

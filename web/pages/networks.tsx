@@ -1,5 +1,6 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Bar,
@@ -149,7 +150,7 @@ function CreateNetwork() {
   return (
     <Confirm
       verb="Create"
-      command={['docker network create -d overlay', ...flags.filter(Boolean), quote(Name || 'NAME')].join(' ')}
+      command={[`${COMMAND.dockerNetworkCreate} -d overlay`, ...flags.filter(Boolean), quote(Name || 'NAME')].join(' ')}
       run={run}
     >
       {fields}
@@ -207,7 +208,7 @@ function Network({ summary: { ID, Name, Stack } }: { summary: NamedSummary }) {
           <Confirm
             verb="Remove"
             isDestructive
-            command={`docker network rm ${quote(Name)}`}
+            command={commandLine(COMMAND.dockerNetworkRm, Name)}
             run={() => remove(`/networks/${ID}`).then(() => navigate('/networks'))}
           >
             This deletes the network.{' '}

@@ -1,4 +1,5 @@
 import { useState } from 'react';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Badge, Command, Loading, Table } from '../components/basics.tsx';
 import { Entries } from '../components/entries.tsx';
@@ -23,7 +24,6 @@ async function update({ ID, Version }: NodeSummary, change: Partial<Node['Spec']
 export function NodeActions({ node }: NodeProps) {
   const managers = useCluster().nodes.filter(({ Role }) => Role === 'manager').length;
   const shared = { subject: node.Name, denied: denial.privilege('nodes') };
-  const name = quote(node.Name);
   const [verb, Role, remaining] =
     node.Role === 'manager'
       ? (['Demote', 'worker', managers - 1] as const)
@@ -42,7 +42,7 @@ export function NodeActions({ node }: NodeProps) {
         <Confirm
           verb={verb}
           isDestructive={Role === 'worker'}
-          command={`ruche node update --role ${Role} ${name}`}
+          command={commandLine(COMMAND.nodeUpdate, '--role', Role, node.Name)}
           run={() => update(node, { Role })}
         >
           The cluster will have {count(remaining, 'manager')}, of which {Math.floor(remaining / 2) + 1} must be
@@ -53,7 +53,7 @@ export function NodeActions({ node }: NodeProps) {
         <Action label="Activate" kind="primary" {...shared}>
           <Confirm
             verb="Activate"
-            command={`ruche node update --availability active ${name}`}
+            command={commandLine(COMMAND.nodeUpdate, '--availability', 'active', node.Name)}
             run={() => update(node, { Availability: 'active' })}
           >
             The node accepts new tasks again. Running tasks do not move back to it.
@@ -66,7 +66,7 @@ export function NodeActions({ node }: NodeProps) {
           <Confirm
             verb="Drain"
             isDestructive
-            command={`ruche node update --availability drain ${name}`}
+            command={commandLine(COMMAND.nodeUpdate, '--availability', 'drain', node.Name)}
             run={() => update(node, { Availability: 'drain' })}
           >
             <DrainPreview node={node} />
@@ -90,7 +90,7 @@ function EditLabels(props: NodeProps) {
     <Confirm
       verb="Apply"
       isDisabled={flags.length === 0}
-      command={['ruche node update', ...flags, quote(node.Name)].join(' ')}
+      command={[COMMAND.nodeUpdate, ...flags, quote(node.Name)].join(' ')}
       run={() => update(node, { Labels })}
     >
       Tasks leave the node if it no longer meets their constraints.
@@ -142,7 +142,7 @@ export function JoinCommands() {
       {(['Worker', 'Manager'] as const).map((role) => (
         <div className="field" key={role}>
           <small>{role}</small>
-          <Command text={`ruche join --token ${data.JoinTokens[role]} ${quote(address)}`} />
+          <Command text={commandLine(COMMAND.join, '--token', data.JoinTokens[role], address)} />
         </div>
       ))}
     </div>

@@ -1,4 +1,5 @@
 import { useState } from 'react';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Ago, Badge, Card, Loading, Notice, Page, Table } from '../components/basics.tsx';
 import { Field, Select } from '../components/fields.tsx';
@@ -71,7 +72,7 @@ function Actions({ name }: { name: string }) {
       <Action label="Test" subject={name} kind="quiet" denied={denial.admin()}>
         <Confirm
           verb="Send"
-          command={`ruche notify test ${name}`}
+          command={commandLine(COMMAND.notifyTest, name)}
           run={() => send(v1('POST /destinations/{id}/test', { id: name }))}
           result={({ Node }) => (
             <Notice tone="good">
@@ -86,7 +87,7 @@ function Actions({ name }: { name: string }) {
         <Confirm
           verb="Remove"
           isDestructive
-          command={`ruche notify rm ${name}`}
+          command={commandLine(COMMAND.notifyRm, name)}
           run={() => send(v1('DELETE /destinations/{id}', { id: name })).then(refresh(DESTINATIONS))}
         >
           {name} gets no further requests, and its unsent messages are discarded.
@@ -113,7 +114,7 @@ function AddDestination() {
   return (
     <Confirm
       verb="Add"
-      command={`ruche notify create ${quote(Name || 'NAME')} ${flags.join(' ')}`}
+      command={`${COMMAND.notifyCreate} ${quote(Name || 'NAME')} ${flags.join(' ')}`}
       run={() =>
         send(v1('POST /destinations', { body: { Name, URL: URL.trim(), Format, Stacks, ClusterName } })).then(
           refresh(DESTINATIONS),

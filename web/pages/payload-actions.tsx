@@ -1,4 +1,5 @@
 import { useState } from 'react';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Confirm } from '../components/action.tsx';
 import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';
@@ -45,7 +46,7 @@ function useContent(kind: PayloadKind, initial = '') {
       (await post<{ ID: string }>(`/${kind}s/create`, { ...spec, Data: await data() })).ID,
     command: ({ Name, Labels, Templating }: Config['Spec']) =>
       [
-        `docker ${kind} create`,
+        kind === 'secret' ? COMMAND.dockerSecretCreate : COMMAND.dockerConfigCreate,
         ...labelFlags(Labels),
         ...(Templating?.Name ? [`--template-driver ${quote(Templating.Name)}`] : []),
         quote(Name || 'NAME'),
@@ -85,7 +86,7 @@ export function RotatePayload({
   return (
     <Confirm
       verb="Rotate"
-      command={`ruche ${kind} rotate ${quote(old.Name)} ${content.fileName}`}
+      command={`${commandLine(COMMAND[`${kind}Rotate`], old.Name)} ${content.fileName}`}
       run={run}
       result={({ Operation, Warnings }) => (
         <>

@@ -1,4 +1,5 @@
 import { useLocation } from 'wouter';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Ago,
@@ -17,7 +18,7 @@ import {
 import { ServiceLink, UsedBy } from '../components/objects.tsx';
 import { remove, useApi } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { count, quote, sentence } from '../data/format.ts';
+import { count, sentence } from '../data/format.ts';
 import { decode, type PayloadKind, referencesTo, routeLabels, usersOf } from '../data/payloads.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs, versionOf } from '../data/specs.ts';
@@ -52,7 +53,11 @@ export function Payloads({ kind }: { kind: PayloadKind }) {
       }
     >
       {all.length === 0 ? (
-        <Blank icon={kind} title={`No ${kind}s yet`} command={`docker service update --${kind}-add NAME SERVICE`}>
+        <Blank
+          icon={kind}
+          title={`No ${kind}s yet`}
+          command={`${COMMAND.dockerServiceUpdate} --${kind}-add NAME SERVICE`}
+        >
           Create one, and then give it to a service.
         </Blank>
       ) : (
@@ -134,7 +139,7 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
             <Confirm
               verb="Remove"
               isDestructive
-              command={`docker ${kind} rm ${quote(Name)}`}
+              command={commandLine(kind === 'secret' ? COMMAND.dockerSecretRm : COMMAND.dockerConfigRm, Name)}
               run={() => remove(`/${kind}s/${ID}`).then(() => navigate(`/${kind}s`))}
             >
               This deletes the {kind}. It cannot be undone.

@@ -2,6 +2,7 @@ import { useQuery } from '@tanstack/react-query';
 import { type ComponentType, useState } from 'react';
 import { useLocation } from 'wouter';
 import { describeSplitRisk } from '../../src/contract/wording/services.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Loading, Notice } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';
@@ -46,7 +47,7 @@ export function ServiceActions({ service }: { service: ServiceSummary }) {
         <WithSpec summary={service} form={RollBack} />
       </Action>
       <Action label="Remove" subject={Name} denied={denied}>
-        <Confirm verb="Remove" isDestructive command={`docker service rm ${Name}`} run={remove}>
+        <Confirm verb="Remove" isDestructive command={commandLine(COMMAND.dockerServiceRm, Name)} run={remove}>
           This stops {count(RunningTasks, 'task')} and deletes the service with its logs. It cannot be undone. Volumes
           are kept.
         </Confirm>
@@ -79,7 +80,7 @@ function Scale({ service, summary }: FormProps) {
       verb="Scale"
       isDestructive={Replicas === 0 || risk !== undefined}
       isDisabled={risk !== undefined && !isAccepted}
-      command={`docker service scale ${Spec.Name}=${Replicas}`}
+      command={commandLine(COMMAND.dockerServiceScale, `${Spec.Name}=${Replicas}`)}
       run={() => update(service, { ...Spec, Mode: { Replicated: { Replicas } } })}
     >
       <label className="field">
@@ -119,7 +120,7 @@ function Update({ service }: FormProps) {
     <Confirm
       verb="Apply"
       isDisabled={flags.length === 0}
-      command={['docker service update', ...flags, Spec.Name].join(' ')}
+      command={[COMMAND.dockerServiceUpdate, ...flags, Spec.Name].join(' ')}
       run={() => update(service, next)}
     >
       <label className="field">
@@ -149,7 +150,7 @@ function Restart({ service }: FormProps) {
   return (
     <Confirm
       verb="Restart"
-      command={`ruche restart ${Spec.Name}`}
+      command={commandLine(COMMAND.restart, Spec.Name)}
       run={() => send(v1('POST /operations/restart', { body: { Services: [ID] } }))}
       result={({ Operation }) =>
         Operation === undefined ? 'The restart has started.' : <OperationResult id={Operation} />
@@ -167,7 +168,7 @@ function RollBack({ service }: FormProps) {
     <Confirm
       verb="Roll back"
       isDisabled={!PreviousSpec}
-      command={`docker service rollback ${Spec.Name}`}
+      command={commandLine(COMMAND.dockerServiceRollback, Spec.Name)}
       run={() => update(service, Spec, '&rollback=previous')}
     >
       {PreviousSpec ? <Diff before={Spec} after={PreviousSpec} /> : 'The service has no previous spec.'}

@@ -1,5 +1,6 @@
 import { lazy, useEffect, useState } from 'react';
 import { linesOf } from '../../src/client/live/transport.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { AutoscaledUsage } from '../components/autoscale.tsx';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { CanaryCard } from '../components/canary.tsx';
@@ -83,7 +84,9 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
               <Tasks tasks={tasks} />
             </>
           ),
-          logs: <Logs name={Name} scope={{ services: [ID] }} command={`docker service logs -f ${Name}`} />,
+          logs: (
+            <Logs name={Name} scope={{ services: [ID] }} command={commandLine(COMMAND.dockerServiceLogs, '-f', Name)} />
+          ),
           history: <Timeline filter={{ service: ID }} args={[Name]} />,
           events: <Events serviceId={ID} />,
           spec: <Spec service={service} />,
@@ -208,7 +211,7 @@ export function TaskPage({ id, tab }: { id: string; tab: string | undefined }) {
             <Logs
               name={name}
               scope={{ services: [task.ServiceID], task: id }}
-              command={`docker service logs -f ${id}`}
+              command={commandLine(COMMAND.dockerServiceLogs, '-f', id)}
             />
           ),
           terminal: denied ? (

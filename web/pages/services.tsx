@@ -1,4 +1,5 @@
 import { Link } from 'wouter';
+import { COMMAND } from '../../src/model/commands/names.ts';
 import { Badge, Bar, Blank, Card, Page, Search, Table, useMatcher } from '../components/basics.tsx';
 import { ServiceLink } from '../components/objects.tsx';
 import { USAGE_MS, useApi, v1 } from '../data/api.ts';
@@ -23,7 +24,11 @@ export function StackLink({ name }: { name: string }) {
 
 export function NoServices() {
   return (
-    <Blank icon="services" title="No services yet" command="docker service create --name web --replicas 3 nginx">
+    <Blank
+      icon="services"
+      title="No services yet"
+      command={`${COMMAND.dockerServiceCreate} --name web --replicas 3 nginx`}
+    >
       Create one, and it appears here at once.
     </Blank>
   );

@@ -1,4 +1,5 @@
 import { Link } from 'wouter';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { parentStackOf } from '../../src/model/stack/preview-name.ts';
 import { Ago, Badge, Blank, Card, Loading, NotFound, Page, Table, Tabs } from '../components/basics.tsx';
 import { Deployments } from '../components/deployments.tsx';
@@ -29,7 +30,7 @@ export function Stacks() {
     <Page title="Stacks" about="A stack is an application that was deployed from a Compose file." actions={deploy}>
       {data === undefined && <Loading error={error} />}
       {data?.length === 0 && (
-        <Blank icon="stack" title="No stacks yet" command="ruche deploy">
+        <Blank icon="stack" title="No stacks yet" command={COMMAND.deploy}>
           Paste a Compose file here, or run this command in its directory.
         </Blank>
       )}
@@ -69,7 +70,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
   const services = cluster.services.filter(({ Stack }) => Stack === stack);
   const latest = summary?.Latest;
   const noDeployments = (
-    <Blank icon="stack" title="No revisions yet" command={`ruche deploy --name ${quote(stack)}`}>
+    <Blank icon="stack" title="No revisions yet" command={commandLine(COMMAND.deploy, '--name', stack)}>
       The first deployment with Ruche records the running services as a revision.
     </Blank>
   );
@@ -112,7 +113,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
             <Logs
               name={stack}
               scope={{ services: services.map(({ ID }) => ID) }}
-              command={`docker stack services -q ${quote(stack)} | xargs -n1 -P0 docker service logs -f`}
+              command={`${COMMAND.dockerStackServices} -q ${quote(stack)} | xargs -n1 -P0 ${COMMAND.dockerServiceLogs} -f`}
             />
           ),
         }}

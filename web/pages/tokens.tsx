@@ -1,5 +1,6 @@
 import { useState } from 'react';
 import { formatScope } from '../../src/model/access/format-scope.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Ago,
@@ -76,7 +77,7 @@ export function Credentials({ owner }: { owner?: UserInfo }) {
             <Confirm
               verb="Revoke"
               isDestructive
-              command={`ruche token rm ${ID}`}
+              command={commandLine(COMMAND.tokenRm, ID)}
               run={() => send(v1('DELETE /credentials/{id}', { id: ID })).then(refresh(CREDENTIALS))}
             >
               This {Type} of {User} stops working at once.{' '}
@@ -130,7 +131,7 @@ function CreateToken({ owner }: { owner: UserInfo | undefined }) {
     <Confirm
       verb="Create"
       isDisabled={User === ''}
-      command={`ruche token create ${quote(Name || 'NAME')} --user ${User || 'USER'} --ttl ${days}d${limitFlags}`}
+      command={`${COMMAND.tokenCreate} ${quote(Name || 'NAME')} --user ${User || 'USER'} --ttl ${days}d${limitFlags}`}
       run={() =>
         send(v1('POST /credentials', { body: { Name, User, TTLSeconds: Number(days) * 86_400, Scope } })).finally(
           refresh(CREDENTIALS),

@@ -1,5 +1,6 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Field, Select } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';
@@ -29,7 +30,7 @@ const grantFlags = ({ Role, Stack, PreviewsOnly, Allow = [] }: Grant) =>
     ...Allow.map((name) => `--allow ${quote(name)}`),
   ].join(' ');
 const grantCommands = (name: string, grants: readonly Grant[]) =>
-  grants.map((grant) => `ruche user grant ${name} ${grantFlags(grant)}`);
+  grants.map((grant) => `${COMMAND.userGrant} ${name} ${grantFlags(grant)}`);
 
 function useGrants(initial: readonly Grant[], minimum: number) {
   const { stacks } = useCluster();
@@ -104,7 +105,7 @@ export function CreateUser() {
   const { Grants, fields } = useGrants([{ Role: 'viewer' }], 1);
   const name = quote(Name || 'NAME');
   const commands = [
-    `ruche user create ${name} ${Grants.slice(0, 1).map(grantFlags)}${Password ? '' : ' --no-password'}`,
+    `${COMMAND.userCreate} ${name} ${Grants.slice(0, 1).map(grantFlags)}${Password ? '' : ' --no-password'}`,
     ...grantCommands(name, Grants.slice(1)),
   ];
   return (
@@ -135,7 +136,7 @@ function EditRoles({ user }: UserProps) {
   return (
     <Confirm
       verb="Apply"
-      command={[`ruche user revoke ${user.Name}`, ...grantCommands(user.Name, Grants)].join('\n')}
+      command={[commandLine(COMMAND.userRevoke, user.Name), ...grantCommands(user.Name, Grants)].join('\n')}
       run={() => update(user, { Version, Grants })}
     >
       {fields}
@@ -156,7 +157,7 @@ export function SetPassword({ user, isOwn }: UserProps & { isOwn?: boolean }) {
     ).then(refresh(CREDENTIALS));
   };
   return (
-    <Confirm verb="Save" command={isOwn ? 'ruche user passwd' : `ruche user passwd ${user.Name}`} run={run}>
+    <Confirm verb="Save" command={isOwn ? COMMAND.userPasswd : commandLine(COMMAND.userPasswd, user.Name)} run={run}>
       This ends the other logins with the old password. Tokens stay valid.
       {isOwn && (
         <Field
@@ -203,7 +204,7 @@ export function UserActions({ user }: UserProps) {
         <Confirm
           verb={verb}
           isDestructive={!Disabled}
-          command={`ruche user ${verb.toLowerCase()} ${Name}`}
+          command={commandLine(COMMAND[`user${verb}`], Name)}
           run={() => update(user, { Disabled: !Disabled })}
         >
           {Disabled
@@ -215,7 +216,7 @@ export function UserActions({ user }: UserProps) {
         <Confirm
           verb="Remove"
           isDestructive
-          command={`ruche user rm ${Name}`}
+          command={commandLine(COMMAND.userRm, Name)}
           run={() => send(v1('DELETE /users/{id}', { id: ID })).then(() => navigate('/users'))}
         >
           This deletes the user with all tokens and logins. Their services keep running.{' '}

@@ -10,6 +10,7 @@ import {
   VARIABLE_STATES,
   writtenValues,
 } from '../../src/contract/wording/variables.ts';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm, Dismiss } from '../components/action.tsx';
 import { Ago, Badge, Card, Failure, Loading, Notice, Table } from '../components/basics.tsx';
 import { Checkbox, Field } from '../components/fields.tsx';
@@ -181,7 +182,7 @@ function Add({ stack, storedNames }: { stack: string; storedNames: readonly stri
       verb="Add"
       stack={stack}
       body={{ Variables: [{ Name: name, Value: password ?? value }], KeepExisting }}
-      command={`ruche env set ${quote(name || 'NAME')}${password ? ' --generate' : ''}`}
+      command={`${COMMAND.envSet} ${quote(name || 'NAME')}${password ? ' --generate' : ''}`}
     >
       <Field label="Name" required value={name} onChange={(text) => setName(text.trim())} />
       {password === undefined && <ValueField label="Value" value={value} onChange={setValue} />}
@@ -204,7 +205,7 @@ function Edit({ stack, name }: VariableProps) {
       stack={stack}
       body={{ Variables: [{ Name: name, Value: value ?? '' }] }}
       isDisabled={value === undefined}
-      command={`ruche env set ${quote(name)}`}
+      command={commandLine(COMMAND.envSet, name)}
     >
       <ValueField label="New value" value={value ?? ''} onChange={setValue} />
       <div className="row">
@@ -224,7 +225,7 @@ function Remove({ stack, name }: VariableProps) {
       isDestructive
       stack={stack}
       body={{ Variables: [{ Name: name, Value: null }] }}
-      command={`ruche env rm ${quote(name)}`}
+      command={commandLine(COMMAND.envRm, name)}
     >
       This deletes the value from the cluster. The services keep theirs until the next deployment.
     </ConfirmUpdate>

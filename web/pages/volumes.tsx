@@ -1,4 +1,5 @@
 import { useQuery } from '@tanstack/react-query';
+import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { TRASH_VOLUME_PREFIX } from '../../src/model/volume/trash.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';
@@ -10,7 +11,7 @@ import { VolumeLink } from '../components/protection.tsx';
 import { Trash } from '../components/trash.tsx';
 import { get, messageOf, refresh, remove, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { byName, count, quote, sentence } from '../data/format.ts';
+import { byName, count, sentence } from '../data/format.ts';
 import { denial, permissions } from '../data/session.ts';
 import { useSpecs } from '../data/specs.ts';
 import { isActive } from '../data/states.ts';
@@ -173,7 +174,7 @@ export function Volumes() {
         <Blank
           icon="volume"
           title={only ? `No volumes on ${only.Name}` : 'No volumes yet'}
-          command="docker service create --name cache --mount src=data,dst=/data redis"
+          command={`${COMMAND.dockerServiceCreate} --name cache --mount src=data,dst=/data redis`}
         >
           A node creates a volume when a task first mounts it.
         </Blank>
@@ -244,7 +245,7 @@ function ConfirmRemoval({ record: { ID, Name, NodeID, Hostname } }: { record: Vo
     <Confirm
       verb="Remove"
       typedName={Name}
-      command={`ruche volume rm ${quote(Name)} --node ${quote(Hostname)}`}
+      command={commandLine(COMMAND.volumeRm, Name, '--node', Hostname)}
       run={() => submit(plan.Fingerprint).then(refresh('/volumes')).then(refreshVolumes)}
     >
       {plan.Steps.join(' ')}
@@ -263,7 +264,7 @@ function RemoveVolume({ volume: { Name, node, isAttached } }: { volume: Row }) {
       <Confirm
         verb="Remove"
         typedName={Name.replace(ANONYMOUS, '$1')}
-        command={`docker volume rm ${quote(Name)}`}
+        command={commandLine(COMMAND.dockerVolumeRm, Name)}
         run={() => remove(`/volumes/${encodeURIComponent(Name)}?node=${node.ID}`).then(refresh('/volumes'))}
       >
         This deletes the volume with all its data. It cannot be undone. The equivalent command must run on {node.Name}.
