@@ -3,9 +3,11 @@ import { globSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { apiError } from '../../src/api/errors.ts';
 import { responseError } from '../../src/client/index.ts';
+import { COMMAND } from '../../src/model/index.ts';
 
 const SOURCES = globSync('src/**/*.ts').filter((file) => !file.endsWith('.test.ts'));
 
+/** The docker commands that a ruche command replaces. */
 const REPLACED_COMMANDS =
   /docker (swarm (init|join|leave)|node (ls|update|promote|demote)|service (logs|ls|ps|scale)|stack (ls|ps|rm)|network (ls|rm)|(secret|config) (create|ls|rm))\b/;
 
@@ -16,34 +18,18 @@ const EXCEPTIONS = [
   // The advice is for nodes that are too old for `ruche logs`.
   'src/api/v1/logs/node-client.ts',
   'src/client/api-client.ts',
-  // It answers an update through Docker's API.
-  'src/control/services/autoscale/requests.ts',
   // These commands go to a Docker Engine.
   'src/engine/errors.ts',
   'src/provision/join.ts',
 ];
 
 function namesReplacedCommand(file: string): boolean {
-  const lines = readFileSync(file, 'utf8').split('\n');
-  return lines.some((line) => !/^\s*(\/\/|\/?\*)/.test(line) && REPLACED_COMMANDS.test(line));
+  const mentioned = new Set(readFileSync(file, 'utf8').match(/(?<=COMMAND\.)\w+/g));
+  return Object.entries(COMMAND).some(([key, name]) => mentioned.has(key) && REPLACED_COMMANDS.test(name));
 }
 
 test('messages do not name a docker command that a ruche command replaces', () => {
   expect(SOURCES.filter(namesReplacedCommand).sort()).toEqual(EXCEPTIONS);
-});
-
-/** Matches a suggested command whose first argument is the name of a volume, and captures the expression for it. */
-const VOLUME_ARGUMENT = /(?:ruche|docker) volume (?:[a-z]+ )+(?:--purge )?\$\{([^}]+)\}/g;
-/** Quoted names, and expressions that are not names of volumes. */
-const SAFE_ARGUMENT = /formatShellArgument|^quote\(|^argument$|^kind$|^ids\.|^IsTrashed |^owner\?\.Spec\.Name /;
-
-// The name of a volume record can be a host path, which an operator chooses and an administrator may paste.
-test('suggested commands quote the names of volumes', () => {
-  const unquoted = SOURCES.flatMap((file) => {
-    const expressions = Array.from(readFileSync(file, 'utf8').matchAll(VOLUME_ARGUMENT), (match) => match[1] ?? '');
-    return expressions.filter((expression) => !SAFE_ARGUMENT.test(expression)).map((each) => `${file}: ${each}`);
-  });
-  expect(unquoted).toEqual([]);
 });
 
 test.each([

@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/program.ts';
-import { type LabelRule, labelInGroup, labelRegistry } from '../../src/model/index.ts';
+import { COMMAND, type LabelRule, labelInGroup, labelRegistry } from '../../src/model/index.ts';
 
 const program = createProgram();
 const guides = globSync('docs/guides/*.md');
@@ -78,9 +78,15 @@ test('every documented command exists, with its options', () => {
   expect(mistakes).toEqual([]);
 });
 
-/** Returns the commands that a source file still spells out in its messages, in quotation marks or after a colon. */
+/** Returns the commands that a source file mentions, each with the options that the text adds to it. */
 function commandsInMessages(file: string): string[][] {
-  const text = readFileSync(file, 'utf8').replaceAll(/\$\{(?:[^{}]|\{[^{}]*\})*\}/g, 'VALUE');
+  const names = new Map<string, string>(Object.entries(COMMAND));
+  const spell = (name: string, words: string) =>
+    `: ${names.get(name)} ${words.match(/(?<=')-[\w-]+/g)?.join(' VALUE ') ?? ''};`;
+  const text = readFileSync(file, 'utf8')
+    .replaceAll(/(?:\$\{)?commandLine\(COMMAND\.(\w+)([^)]*)\)\}?/g, (_, name, words) => spell(name, words))
+    .replaceAll(/\$\{COMMAND\.(\w+)\}/g, (_, name) => String(names.get(name)))
+    .replaceAll(/\$\{(?:[^{}]|\{[^{}]*\})*\}/g, 'VALUE');
   const commands = text.matchAll(/(?<=(?:"|: +|&& )ruche )(?!\[)[^"'`;,&|()\n\\]+/g);
   return Array.from(commands, ([line]) => line.trim().replace(/\.$/, '').split(/ +/));
 }

@@ -4,17 +4,25 @@ import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { UNSUPPORTED as buildParameters } from '../../src/engine/embedded/build/options.ts';
 import { cliFlags, rejectUnsupported } from '../../src/engine/embedded/spec/unsupported.ts';
-import { hostConfigSchema } from '../../src/model/index.ts';
+import { COMMAND, hostConfigSchema } from '../../src/model/index.ts';
 import { unsupportedFeatures } from '../../src/model/service/unsupported.ts';
 
 const DOCUMENT = 'docs/reference/limitations.md';
 const START = '<!-- Generated from src. To update it, run: npm run unit -- test/tidy/limitations.test.ts --update -->';
 const END = '<!-- End of the generated part. -->';
 
+/** Reads a source file, and spells out the commands that it mentions. */
+function readSource(path: string): string {
+  return readFileSync(path, 'utf8').replaceAll(
+    /\$\{COMMAND\.(\w+)\}/g,
+    (_, key) => COMMAND[key as keyof typeof COMMAND],
+  );
+}
+
 const sources = globSync('src/**/*.ts')
   .filter((path) => !path.endsWith('.test.ts'))
   .sort()
-  .map((path) => ({ path, text: readFileSync(path, 'utf8') }));
+  .map((path) => ({ path, text: readSource(path) }));
 
 /** The errors whose parameter names a feature. The list has an entry for each place that throws one with a literal. */
 const featureErrors = [
@@ -28,7 +36,8 @@ const featureErrors = [
 const computedFeatures: Readonly<Record<string, () => string[]>> = {
   'src/control/services/writes/service.ts': () =>
     unsupportedFeatures.map(({ option, path }) => `${option} (\`${path}\`)`),
-  'src/api/docker/engine/backend.ts': () => find('src/api/docker/engine/backend.ts', /\bunsupported\('([^']+)'\)/g),
+  'src/api/docker/engine/backend.ts': () =>
+    find('src/api/docker/engine/backend.ts', /\bunsupported\(['`]([^'`]+)['`]\)/g),
   'src/engine/embedded/build/options.ts': () => Object.values(buildParameters),
   'src/engine/embedded/spec/unsupported.ts': containerOptions,
   // Every daemon has an engine, so users never get this error.
@@ -56,7 +65,7 @@ const otherErrors: Readonly<Record<string, string | undefined>> = {
 };
 
 function find(path: string, pattern: RegExp): string[] {
-  return [...readFileSync(path, 'utf8').matchAll(pattern)].map((match) => match[1] ?? '');
+  return [...readSource(path).matchAll(pattern)].map((match) => match[1] ?? '');
 }
 
 /** Finds the rejected `HostConfig` fields by trying each one. */
