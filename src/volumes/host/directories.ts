@@ -16,7 +16,7 @@ import type { VolumePool } from '../pool/volume-pool.ts';
 import type { VolumeEngine } from './volume-engine.ts';
 
 export interface HostEngines {
-  readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer' | 'removeContainer'>;
+  readonly engine: Pick<Engine, 'findVolume' | 'inspectContainer' | 'removeContainer' | 'stopContainer'>;
   readonly volumes: VolumeEngine;
   readonly pool?: VolumePool;
   /** Maps a host path to its location on this node. The two differ only in a lab, whose nodes share one machine. */

@@ -48,6 +48,7 @@ async function open() {
     engine: {
       findVolume: async (name) => (existsSync(join(root, name)) ? { driver: 'local', options: {} } : undefined),
       removeContainer: unused,
+      stopContainer: async () => void Object.assign(State, { Running: false }),
       inspectContainer: async () => ({ Id, Name: '/db', State: { ...State } }) as ContainerInspect,
     },
     volumes: {
@@ -78,6 +79,20 @@ async function open() {
   };
   return { root, pathOf, State, clock, thresholds, engines, host, reopen, run, stage };
 }
+
+test.each([
+  ['stops a standalone writer', {}, 2, false],
+  ['leaves a task to the managers', { 'com.docker.swarm.task.id': 't'.repeat(25) }, 2, true],
+  ['stops nothing if the request is late', {}, 1, true],
+])('a node that learns of newer data %s', async (_rule, Labels, Generation, keepsRunning) => {
+  const { State, engines, run } = await open();
+  const expected = { ID: 'record', Name: volume.Name, Generation: 1, State: 'unmarked', IsRequired: true } as const;
+  await run({ operation: 'check', volumes: [expected] });
+  State.Running = true;
+  engines.engine.inspectContainer = async () => ({ Id: 'c', State, Config: { Labels } }) as ContainerInspect;
+  await run({ operation: 'supersede', volumes: [{ ...expected, Generation }] });
+  expect(State.Running).toBe(keepsRunning);
+});
 
 const archiveOf =
   (

@@ -70,6 +70,7 @@ import {
   swap,
   verify,
 } from './staging.ts';
+import { stopStrandedWriters } from './standalone-writers.ts';
 
 /** How long the sizes of volumes are cached. Any viewer can ask for them, and measuring them visits every file. */
 const SIZE_CACHE_MS = 10_000;
@@ -141,7 +142,7 @@ export class VolumeHost {
       case 'adopt':
         return yield* this.#step(request.volume.Name, signal, (inner) => adoptAnonymous(engines, request, inner));
       case 'supersede':
-        for (const volume of request.volumes) await this.marks.supersede(volume, signal);
+        for (const volume of request.volumes) await this.#supersede(volume, signal);
         return undefined;
       case 'forget':
         return await this.#forget(request, signal);
@@ -292,6 +293,13 @@ export class VolumeHost {
     const users = await inspectUsers(this.#engines, volume.Name, 'all', signal);
     const standalone = users.find(({ State, Config }) => State.Running && taskIdOf(Config.Labels) === undefined);
     return standalone && `${describeContainer(standalone)} uses volume ${volume.Name}; stop that container`;
+  }
+
+  async #supersede(current: ExpectedVolume, signal: AbortSignal): Promise<void> {
+    await this.marks.supersede(current, signal);
+    const mark = await this.marks.markOf(current.Name, signal);
+    if (mark?.IsSuperseded && !mark.IsUnidentified && !isHostPath(current.Name))
+      await stopStrandedWriters(this.#engines, current.Name, signal);
   }
 
   async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
