@@ -1,4 +1,4 @@
-import type { NodeId } from '../model/index.ts';
+import type { AncestryProof, NodeId } from '../model/index.ts';
 import { credentialRefreshJob } from './cluster/image-catalog/index.ts';
 import type { RunCredentialHelper } from './cluster/image-catalog/registry-logins.ts';
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
@@ -75,7 +75,7 @@ export interface VolumeIo {
   readonly reviewCopies: ReviewCopies;
   readonly standby: StandbyIo & { readonly fetch: FetchForTask };
   /** Any manager does this when a node asks for it. See `StandbyRunner.proveAncestry`. */
-  readonly proveAncestry: (nodeId: NodeId, signal: AbortSignal) => Promise<boolean>;
+  readonly proveAncestry: (nodeId: NodeId, signal: AbortSignal) => Promise<AncestryProof>;
   readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
   readonly stackVolumes: StackVolumeIo;
 }

@@ -1175,6 +1175,7 @@ export {
 } from './volume/replica-hostname.ts';
 export {
   type AncestryPosition,
+  type AncestryProof,
   type FailoverDecision,
   findCompleteCopy,
   findCopy,
@@ -1212,6 +1213,7 @@ export {
   OPERATION_PHASES,
   type OperationPhase,
   oldCopiesOf,
+  promotedRecordIds,
   removalsOf,
   sourceAs,
   stagedVolumeName,

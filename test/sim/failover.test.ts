@@ -8,6 +8,7 @@ import {
   afterSetUp,
   duringOverlap,
   faultAfter,
+  forgottenFailover,
   lossAfterRestore,
   lossOfPrimary,
   lossWithOldCopy,
@@ -247,6 +248,19 @@ describe('a primary that returns with an older disk', () => {
     await expectChoice([silence, promoteAfter(150_000)], 'branch diverged copy chosen');
   });
 });
+
+test.each(['powerLoss', 'partition'] as const)(
+  'no task starts on older data if the cluster forgets the failover after a %s',
+  async (loss) => {
+    await searchSeeds('a task is assigned before the standby has been checked', async (seed) => {
+      const plan = afterSetUp(forgottenFailover(loss));
+      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+      expect(failure).toBeUndefined();
+      expect(counts.get('branch automatic failover')).toBe(1);
+      return counts.has('branch task assigned to older data');
+    });
+  },
+);
 
 test('a stack whose volumes were removed while a node was down comes back from the trash', async () => {
   const events: ScenarioEvent[] = [

@@ -57,6 +57,14 @@ export interface AncestryPosition {
   readonly count: number;
 }
 
+/** The result of comparing a node's volumes with their standbys, which precedes the first task with one of them. */
+export interface AncestryProof {
+  /** All standbys have responded in time. */
+  readonly isComplete: boolean;
+  /** The IDs of the records whose standby has taken over, in a failover or a move that the store has forgotten. */
+  readonly supersededIds?: readonly string[];
+}
+
 /** What a standby has stored about one volume at the end of a sync. */
 export interface StandbyEntry {
   readonly recordId: string;

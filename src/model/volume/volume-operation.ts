@@ -208,6 +208,14 @@ export function volumesOfOperation({ Spec }: Specified): string[] {
   return Spec.Volumes.map(({ Volume }) => Volume.Name);
 }
 
+/** Returns the IDs of the records that a failover promotes, in the order of its volumes. */
+export function promotedRecordIds({ Spec }: Specified): string[] {
+  return Spec.Volumes.map(({ RecordID, Volume }) => {
+    assert(RecordID !== undefined, 'each volume of a failover has a record', { volume: Volume.Name });
+    return RecordID;
+  });
+}
+
 /** Returns the name of the volume in which an operation prepares the new data of another. */
 export function stagedVolumeName(name: string, operationId: string): string {
   return `${name.slice(0, 230)}-staged-${operationId.slice(0, 8)}`;

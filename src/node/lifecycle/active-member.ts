@@ -130,6 +130,8 @@ export class ActiveMember {
   #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
   #onClusterUpdate: (() => void) | undefined;
   #hasConnected = false;
+  /** The epoch of the cluster, according to the last session. */
+  #epoch: number | undefined;
   #hasBeenWorker: boolean;
   #isRemoved = false;
   #isStopping = false;
@@ -504,8 +506,7 @@ export class ActiveMember {
     const { checkVolume, clock, log, leaderIo } = this.#options.context;
     const requestProof = (signal: AbortSignal) =>
       requestAncestryProof(this.#connections, leaderIo?.volumes, this.#member.nodeId, signal);
-    const hasConnected = () => this.#hasConnected;
-    return checkVolume && withAncestryProof(checkVolume, { clock, log, hasConnected, requestProof });
+    return checkVolume && withAncestryProof(checkVolume, { clock, log, epoch: () => this.#epoch, requestProof });
   }
 
   /** Tells the managers that the host is shutting down, and waits until its standbys have taken over. It never rejects. */
@@ -588,6 +589,7 @@ export class ActiveMember {
 
   #handleClusterUpdate({ managers, role, trust, level, epoch }: SessionClusterInfo): void {
     if (this.#isStopping) return;
+    this.#epoch = epoch ?? 0;
     this.#connections.onSession();
     const warn = (event: string) => (error: unknown) =>
       this.#options.context.log.warn({ error: messageOf(error) }, event);

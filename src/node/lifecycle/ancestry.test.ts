@@ -7,11 +7,11 @@ const never = new AbortController().signal;
 const plain = { ID: 'record', Name: 'data', Generation: 1, State: 'marked', IsRequired: true } as const;
 const pooled = { ...plain, IsPooled: true } as const;
 
-function start(respond: AncestryProofOptions['requestProof'], hasConnected = () => true) {
+function start(respond: AncestryProofOptions['requestProof'], epoch: AncestryProofOptions['epoch'] = () => 1) {
   const clock = new ManualClock();
   const requestProof = vi.fn(respond);
   const inner = vi.fn(async () => ({}));
-  const check = withAncestryProof(inner, { clock, log: { warn: () => undefined }, hasConnected, requestProof });
+  const check = withAncestryProof(inner, { clock, log: { warn: () => undefined }, epoch, requestProof });
   return { clock, requestProof, inner, check: (volume: ExpectedVolume) => check(volume, never) };
 }
 
@@ -42,15 +42,27 @@ test('a start waits five seconds in all for a silent standby, and a later one as
   }
 });
 
-test('a restart without a manager does not use up the proof', async () => {
-  let hasConnected = false;
+test('a restart without a manager does not use up the proof, and a restored cluster gets another', async () => {
+  let epoch: number | undefined;
   const { requestProof, check } = start(
     async () => ({ isComplete: true }),
-    () => hasConnected,
+    () => epoch,
   );
   await check(pooled);
   expect(requestProof).not.toHaveBeenCalled();
-  hasConnected = true;
-  await check(pooled);
+  for (epoch of [1, 1, 2, 2]) {
+    await check(pooled);
+    expect(requestProof).toHaveBeenCalledTimes(epoch);
+  }
+});
+
+test('a volume is refused for as long as its standby has newer data, and no other is', async () => {
+  let supersededIds = [pooled.ID];
+  const { requestProof, check } = start(async () => ({ isComplete: true, supersededIds }));
+  expect(await check(pooled)).toEqual({ problem: 'superseded' });
+  expect(await check({ ...pooled, ID: 'other' })).toEqual({});
   expect(requestProof).toHaveBeenCalledTimes(1);
+  expect(await check(pooled)).toEqual({ problem: 'superseded' });
+  supersededIds = [];
+  expect(await check(pooled)).toEqual({});
 });

@@ -1,54 +1,70 @@
 /**
- * Keeps a task from starting on a disk that has gone back in time, by comparing the node's volumes with their standbys
- * first. The simulator runs it too. See docs/design/copies.md.
+ * Keeps a task from starting on older data, after a disk or the cluster's state has gone back in time, by comparing the
+ * node's volumes with their standbys first. The simulator runs it too. See docs/design/copies.md.
  */
 import type { CheckVolume } from '../../agent/index.ts';
 import { type Clock, type Log, messageOf, withTimeout } from '../../base/index.ts';
 import type { VolumeIo } from '../../control/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import type { AncestryProof, NodeId } from '../../model/index.ts';
 import { nodeAncestry } from '../../rpc/index.ts';
 import type { MemberConnections } from './member-connections.ts';
 
 /** A start checks each of its volumes several times. While a standby is silent, only the first check waits for it. */
 const RETRY_MS = 60_000;
 
-interface ProofResult {
-  readonly isComplete: boolean;
-}
-
 export interface AncestryProofOptions {
   readonly clock: Clock;
   readonly log: Pick<Log, 'warn'>;
-  /** A task with a standby starts only once the node has had a session, and other tasks must not wait for a manager. */
-  readonly hasConnected: () => boolean;
-  readonly requestProof: (signal: AbortSignal) => Promise<ProofResult>;
+  /**
+   * Returns the epoch of the cluster, or `undefined` before the first session. A task with a standby starts only after
+   * that, and other tasks must not wait for a manager.
+   */
+  readonly epoch: () => number | undefined;
+  readonly requestProof: (signal: AbortSignal) => Promise<AncestryProof>;
 }
 
 /**
- * Returns a check that first has the node's volumes compared with their standbys. The result of that is in their marks,
- * where `check` finds it. A disk is replaced only while the daemon is down, so one complete proof is enough.
+ * Returns a check that first has the node's volumes compared with their standbys. A divergence is then in the volume's
+ * mark, where `check` finds it. One complete proof is enough for each epoch, because a disk is replaced only while the
+ * daemon is down, and the store goes back in time only with a new epoch.
+ *
+ * After such a restore, the store can lack a failover. The leader's volume checks find the newer data on the standby and
+ * make new tasks wait, but a task can be assigned before that. The proof keeps that task from starting. It marks nothing,
+ * because the user may still choose this node's data.
  */
 export function withAncestryProof(check: CheckVolume, options: AncestryProofOptions): CheckVolume {
-  const { clock, log, hasConnected, requestProof } = options;
+  const { clock, log, epoch, requestProof } = options;
   const deadline = { timeoutMs: nodeAncestry.timeoutMs, what: 'asking the standbys for their copies' };
-  let proof = Promise.resolve();
+  let proof = Promise.resolve<readonly string[]>([]);
+  let epochOfProof: number | undefined;
   let nextProofAt = Number.NEGATIVE_INFINITY;
+  let supersededIds: readonly string[] = [];
 
-  async function prove(): Promise<void> {
+  /** Returns the IDs of the records that are superseded. */
+  async function prove(): Promise<readonly string[]> {
+    epochOfProof = epoch();
     nextProofAt = clock.now() + RETRY_MS;
+    supersededIds = [];
     try {
-      const { isComplete } = await withTimeout(clock, deadline, requestProof);
-      if (isComplete) nextProofAt = Number.POSITIVE_INFINITY;
+      const result = await withTimeout(clock, deadline, requestProof);
+      supersededIds = result.supersededIds ?? [];
+      if (result.isComplete) nextProofAt = Number.POSITIVE_INFINITY;
     } catch (error) {
       log.warn({ reason: messageOf(error) }, 'starting a task before its volumes were compared with their standby');
     }
+    return supersededIds;
+  }
+
+  function isProofDue(recordId: string): boolean {
+    if (epoch() === undefined) return false;
+    return epoch() !== epochOfProof || clock.now() >= nextProofAt || supersededIds.includes(recordId);
   }
 
   return async (expected, signal) => {
     if (expected.IsPooled && expected.State !== 'new') {
-      if (hasConnected() && clock.now() >= nextProofAt) proof = prove();
-      await proof;
+      if (isProofDue(expected.ID)) proof = prove();
+      if ((await proof).includes(expected.ID)) return { problem: 'superseded' };
     }
     return await check(expected, signal);
   };
@@ -60,7 +76,7 @@ export function requestAncestryProof(
   volumes: VolumeIo | undefined,
   nodeId: NodeId,
   signal: AbortSignal,
-): Promise<ProofResult> {
+): Promise<AncestryProof> {
   if (authoritativeManager !== undefined) return serveAncestryProof(authoritativeManager, volumes, nodeId, signal);
   return Promise.any(knownManagers.rotated().map((target) => peers.call(target, nodeAncestry, undefined, { signal })));
 }
@@ -71,8 +87,8 @@ export async function serveAncestryProof(
   volumes: Pick<VolumeIo, 'proveAncestry'> | undefined,
   nodeId: NodeId,
   signal: AbortSignal,
-): Promise<ProofResult> {
+): Promise<AncestryProof> {
   // The caller has just returned, and a manager that still takes it for down would not connect to it.
   await manager.readBarrier(signal);
-  return { isComplete: (await volumes?.proveAncestry(nodeId, signal)) ?? false };
+  return (await volumes?.proveAncestry(nodeId, signal)) ?? { isComplete: false };
 }

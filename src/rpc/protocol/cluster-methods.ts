@@ -342,14 +342,14 @@ export const nodeHandover = callMethod({
   timeoutMs: 3_000,
 });
 
-/** Has a manager compare the caller's volumes with the copies on their standbys. The response says whether all of those have responded. */
+/** Has a manager compare the caller's volumes with the copies on their standbys. The response is an `AncestryProof`. */
 export const nodeAncestry = callMethod({
   name: 'node.ancestry',
   callers: ['manager', 'worker'],
   channel: 'control',
   maxConcurrent: 1,
   request: nothing,
-  response: packed(object({ isComplete: bool })),
+  response: packed(object({ isComplete: bool }, { supersededIds: list(identifier()) })),
   // A task waits for the response.
   timeoutMs: 5_000,
 });

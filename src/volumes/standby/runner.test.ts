@@ -109,6 +109,7 @@ function start() {
   const hooks = { onStream: async (_stream: string): Promise<unknown> => undefined };
   const transport: StandbyTransport = {
     describeStandby: (id, recordIds) => nodeOf(id).ledger.describe(recordIds, never),
+    check: () => expect.unreachable(),
     proveAncestry: () => expect.unreachable(),
     takeForStandby: (id, request) => nodeOf(id).ledger.take(request, async () => nodeOf(id).take(), never),
     async relaySnapshot({ from, to }, { volume, id, parentId }) {

@@ -8,7 +8,9 @@
 import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
 import type { ComparisonPlan, FetchObstacle, FetchRequest, StandbyIo, SyncPlan } from '../../control/index.ts';
 import {
+  type AncestryProof,
   copyHolderOf,
+  expectedVolumeOf,
   findCompleteCopy,
   type NodeId,
   nameOf,
@@ -52,6 +54,7 @@ const STREAMS_PER_PAIR = { full: 1, incremental: 4 } as const;
 
 export type StandbyTransport = Pick<
   VolumeTransport,
+  | 'check'
   | 'describeStandby'
   | 'proveAncestry'
   | 'takeForStandby'
@@ -133,19 +136,33 @@ export class StandbyRunner implements StandbyIo {
 
   /**
    * Has a primary prove that its volumes descend from the copies on their standbys. It asks for this before its first task
-   * with such a volume starts.
-   *
-   * @returns Whether all standbys have responded in time. The next sync makes up for a proof that is missing.
+   * with such a volume starts. If a standby does not respond in time, the next sync and the next check of its volumes
+   * make up for that.
    */
-  async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<boolean> {
+  async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<AncestryProof> {
     const view = this.#options.manager().view();
     const byHolder = Map.groupBy(view.find('volumeRecord', 'node', nodeId), copyHolderOf);
-    const proofs = Array.from(byHolder, async ([holder, records]) => {
-      if (holder === undefined) return;
-      const prove = (inner: AbortSignal) => this.prove(nodeId, holder, records, inner);
-      await this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, prove);
+    const supersededIds: string[] = [];
+    const withinLimit = (work: (inner: AbortSignal) => Promise<unknown>) =>
+      this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, work);
+    const calls = [...byHolder].flatMap(([holder, records]) => {
+      if (holder === undefined) return [];
+      return [
+        withinLimit((inner) => this.prove(nodeId, holder, records, inner)),
+        withinLimit(async (inner) => supersededIds.push(...(await this.#findTakenOver(holder, records, inner)))),
+      ];
     });
-    return (await Promise.allSettled(proofs)).every(({ status }) => status === 'fulfilled');
+    const results = await Promise.allSettled(calls);
+    return { isComplete: results.every(({ status }) => status === 'fulfilled'), supersededIds };
+  }
+
+  /** Returns the IDs of the records of which a standby has a volume with a later generation than the store's. */
+  async #findTakenOver(standby: NodeId, records: readonly VolumeRecord[], signal: AbortSignal): Promise<string[]> {
+    // The check of a new volume marks nothing.
+    const volumes = records.map((record) => ({ ...expectedVolumeOf(record), State: 'new' as const }));
+    const checks = await this.#options.transport.check(standby, volumes, signal);
+    const takenOver = records.filter(({ Generation }, at) => (checks[at]?.generation ?? 0) > Generation);
+    return takenOver.map(({ ID }) => ID);
   }
 
   async prove(

@@ -14,6 +14,7 @@ import {
 import {
   afterSetUp,
   faultAfter,
+  forgottenFailover,
   lossAfterRestore,
   lossOfPrimary,
   lossWithOldCopy,
@@ -234,6 +235,13 @@ export const dataBugs: readonly Bug[] = [
     ]),
     seed: 3,
     symptom: 'was replaced by an older one',
+  },
+  {
+    ...dataBug('start-after-forgotten-failover', 'a task starts without asking whether its standby has taken over', {
+      standbyTransport: (transport) => ({ ...transport, check: async () => [] }),
+    }),
+    plan: afterSetUp(forgottenFailover('powerLoss')),
+    symptom: 'has newer data',
   },
   {
     ...dataBug('older-disk-overwrites-standby', 'a primary with an older disk syncs without a proof of its ancestry', {

@@ -1,4 +1,5 @@
 import { unreachable } from '../../../src/base/index.ts';
+import { isLeftBehind } from '../../../src/control/index.ts';
 import { copyHolderOf, taskIdOf } from '../../../src/model/index.ts';
 import { simulatedError } from '../../support/engine/simulated/errors.ts';
 import type { Fault } from '../plan/fault.ts';
@@ -285,16 +286,20 @@ function restoreOlderDisk(world: World, host: Host): (() => void) | undefined {
   const boot = losePower(world, host);
   if (boot === undefined) return undefined;
   return () => {
+    const { acknowledged, lastEntries, lostWithDisk } = world.data;
+    const entriesOf = (name: string) => new Set(host.data.volumes.get(name)?.entries);
+    const before = new Map(host.data.volumes.keys().map((name) => [name, entriesOf(name)]));
     host.data.restoreImage();
-    // A task may start without the later writes only if no standby can tell it about them.
     for (const record of world.view()?.find('volumeRecord', 'node', host.nodeId) ?? []) {
-      world.data.lastEntries.delete(generationKey(record));
+      const onDisk = entriesOf(record.Name);
+      for (const entry of before.get(record.Name)?.difference(onDisk) ?? []) lostWithDisk.add(entry);
+      lastEntries.delete(generationKey(record));
+      if (isLeftBehind(record)) continue;
+      // A task may start without the later writes only if no standby can tell it about them.
       const holder = copyHolderOf(record);
-      const standby = holder && world.data.reach(holder)?.data;
-      const { snapshotId = '' } = standby?.ledger?.entries.find(({ recordId }) => recordId === record.ID) ?? {};
-      const copied = new Set(standby?.pool.snapshots.get(snapshotId)?.entries);
-      const kept = world.data.acknowledged.get(record.Name)?.filter((entry) => copied.has(entry));
-      world.data.acknowledged.set(record.Name, kept ?? []);
+      const copied = new Set(holder && world.data.reach(holder)?.data.standbyCopyOf(record.ID)?.entries);
+      const kept = acknowledged.get(record.Name)?.filter((entry) => onDisk.has(entry) || copied.has(entry));
+      acknowledged.set(record.Name, kept ?? []);
     }
     boot();
   };

@@ -1,5 +1,5 @@
 import { nodesWithNewerData } from '../../../src/control/index.ts';
-import { findCopyViolation, type Task } from '../../../src/model/index.ts';
+import { copyHolderOf, findCopyViolation, type Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
@@ -28,5 +28,8 @@ function checkAssignment(world: World, view: View, { ID, Internal }: Task): void
     const record = view.get('volumeRecord', volume.ID);
     if (record !== undefined && nodesWithNewerData(view, record).length > 0)
       world.fail(name, `task ${ID} starts on ${record.Name}, although another node has newer data`);
+    const standby = record && world.hostOf(copyHolderOf(record));
+    if ((standby?.data.generationOf(volume) ?? 0) > volume.Generation)
+      world.count('branch task assigned to older data');
   }
 }

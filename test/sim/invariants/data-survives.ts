@@ -1,6 +1,7 @@
 import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
-import { stackId, taskIdOf } from '../../../src/model/index.ts';
+import { copyHolderOf, stackId, taskIdOf } from '../../../src/model/index.ts';
 import type { Changed, View } from '../../../src/store/index.ts';
+import { ms } from '../virtual/index.ts';
 import { ANONYMOUS_LEDGER, DATA_STACK, LEDGER, OVERLAPPER, SHARER } from '../workload/data.ts';
 import { generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
@@ -9,6 +10,9 @@ import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 
 const name = 'data-survives';
+
+/** A task starts at most this long after its node has asked the standby. */
+const START_TIME = ms(5_000);
 
 /**
  * Checks the disks and the containers themselves, without the volume records. Each running database appends to its volume once a second.
@@ -27,6 +31,7 @@ export const dataSurvives: Invariant = {
         if (kind !== 'started') return;
         const databases = ledgerUsers(host).filter(({ isDatabase }) => isDatabase);
         const started = databases.find((user) => user.id === id);
+        if (started !== undefined) checkForgottenFailover(world, host, started.taskId);
         const others = databases.filter((other) => other !== started && other.volume === started?.volume);
         if (others.length === 0) return;
         if (started?.mayOverlap && others.every(({ mayOverlap }) => mayOverlap)) world.count('branch tasks overlap');
@@ -63,6 +68,19 @@ export const dataSurvives: Invariant = {
     };
   },
 };
+
+/** Fails if a task has started although its standby could have said that it has taken over, unknown to the store. */
+function checkForgottenFailover(world: World, host: Host, taskId: string): void {
+  const view = world.view();
+  for (const volume of view?.get('task', taskId)?.Internal.Volumes ?? []) {
+    const record = view?.get('volumeRecord', volume.ID);
+    const standby = record && world.hostOf(copyHolderOf(record));
+    if (standby === undefined || (standby.data.generationOf(volume) ?? 0) <= volume.Generation) continue;
+    const wasReachable = [host, standby].every(({ faultFreeFrom }) => faultFreeFrom + START_TIME < world.timeline.now);
+    if (wasReachable && world.data.reach(standby.nodeId) !== undefined)
+      world.fail(name, `task ${taskId} has started on ${host.name}, although ${standby.name} has newer data`);
+  }
+}
 
 /** After a purge, the restore of a backup starts a record again with its first generation. */
 function forgetGenerations({ data: { lastEntries } }: World, { table, before, after }: Changed): void {

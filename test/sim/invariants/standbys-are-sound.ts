@@ -9,9 +9,9 @@ import {
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
-import { generationKey } from '../world/cluster-data.ts';
+import { copyKey, generationKey } from '../world/cluster-data.ts';
 import type { Host } from '../world/host.ts';
-import type { World } from '../world/world.ts';
+import type { HostVolumes } from '../world/host-volumes.ts';
 import type { Invariant } from './invariant.ts';
 
 const name = 'standbys-are-sound';
@@ -27,11 +27,6 @@ const RELEASE_DEADLINE = ms(150_000);
 interface Moment {
   readonly at: number;
   readonly lastEntries: ReadonlyMap<string, number>;
-  readonly imageRestores: number;
-}
-
-function countImageRestores(world: World): number {
-  return [...world.hosts.values()].reduce((sum, { data }) => sum + data.imageRestores, 0);
 }
 
 /** Compares each standby's ledger with what its snapshots really contain. */
@@ -41,10 +36,9 @@ export const standbysAreSound: Invariant = {
     "a standby's copy has every entry from before its confirmation, never goes back, stays current, and is kept for just as long as it is needed",
   observe: (world) => {
     const moments: Moment[] = [];
-    const seen = new Map<string, { entry: StandbyEntry; lastEntry: number | undefined }>();
+    const seen = new Map<HostVolumes, Map<string, { entry: StandbyEntry; lastEntry: number | undefined }>>();
     /** When a host has last confirmed a copy, or last had an excuse not to, by host and record. */
     const confirmedAt = new Map<string, Micros>();
-    const seenCopies = new Set<string>();
     const neededAt = new Map<string, Micros>();
     /** The store time since which the constraints of a volume's writers exclude its standby, by host and record. */
     const excludedAt = new Map<string, number>();
@@ -54,22 +48,20 @@ export const standbysAreSound: Invariant = {
 
     function checkEntry(host: Host, entry: StandbyEntry): void {
       const key = `${host.name} ${entry.recordId}`;
-      // An image of the standby's own disk takes its copy back in time, and a host that was reinstalled starts afresh.
-      const diskKey = `${key} ${host.nodeId} ${host.data.imageRestores}`;
-      const previous = seen.get(diskKey);
+      const seenOnDisk = seen.getOrInsert(host.data, new Map());
+      // An image of the standby's own disk takes its copy back in time.
+      const diskKey = `${entry.recordId} ${host.data.imageRestores}`;
+      const previous = seenOnDisk.get(diskKey);
       const entries = host.data.pool.snapshots.get(entry.snapshotId)?.entries;
       if (entries === undefined || previous?.entry.sequence === entry.sequence) return;
-      seen.set(diskKey, { entry, lastEntry: entries.at(-1) });
+      seenOnDisk.set(diskKey, { entry, lastEntry: entries.at(-1) });
       confirmedAt.set(key, world.timeline.now);
       world.count(`branch standby ${previous?.entry.snapshotId === entry.snapshotId ? 'confirmed' : 'updated'}`);
       if (entry.confirmedAt > (excludedAt.get(key) ?? Number.POSITIVE_INFINITY) + CLOCK_TOLERANCE_MS)
         world.fail(name, `${host.name} has got a sync although a constraint excludes it`);
       const moment = moments.findLast(({ at }) => at <= entry.confirmedAt - CLOCK_TOLERANCE_MS);
-      // An older disk takes back the entries of the moments before it.
-      const generation = generationKey({ ID: entry.recordId, Generation: entry.generation });
-      const promised =
-        moment?.imageRestores === countImageRestores(world) ? moment.lastEntries.get(generation) : undefined;
-      if (promised !== undefined && !entries.includes(promised))
+      const promised = moment?.lastEntries.get(generationKey({ ID: entry.recordId, Generation: entry.generation }));
+      if (promised !== undefined && !entries.includes(promised) && !world.data.lostWithDisk.has(promised))
         world.fail(name, `the copy on ${host.name} lacks an entry from before its confirmation`);
       if (previous === undefined) return;
       const step = entry.generation - previous.entry.generation;
@@ -82,17 +74,15 @@ export const standbysAreSound: Invariant = {
     function checkRecord(view: View, record: VolumeRecord): void {
       const { ID, Name, NodeID, Standby } = record;
       for (const id of [NodeID, ...standbysOf(record)]) neededAt.set(`${id} ${standbyHolder(ID)}`, world.timeline.now);
-      const host = hostOf(world, Standby?.NodeID);
+      const host = world.hostOf(Standby?.NodeID);
       if (host === undefined) return;
       if (host.nodeId === NodeID) world.fail(name, `${Name} has its standby on its own node`);
-      const entry = host.data.ledger?.entries.find(({ recordId }) => recordId === ID);
       const key = `${host.name} ${ID}`;
-      const hasCopy = host.data.pool.snapshots.has(entry?.snapshotId ?? '');
-      if (hasCopy && host.data.pool.snapshots.get(entry?.snapshotId ?? '')?.trashedAt === undefined)
-        seenCopies.add(key);
-      // An older state can list a copy that its node has released since.
-      const mustHaveCopy = syncedStandbyOf(record) !== undefined && (seenCopies.has(key) || !world.data.isStoreOlder);
-      if (mustHaveCopy && !hasCopy) world.fail(name, `${host.name} has deleted its copy of ${Name}`);
+      const { releasedCopies } = world.data;
+      const copy = host.data.standbyCopyOf(ID);
+      if (copy !== undefined && copy.trashedAt === undefined) releasedCopies.delete(copyKey(host.nodeId, ID));
+      const mustHaveCopy = syncedStandbyOf(record) !== undefined && !releasedCopies.has(copyKey(host.nodeId, ID));
+      if (mustHaveCopy && copy === undefined) world.fail(name, `${host.name} has deleted its copy of ${Name}`);
       if (!confirmedAt.has(key) || !isSyncExpected(view, record)) confirmedAt.set(key, world.timeline.now);
       if (isOverdue(confirmedAt.get(key) ?? 0, CONFIRMATION_DEADLINE))
         world.fail(name, `the copy of ${Name} on ${host.name} is no longer confirmed: ${JSON.stringify(Standby)}`);
@@ -132,7 +122,7 @@ export const standbysAreSound: Invariant = {
         else for (const record of view.list('volumeRecord')) noteExclusions(view, record, at);
         for (const host of hosts) for (const entry of host.data.ledger?.entries ?? []) checkEntry(host, entry);
         if (view === undefined || at === undefined) return;
-        moments.push({ at, lastEntries: new Map(world.data.lastEntries), imageRestores: countImageRestores(world) });
+        moments.push({ at, lastEntries: new Map(world.data.lastEntries) });
         for (const record of view.list('volumeRecord')) {
           forgetFormerStandbys(record);
           if (record.Standby !== undefined) checkRecord(view, record);
@@ -142,10 +132,6 @@ export const standbysAreSound: Invariant = {
     };
   },
 };
-
-function hostOf(world: World, nodeId: string | undefined): Host | undefined {
-  return nodeId === undefined ? undefined : [...world.hosts.values()].find((host) => host.nodeId === nodeId);
-}
 
 /** Everything that this excuses is visible in the store. */
 function isSyncExpected(view: View, { NodeID, Standby, Claims }: VolumeRecord): boolean {

@@ -218,7 +218,7 @@ async function followAdvice({ world, server, random }: Session): Promise<void> {
   world.count('branch advice followed');
   const error = await runCommand(world, advice);
   // Only a standby knows that it has released a copy which an older state of the cluster lists. The error names a reset.
-  if (world.data.isStoreOlder && error?.message.includes('has no complete copy')) {
+  if (world.data.releasedCopies.size > 0 && error?.message.includes('has no complete copy')) {
     await runCommand(world, `volume reset ${LEDGER}1`);
     return;
   }

@@ -176,10 +176,11 @@ async function removeUnusedVolumes(world: World, kind: 'prune' | 'delete'): Prom
 async function checkOutdatedCopies(world: World): Promise<void> {
   for (const record of [...(world.view()?.find('volumeRecord', 'stack', DATA_STACK) ?? [])]) {
     for (const { name, nodeId, data, hasRejoined } of world.hosts.values()) {
-      // Nobody tells a removed or a former node that its copy is outdated, and an image of a disk can be from before that.
-      if (world.view()?.get('node', nodeId) === undefined || hasRejoined || data.imageRestores > 0) continue;
-      // An older state does not list the nodes that have got the data since.
-      if (world.data.isStoreOlder && !nodesWithCopy(record, 'superseded').includes(nodeId)) continue;
+      // Nobody tells a removed node that its copy is outdated, and an image of a disk can be from before that.
+      if (world.view()?.get('node', nodeId) === undefined || data.imageRestores > 0) continue;
+      // The record cannot list a copy that a host has got under a former identity, or in a state that was forgotten.
+      const mayBeUnlisted = hasRejoined || world.data.isStoreOlder;
+      if (mayBeUnlisted && !nodesWithCopy(record, 'superseded').includes(nodeId)) continue;
       if (nodeId === record.NodeID || unmarkedNodesOf(record).includes(nodeId)) continue;
       const { generation } = await data.marks.check(
         { ...expectedVolumeOf(record), Generation: 1, State: 'marked' },

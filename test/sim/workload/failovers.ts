@@ -62,6 +62,15 @@ export const returnWithOlderDisk: ScenarioEvent[] = [
   faultAfter(20_000, { kind: 'olderDisk', node: 'worker1', forMs: 10_000 }),
 ];
 
+/** The cluster returns to its state from before a failover, of which the former primary has never heard. */
+export function forgottenFailover(loss: 'powerLoss' | 'partition'): ScenarioEvent[] {
+  return [
+    faultAfter(-1_000, { kind: 'backup', node: 'leader' }),
+    lossOfPrimary(loss, 0, 71_000),
+    faultAfter(70_000, { kind: 'restore', node: 'leader', forMs: 5_000 }),
+  ];
+}
+
 /** A scheduled job is using the volume from `READY_MS` on. */
 export function activeJob(kind: 'short' | 'long', failsOver = true): ScenarioEvent {
   return {

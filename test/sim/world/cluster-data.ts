@@ -61,6 +61,8 @@ export function generationKey(volume: Pick<ExpectedVolume, 'ID' | 'Generation'> 
   return `${volume?.ID}/${volume?.Generation}`;
 }
 
+export const copyKey = (nodeId: NodeId, recordId: string): string => `${nodeId} ${recordId}`;
+
 /** The data of a simulated cluster, and the I/O of the real jobs that check, move, back up and restore it. */
 export class ClusterData {
   /** The entries of each volume that clients have seen. Only a restore or a reset removes any. */
@@ -76,8 +78,12 @@ export class ClusterData {
   /** What each operation has last staged from a standby's copy, by operation and volume. */
   readonly clones = new Map<string, readonly number[]>();
   readonly snapshots: SimulatedSnapshot[] = [];
+  /** The entries that have vanished from a primary's volume because its disk went back to an image. */
+  readonly lostWithDisk = new Set<number>();
   /** Set once an older state of the cluster has been restored. The nodes can then have other data than the store says. */
   isStoreOlder = false;
+  /** The standbys' copies that such a state lists although their nodes had released them, by `copyKey`. */
+  readonly releasedCopies = new Set<string>();
   /** The I/O of each manager that has started, for the requests of nodes. */
   readonly ioOfManager = new WeakMap<Manager, VolumeIo>();
   /** Returns the host of a node if its daemon runs and can be reached. */

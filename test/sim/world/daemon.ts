@@ -1,7 +1,7 @@
 import { type Agent, type AgentLog, createAgent, type SessionClusterInfo } from '../../../src/agent/index.ts';
 import { assert, type Clock, type Random } from '../../../src/base/index.ts';
 import type { Manager, NewCertificate } from '../../../src/manager/index.ts';
-import { type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
+import { type AncestryProof, type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
 import {
   AgentTransport,
   awaitHandover,
@@ -99,6 +99,7 @@ export class Daemon {
   #agent: Agent | undefined;
   #remoteConnection: AgentConnection | undefined;
   #desiredRole: NodeRole | undefined;
+  #epoch: number | undefined;
   #started: Promise<void> = Promise.resolve();
   #isStopping = false;
   #isHostShuttingDown = false;
@@ -281,16 +282,17 @@ export class Daemon {
     this.#renewer.check();
   }
 
-  #onClusterInfo({ managers, role }: SessionClusterInfo): void {
+  #onClusterInfo({ managers, role, epoch }: SessionClusterInfo): void {
     if (this.#isStopping) return;
     if (this.#knownManagers.update(managers)) this.#options.host.managers = managers;
     this.#desiredRole = role;
+    this.#epoch = epoch;
     if (role === 'manager' || this.#roles.component === undefined) this.#renewer.setDesired(role, undefined);
     this.#roles.setDesired(role, undefined);
     this.#renewIfPending();
   }
 
-  #requestAncestryProof(signal: AbortSignal): Promise<{ isComplete: boolean }> {
+  #requestAncestryProof(signal: AbortSignal): Promise<AncestryProof> {
     const { host, calls, data } = this.#options;
     const serve = (manager: Manager) => serveAncestryProof(manager, data.ioOfManager.get(manager), host.nodeId, signal);
     const targets = this.manager === undefined ? this.#knownManagers.rotated() : [host.nodeId];
@@ -343,7 +345,7 @@ export class Daemon {
       checkVolume: withAncestryProof((expected, signal) => process.receive(host.data.check(expected, signal)), {
         clock: this.#clock,
         log,
-        hasConnected: () => this.#desiredRole !== undefined,
+        epoch: () => this.#epoch,
         requestProof: (signal) => this.#requestAncestryProof(signal),
       }),
       files: seams.taskFiles(host.files),

@@ -220,6 +220,19 @@ export class HostVolumes {
     return (trashed === undefined ? this.pool.snapshots.get(id) : this.volumes.get(trashed.name))?.entries.slice();
   }
 
+  /** Returns the snapshot that is this host's complete copy of a record, as a standby. It may be in the trash. */
+  standbyCopyOf(id: string): SimulatedLocalSnapshot | undefined {
+    const entry = this.ledger?.entries.find(({ recordId }) => recordId === id);
+    return entry && this.pool.snapshots.get(entry.snapshotId);
+  }
+
+  /** Returns the generation of a volume that has the current data of a record, as far as this host knows. */
+  generationOf({ ID, Name }: Pick<ExpectedVolume, 'ID' | 'Name'>): number | undefined {
+    const mark = this.#files.get(Name);
+    const isCurrent = mark?.ID === ID && !mark.IsSuperseded && mark.Fingerprint === this.volumes.get(Name)?.fingerprint;
+    return isCurrent ? mark.Generation : undefined;
+  }
+
   /** Returns the snapshots and the volumes in the trash, as a node reports them. */
   async listCopies(signal: AbortSignal): Promise<ReportedSnapshot[]> {
     const copies = [...this.pool.list(), ...(await this.copies.listTrashedVolumes(signal))];

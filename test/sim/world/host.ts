@@ -7,6 +7,7 @@ import {
   type RucheVersion,
   type TaskId,
   taskIdOf,
+  type VolumeRecord,
 } from '../../../src/model/index.ts';
 import type { HostState, RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
@@ -43,8 +44,7 @@ export interface HostOptions {
 export interface Backup {
   readonly index: number;
   readonly chunks: readonly Uint8Array[];
-  /** Stands for the data that the volume records placed on the nodes. */
-  readonly volumes: string;
+  readonly records: readonly VolumeRecord[];
   readonly nodeIds: readonly NodeId[];
 }
 

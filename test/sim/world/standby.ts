@@ -30,6 +30,8 @@ export function simulatedStandbyTransport(
     });
   const failure = (reason: string) => volumeDataError('volume-operation-failed', { reason });
   return {
+    check: (nodeId, volumes, signal) =>
+      call(nodeId, signal, (data) => Array.fromAsync(volumes, (volume) => data.check(volume, signal))),
     describeStandby: (nodeId, recordIds, signal) =>
       call(nodeId, signal, (data) => data.standby.describe(recordIds, signal)),
     proveAncestry: (nodeId, request, signal) =>

@@ -370,6 +370,10 @@ export class World {
     this.#registrar.scheduleJoin(host);
   }
 
+  hostOf(nodeId: NodeId | undefined): Host | undefined {
+    return this.hosts.values().find((host) => host.nodeId === nodeId);
+  }
+
   /** Joins a host with a new identity and without the state of its daemon. Its volumes and its containers stay. */
   joinAsNewNode(host: Host): void {
     host.hasRejoined = true;
