@@ -1,6 +1,6 @@
 /**
- * A time in milliseconds: since the Unix epoch on a host clock, or store time in the store. Never compare instants from
- * different hosts.
+ * A time in milliseconds: since the Unix epoch on a host clock, or store time in the store. Store time is the
+ * clock that the managers share through Raft, and it never jumps. Never compare instants from different hosts.
  */
 export type Instant = number;
 

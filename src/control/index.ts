@@ -453,7 +453,7 @@ export {
   nodesWithNewerData,
   planCopyReview,
   type Replica,
-  recordHandover,
+  recordReassignment,
   recordRemoval,
   remedyOfVolume,
   replicasWithVolumes,

@@ -14,7 +14,7 @@ import {
   templatesOfMove,
   type VolumeOperationIo,
 } from '../../control/index.ts';
-import { type Node, sourceAs, volumesOfOperation } from '../../model/index.ts';
+import { type Node, promotedRecordIds, sourceAs, volumesOfOperation } from '../../model/index.ts';
 import type { HostState } from '../../rpc/index.ts';
 import { failed } from '../errors.ts';
 import type { StandbyRunner, StandbyRunnerOptions } from './runner.ts';
@@ -106,16 +106,15 @@ export function standbySteps({
 
   return {
     async promote(failover, signal) {
-      const { Target, Volumes } = failover.Spec;
+      const { Target } = failover.Spec;
       const { NodeID, Hostname, DownSince } = sourceAs('standby', failover);
       const primary = manager().view().get('node', NodeID);
       if (DownSince !== undefined && primary?.Status.State === 'down' && (await mayStillWrite(primary, signal)))
         return { refusal: `the host of ${Hostname} still responds, so its tasks may still run` };
 
-      const recordIds = Volumes.map(({ RecordID = '' }) => RecordID);
       const deadline = { timeoutMs: DESCRIBE_TIMEOUT_MS, what: `asking ${Target.Hostname} for its copy`, signal };
       const inventory = await withTimeout(clock, deadline, (inner) =>
-        transport.describeStandby(Target.NodeID, recordIds, inner),
+        transport.describeStandby(Target.NodeID, promotedRecordIds(failover), inner),
       );
       const copy = chooseCopy(manager().view(), failover, inventory, manager().storeNow());
       if ('refusal' in copy) return copy;

@@ -23,6 +23,7 @@ import {
   nameOf,
   newId,
   type Permissions,
+  promotedRecordIds,
   type StandbyInventory,
   sourceAs,
   subjectOfOperation,
@@ -130,8 +131,7 @@ const failover: MoveKind<OperationPlan> = {
     return planManualFailover(view, { ...findPromotionSubject(view, request, permissions, target), target }, now);
   },
   async describe(ports, view, { spec: Spec, services, warnings }, signal) {
-    const recordIds = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
-    const inventory = await readInventory(ports, Spec.Target, recordIds, signal);
+    const inventory = await readInventory(ports, Spec.Target, promotedRecordIds({ Spec }), signal);
     const copy = chooseCopy(view, { Spec }, inventory, view.storeTime);
     if ('refusal' in copy)
       throw invalid(

@@ -14,7 +14,7 @@ import {
   jobWarnings,
   mayBeSameHost,
   nodesWithNewerData,
-  recordHandover,
+  recordReassignment,
   recordRemoval,
   replicatingService,
   requireNoOperation,
@@ -187,7 +187,9 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
     if (current?.Generation !== record.Generation) throw storeError('concurrent-update', { object: 'the volume' });
     authorizeVolumeAccess(latest, identity?.permissions, current, servicesOfRecord(latest, current));
     const context = { now, random };
-    return isKept ? recordHandover(latest, current, target, context) : volumeReset(latest, current, target, context);
+    return isKept
+      ? recordReassignment(latest, current, target, context)
+      : volumeReset(latest, current, target, context);
   };
   decide(view, view.storeTime);
 

@@ -1,7 +1,4 @@
-/**
- * Starts the conversions of volumes between plain directories and their node's btrfs pool. A volume record is the entry
- * in the cluster's store that tracks which node has the current data of a volume.
- */
+/** Starts the conversions of volumes between plain directories and their node's btrfs pool. */
 import { RucheError } from '../../../base/index.ts';
 import { newId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';

@@ -1,9 +1,7 @@
 /**
  * The decisions of an operation that copies volumes into their node's pool, or out of it. See docs/design/snapshots.md.
  *
- * The pool is the btrfs file system that has a node's volumes with snapshots. A volume record is the entry in the
- * cluster's store that tracks which node has the current data of a volume. Its generation is a number that rises whenever
- * that data is moved or replaced.
+ * The pool is the btrfs file system that has a node's volumes with snapshots.
  */
 import type { Instant } from '../../../base/index.ts';
 import {

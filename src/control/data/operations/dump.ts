@@ -5,8 +5,7 @@
  * The other services stay held until the dump is loaded or the previous data is back, so none of them sees a part of
  * it.
  *
- * A dump is a backup that a command of the service has written, such as `pg_dump`. A held service is kept stopped. A
- * volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
+ * A dump is a backup that a command of the service has written, such as `pg_dump`. A held service is kept stopped.
  *
  * A mark is a small file in which a node notes the record and the generation of one of its volumes. A generation is a
  * number that rises whenever the data of a volume is moved or replaced.

@@ -2,10 +2,7 @@
  * Starts a failover or a move to the standby when its primary is lost, drained, shutting down or has a failing
  * disk. See docs/design/standby.md.
  *
- * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
- * its node is connected to the managers.
- *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
+ * A lease lets a task run only while its node is connected to the managers.
  */
 import { assert, type Instant, RucheError } from '../../../base/index.ts';
 import {

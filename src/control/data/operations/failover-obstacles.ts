@@ -3,8 +3,7 @@
  * and `ruche what-if` call it before an outage, and the leader calls it during one. So a failover that was promised is
  * not refused later for a reason that the prediction did not check. See docs/design/standby.md.
  *
- * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
- * its node is connected to the managers. Store time is the clock that the managers share through Raft, in milliseconds.
+ * A lease lets a task run only while its node is connected to the managers.
  */
 import { formatList, formatMs, type Instant } from '../../../base/index.ts';
 import {

@@ -1,11 +1,7 @@
 /**
  * Plans the promotion of a standby's copy. See docs/design/standby.md.
  *
- * A group is a set of services that must run on one node, with their volumes there. A lease lets a task run only while
- * its node is connected to the managers. A volume record is the entry in the cluster's store that tracks which node has the
- * current data of a volume.
- *
- * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
+ * A lease lets a task run only while its node is connected to the managers.
  */
 
 import { assert, type Instant } from '../../../base/index.ts';

@@ -4,16 +4,12 @@
  * One transaction promotes the copy by giving it the next generation. Until then, the primary has the only valid data,
  * so if it comes back online, the operation is aborted and nothing is lost. Afterward, the generation acts as a fencing
  * token: no node accepts a task or a sync with the primary's old generation.
- *
- * A group is a set of services that must run on one node, with their volumes there. A volume record is the entry in the
- * cluster's store that tracks which node has the current data of a volume. Its generation is a number that rises whenever
- * that data is moved or replaced. Store time is the clock that the managers share through Raft, in milliseconds. Unlike
- * a wall clock, it never jumps.
  */
 import type { Instant } from '../../../base/index.ts';
 import {
   equalCanonical,
   findCopy,
+  promotedRecordIds,
   type StandbyCopy,
   type StandbyInventory,
   sourceAs,
@@ -40,9 +36,9 @@ const GROUP_HAS_CHANGED = 'the volumes or their services have changed in the mea
  * Returns the group that a failover promotes, or `undefined` if the group has gained or lost a volume since the
  * failover was planned.
  */
-function groupOf(view: View, { Spec }: Specified): FailoverGroup | undefined {
-  const planned = Spec.Volumes.map(({ RecordID = '' }) => RecordID);
-  const record = view.get('volumeRecord', planned[0] ?? '');
+function groupOf(view: View, operation: Specified): FailoverGroup | undefined {
+  const planned = promotedRecordIds(operation);
+  const [record] = planned.map((id) => view.get('volumeRecord', id));
   const group = record && findFailoverGroup(view, record);
   const current = group?.records.map(({ ID }) => ID);
   return equalCanonical(current, planned) ? group : undefined;

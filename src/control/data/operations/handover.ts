@@ -1,8 +1,6 @@
 /**
  * Decides how long a host that is shutting down waits for its services to move to their standbys. See
  * docs/design/standby.md.
- *
- * A group is a set of services that must run on one node, with their volumes there.
  */
 import { formatList } from '../../../base/index.ts';
 import {

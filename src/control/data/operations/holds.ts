@@ -1,8 +1,6 @@
 /**
  * Stops and releases the tasks that use the volumes of an operation, such as a move or a restore. A hold is a stored
  * object that keeps the tasks of some slots stopped for as long as it exists.
- *
- * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import type { Instant } from '../../../base/index.ts';
 import {

@@ -4,10 +4,6 @@
  * One transaction hands the data over to the target. Before it, no task has used the copy, so after any failure the
  * tasks restart on the source. After it, a task may have written to the copy, so the data stays on the target;
  * `findFallback` has the one exception.
- *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
- *
- * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {

@@ -1,11 +1,8 @@
 /**
  * Plans the restore of backups or local snapshots: the node that gets the data, and the tasks that must stop for it.
  *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. A replica
- * claims the records of the volumes that it writes to. A dump is a backup that a command of the service has written,
- * such as `pg_dump`.
- *
- * A group is a set of services that must run on one node, with their volumes there.
+ * A replica claims the records of the volumes that it writes to. A dump is a backup that a command of the service has
+ * written, such as `pg_dump`.
  */
 
 import { formatList } from '../../../base/index.ts';

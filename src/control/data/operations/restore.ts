@@ -1,9 +1,4 @@
-/**
- * The decisions of restores and imports, whose data comes from a backup, a snapshot or an archive.
- *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Its
- * generation is a number that rises whenever that data is moved or replaced.
- */
+/** The decisions of restores and imports, whose data comes from a backup, a snapshot or an archive. */
 
 import type { Instant } from '../../../base/index.ts';
 import type { VolumeOperation, VolumeRecord } from '../../../model/index.ts';

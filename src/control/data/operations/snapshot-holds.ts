@@ -3,8 +3,6 @@
  *
  * A hold on a snapshot keeps it from being deleted. Its holder is the stored object that needs the snapshot, such as a
  * release.
- *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 import { compareText } from '../../../base/index.ts';
 import {

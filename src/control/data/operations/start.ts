@@ -2,8 +2,6 @@
  * The last phase of every operation, in which the replicas must become stable with the new data.
  *
  * The operation has "held" their tasks, that is, kept them stopped, and has now released them.
- *
- * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 
 import type { Instant } from '../../../base/index.ts';

@@ -1,8 +1,4 @@
-/**
- * The phases of a volume operation, for each source. Both the job and cancellations follow this table.
- *
- * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
- */
+/** The phases of a volume operation, for each source. Both the job and cancellations follow this table. */
 import { assert, type Instant } from '../../../base/index.ts';
 import type { OperationPhase, VolumeOperation, VolumeSource } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';

@@ -1,10 +1,4 @@
-/**
- * Decides when each group gets its scheduled snapshots. See docs/design/snapshots.md.
- *
- * A group is a set of services that must run on one node, with their volumes there.
- *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
- */
+/** Decides when each group gets its scheduled snapshots. See docs/design/snapshots.md. */
 import { hasSnapshots, type NodeId, type SnapshotGroup, type VolumeRecord } from '../../../model/index.ts';
 import { describeSnapshots, nodesAffectedBy, pooledRecordsOfGroup } from '../../placement/groups/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';

@@ -2,8 +2,7 @@
  * Finds the groups that have a standby, and plans their syncs.
  *
  * A group is a set of services that must run on one node, with their volumes there. That node is the group's primary.
- * Its standby is another node, which regularly gets a copy of all these volumes, so that it can take over. A volume
- * record is the entry in the cluster's store that tracks which node has the current data of a volume.
+ * Its standby is another node, which regularly gets a copy of all these volumes, so that it can take over.
  */
 import { compareText } from '../../../base/index.ts';
 import {

@@ -1,11 +1,7 @@
 /**
  * The leader's jobs for standbys. The key of a group is the ID of its first record.
  *
- * A group is a set of services that must run on one node, with their volumes there. A sync copies these volumes to the
- * group's standby, which is another node.
- *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Store time
- * is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
+ * A sync copies a group's volumes to its standby.
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {

@@ -1,9 +1,6 @@
 /**
  * Grants and revokes the leases that a failover depends on, whether to a standby or with a network volume. A task with a
  * lease is killed by its node when the managers have not renewed that lease for 20 seconds. See docs/design/standby.md.
- *
- * A group is a set of services that must run on one node, with their volumes there. Store time is the clock that the
- * managers share through Raft, in milliseconds.
  */
 import type { Instant } from '../../../base/index.ts';
 import {

@@ -1,10 +1,6 @@
 /**
  * Judges whether a standby's copy is recent enough for a failover. Times are store times: they come from the clock that
- * the managers share through Raft, and not from any node's wall clock. A volume record is the entry in the cluster's
- * store that tracks which node has the current data of a volume. Its generation is a number that rises whenever that data
- * is moved or replaced.
- *
- * A group is a set of services that must run on one node, with their volumes there.
+ * the managers share through Raft, and not from any node's wall clock.
  */
 import type { Instant } from '../../../base/index.ts';
 import { findCompleteCopy, type NodeId, type StandbyCopy, type StandbyInventory } from '../../../model/index.ts';

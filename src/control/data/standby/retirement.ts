@@ -2,9 +2,7 @@
  * Moves the volumes that a failover, a move or a restore has left on another node to its trash. See
  * docs/design/standby.md.
  *
- * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume. Its
- * generation is a number that rises whenever that data is moved or replaced. A volume is superseded once a later
- * generation is on another node.
+ * A volume is superseded once a later generation is on another node.
  */
 
 import {

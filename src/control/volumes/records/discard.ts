@@ -123,7 +123,7 @@ export function volumeReset(
  *
  * @param target A node that a user has chosen, for which `mayBeSameHost` holds, and that has the record's very volume.
  */
-export function recordHandover(view: View, record: VolumeRecord, target: Node, context: WriteContext): Transaction {
+export function recordReassignment(view: View, record: VolumeRecord, target: Node, context: WriteContext): Transaction {
   checkReset(view, record, target);
   const writes = new RecordWrites(view, context);
   writes.update(

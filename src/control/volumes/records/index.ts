@@ -13,7 +13,7 @@ export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
 export {
   checkReset,
-  recordHandover,
+  recordReassignment,
   recordRemoval,
   requireNoOperation,
   servicesOfRecord,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { StandbyWorld } from '../../../../test/support/control/standby-world.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { timeOfDay } from '../../runtime/write-context.ts';
-import { recordHandover, volumeReset } from './discard.ts';
+import { recordReassignment, volumeReset } from './discard.ts';
 import { verifyCopy } from './holders.ts';
 import { describeRecordProblem } from './problems.ts';
 import { describeRejoinedData, hasRejoinedWithoutTasks, mayBeSameHost } from './rejoined.ts';
@@ -67,7 +67,7 @@ test('a record that is handed to its rejoined host keeps its identity, and the s
   const times = { takenAt: 0, unchangedUntil: 0, expiresAt: 0 };
   const snapshot = { id: 's', volume: Name, recordId: ID, generation: Generation, reason: 'manual', ...times } as const;
   expect(verifyCopy(world.view, id, snapshot).isVerified).toBe(false);
-  world.apply([recordHandover(world.view, record, nodeOf(id), { now: world.clock.now(), random: world.random })]);
+  world.apply([recordReassignment(world.view, record, nodeOf(id), { now: world.clock.now(), random: world.random })]);
   expect(records()).toMatchObject([{ ID, NodeID: id, Generation: Generation + 1, Claims }]);
   expect(verifyCopy(world.view, id, snapshot).isVerified).toBe(true);
 });
