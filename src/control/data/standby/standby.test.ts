@@ -163,6 +163,21 @@ describe('a node with a generation that the store has forgotten', () => {
     expect(world.running(db)).toHaveLength(1);
   });
 
+  test('also keeps a new service from starting, although its label names the node with the older data', () => {
+    const { world, db, record, report } = fork();
+    report({ generation: 2 });
+    world.removeService(db);
+    world.run(30);
+    const { ID } = world.createService(
+      specOf('renamed', { 'ruche.volume.nodes': record().Hostname }, [volume('data')]),
+    );
+    world.run(60);
+    expect(world.running(ID)).toEqual([]);
+    report({ problem: 'missing' });
+    world.run(30);
+    expect(world.running(ID)).toHaveLength(1);
+  });
+
   test('keeps that generation to itself, also after its volume has been removed', () => {
     const { primary, record, report, relocate, problems } = fork();
     report({ generation: 3 });

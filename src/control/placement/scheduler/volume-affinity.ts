@@ -83,6 +83,8 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
   const { service, task } = query;
   const restore = findAwaitedRestore(view, task);
   if (restore !== undefined) return planForRestore(restore);
+  const untilChosen = planForNewerData(view, query);
+  if (untilChosen !== undefined) return untilChosen;
   // A one-off task has a constraint for the node of the replica that it stands in for.
   if (service.Internal.Run !== undefined) return undefined;
   const location = findVolumeLocation(view, service.ID, task.Slot);
@@ -110,6 +112,18 @@ function planForNetworkVolumes(
   const isShared = location.Volumes.some((name) => findVolumeRecord(view, location.NodeID, name)?.IsShared);
   const plan = isShared ? planForLocation(view, query, location) : undefined;
   return plan?.kind === 'stay' || plan?.kind === 'await-stop' ? plan : undefined;
+}
+
+/** No task starts while another node is known to have newer data than the volume that it would get. */
+function planForNewerData(view: View, { service, task, now }: VolumeQuery): VolumePlan | undefined {
+  if (view.count('volumeRecord') === 0 || volumeAffinityOf(service.Spec) === 'none') return undefined;
+  const data = locateData(view, dataQueryOf(view, task));
+  const records = data.kind === 'anywhere' ? [] : data.records;
+  const location = locationOfRecords(records);
+  const [reason] = records.flatMap((record) => findNewerData(view, record) ?? []);
+  if (location === undefined || reason === undefined) return undefined;
+  // The removal of the other node ends this wait too, and the scheduler does not follow that node.
+  return { kind: 'await-node', location, reason, until: now + MEMBER_POLL_MS };
 }
 
 function planForRestore(restore: VolumeOperation): VolumePlan {
@@ -145,10 +159,6 @@ function planForRecords(view: View, query: VolumeQuery): VolumePlan | undefined 
   const location = locationOfRecords(records);
   if (location === undefined) return undefined;
   if (data.kind === 'split') return { kind: 'await-node', location, reason: describeSplit(view, data) };
-  const [newerData] = records.flatMap((record) => findNewerData(view, record) ?? []);
-  // The removal of the other node ends this wait too, and the scheduler does not follow that node.
-  if (newerData !== undefined)
-    return { kind: 'await-node', location, reason: newerData, until: query.now + MEMBER_POLL_MS };
   const isLost = view.get('node', location.NodeID) === undefined;
   if (isLost && records.every((record) => replicatingService(view, record)?.ID === query.service.ID)) {
     if (records.every((record) => canRebuild(view, record))) return undefined;
