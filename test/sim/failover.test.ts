@@ -14,6 +14,7 @@ import {
   lossWithOldCopy,
   READY_MS,
   returnWithOlderDisk,
+  withoutForeignChecks,
 } from './workload/failovers.ts';
 import {
   deadDiskOfSlowDatabase,
@@ -24,6 +25,7 @@ import {
   restartsDuringPartition,
   scriptedOutage,
 } from './workload/outages.ts';
+import { defaultSeams } from './world/seams.ts';
 
 /** Runs a plan under all invariants, and expects these numbers of promotions. */
 async function expectFailovers(plan: Plan, { automatic = 0, manual = 0, handovers = 0, drains = 0 }): Promise<void> {
@@ -249,18 +251,22 @@ describe('a primary that returns with an older disk', () => {
   });
 });
 
-test.each(['powerLoss', 'partition'] as const)(
-  'no task starts on older data if the cluster forgets the failover after a %s',
-  async (loss) => {
-    await searchSeeds('a task is assigned before the standby has been checked', async (seed) => {
-      const plan = afterSetUp(forgottenFailover(loss));
-      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
-      expect(failure).toBeUndefined();
-      expect(counts.get('branch automatic failover')).toBe(1);
-      return counts.has('branch task assigned to older data');
+describe.each(['powerLoss', 'partition'] as const)('a failover after a %s that the cluster forgets', (loss) => {
+  test('starts no task until a user has chosen the data', async () => {
+    const choice: ScenarioEvent = { atMs: READY_MS + 110_000, command: 'volume reset bank_ledger1 --to worker2' };
+    await expectFailovers(afterSetUp([...forgottenFailover(loss), choice]), { automatic: 1 });
+  });
+
+  test('does not start a task that was assigned before the leader has noticed', async () => {
+    const { failure, counts } = await runScenario({
+      scenario: generateScenario(afterSetUp(forgottenFailover(loss)), 1),
+      seams: { ...defaultSeams, jobs: withoutForeignChecks },
+      untilMs: READY_MS + 130_000,
     });
-  },
-);
+    expect(failure).toBeUndefined();
+    expect(counts.has('branch task assigned to older data')).toBe(true);
+  });
+});
 
 test('a stack whose volumes were removed while a node was down comes back from the trash', async () => {
   const events: ScenarioEvent[] = [

@@ -19,6 +19,7 @@ import {
   lossOfPrimary,
   lossWithOldCopy,
   returnWithOlderDisk,
+  withoutForeignChecks,
 } from '../workload/failovers.ts';
 import {
   deadDiskOfSlowDatabase,
@@ -238,6 +239,7 @@ export const dataBugs: readonly Bug[] = [
   },
   {
     ...dataBug('start-after-forgotten-failover', 'a task starts without asking whether its standby has taken over', {
+      jobs: withoutForeignChecks,
       standbyTransport: (transport) => ({ ...transport, check: async () => [] }),
     }),
     plan: afterSetUp(forgottenFailover('powerLoss')),

@@ -288,7 +288,7 @@ function restoreOlderDisk(world: World, host: Host): (() => void) | undefined {
   return () => {
     const { acknowledged, lastEntries, lostWithDisk } = world.data;
     const entriesOf = (name: string) => new Set(host.data.volumes.get(name)?.entries);
-    const before = new Map(host.data.volumes.keys().map((name) => [name, entriesOf(name)]));
+    const before = new Map(Array.from(host.data.volumes.keys(), (name) => [name, entriesOf(name)]));
     host.data.restoreImage();
     for (const record of world.view()?.find('volumeRecord', 'node', host.nodeId) ?? []) {
       const onDisk = entriesOf(record.Name);

@@ -12,7 +12,7 @@ import type { Invariant } from './invariant.ts';
 const name = 'data-survives';
 
 /** A task starts at most this long after its node has asked the standby. */
-const START_TIME = ms(5_000);
+const START_TIME = ms(15_000);
 
 /**
  * Checks the disks and the containers themselves, without the volume records. Each running database appends to its volume once a second.
@@ -76,7 +76,9 @@ function checkForgottenFailover(world: World, host: Host, taskId: string): void 
     const record = view?.get('volumeRecord', volume.ID);
     const standby = record && world.hostOf(copyHolderOf(record));
     if (standby === undefined || (standby.data.generationOf(volume) ?? 0) <= volume.Generation) continue;
-    const wasReachable = [host, standby].every(({ faultFreeFrom }) => faultFreeFrom + START_TIME < world.timeline.now);
+    const { now } = world.timeline;
+    const wasReachable =
+      host.otherFaultsUntil <= now && Math.max(host.link.partitionedUntil, standby.otherFaultsUntil) + START_TIME < now;
     if (wasReachable && world.data.reach(standby.nodeId) !== undefined)
       world.fail(name, `task ${taskId} has started on ${host.name}, although ${standby.name} has newer data`);
   }

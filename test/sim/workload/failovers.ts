@@ -2,6 +2,7 @@
 import { failoverPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
 import { imageReference } from '../world/images.ts';
+import type { Seams } from '../world/seams.ts';
 import { deploymentWith, deploymentWithJob, overlappingRelease } from './data.ts';
 
 type Fault = NonNullable<ScenarioEvent['fault']>;
@@ -70,6 +71,13 @@ export function forgottenFailover(loss: 'powerLoss' | 'partition'): ScenarioEven
     faultAfter(70_000, { kind: 'restore', node: 'leader', forMs: 5_000 }),
   ];
 }
+
+/** Keeps the leader from asking other nodes for newer data, as if the standby had yet to open its session. */
+export const withoutForeignChecks: Seams['jobs'] = (jobs) =>
+  jobs.map((job) => {
+    if (job.name !== 'volume-checks') return job;
+    return { ...job, perform: (input, ...rest) => job.perform({ ...(input as object), foreign: [] }, ...rest) };
+  });
 
 /** A scheduled job is using the volume from `READY_MS` on. */
 export function activeJob(kind: 'short' | 'long', failsOver = true): ScenarioEvent {

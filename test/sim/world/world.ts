@@ -371,7 +371,7 @@ export class World {
   }
 
   hostOf(nodeId: NodeId | undefined): Host | undefined {
-    return this.hosts.values().find((host) => host.nodeId === nodeId);
+    return [...this.hosts.values()].find((host) => host.nodeId === nodeId);
   }
 
   /** Joins a host with a new identity and without the state of its daemon. Its volumes and its containers stay. */
