@@ -59,11 +59,11 @@ describe('a failover that version 0.6.0 has begun', { ...withRelease('0.6.0'), t
     expect((await runningTask('app', first.id)).node).toBe(standby);
     expect(await ruche('exec -n app cat /data/rows')).toBe('first');
     await expect.poll(failovers, POLL).toMatchObject([{ ID: begun?.ID, Phase: 'complete' }]);
-    expect(await copies()).toEqual(['outdated', 'receiving']);
+    expect(await copies()).toEqual(['outdated', 'receiving', 'released']);
 
     // The former primary returns with the old release, which must understand what the new one has stored.
     await runLab(oldRelease, 'start', primary);
-    await expect.poll(copies, POLL).toEqual(['retired', 'synced']);
+    await expect.poll(copies, POLL).toEqual(['released', 'retired', 'synced']);
     await install(newRelease, primary);
     await expect.poll(featureLevel, POLL).toBe(LEVEL_0_7);
     await expect.poll(standbyStatus, POLL).toMatchObject({ Hostname: primary, State: 'current' });
