@@ -130,6 +130,11 @@ export const cliError = defineErrors({
         ...reasons,
       ].join('\n  '),
   },
+  'floating-address-split': {
+    kind: 'unavailable',
+    message: ({ reasons }: { reasons: readonly string[] }) =>
+      ['the floating address was not kept, because the nodes could not elect one holder:', ...reasons].join('\n  '),
+  },
   'ingress-not-running': {
     kind: 'unavailable',
     message: ({ reasons }: { reasons: readonly string[] }) =>

@@ -145,8 +145,7 @@ const readStatus = (daemon: DaemonAddress) => fetchApi(daemon, v1('GET /ingress'
  *
  * @throws {RucheError} `ingress-not-running` if it does not. The ingress stays enabled, and the nodes keep trying.
  */
-async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<IngressStatus> {
-  const before = await readStatus(daemon);
+async function startIngress(daemon: DaemonAddress, before: IngressStatus, flags: EnableFlags): Promise<IngressStatus> {
   const hasZone = flags.dnsZone === undefined ? before.DNSZone !== undefined : flags.dnsZone !== false;
   if (flags.dnsServers !== undefined && !hasZone) throw cliError('dns-zone-missing');
   const labels = {
@@ -175,7 +174,8 @@ async function startIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Pro
 
 /** Like `startIngress`, and prints the result. */
 export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = {}): Promise<void> {
-  const status = await startIngress(daemon, flags);
+  const before = await readStatus(daemon);
+  const status = await startIngress(daemon, before, flags);
   const { Nodes, HTTPPort, HTTPSPort } = status;
   const running = Nodes.filter(({ State }) => State === 'running');
   writeOutput(
@@ -187,7 +187,7 @@ export async function enableIngress(daemon: DaemonAddress, flags: EnableFlags = 
   if (flags.dnsZone === false) writeOutput(STALE_DELEGATION_ADVICE);
   if (status.DNSZone !== undefined) await waitForNameServers(daemon);
   if (status.FloatingAddress === undefined) return;
-  await waitForHolder(daemon);
+  await waitForHolder(daemon, before.FloatingAddress?.Address);
   const { FloatingURL } = await fetchApi(daemon, v1('GET /endpoint'));
   if (FloatingURL !== undefined)
     writeOutput(`This link to the dashboard survives the failure of a manager: ${FloatingURL}/ui/\n`);
@@ -199,7 +199,13 @@ async function readErrorPage(file: string): Promise<string> {
   return page;
 }
 
-async function waitForHolder(daemon: DaemonAddress): Promise<void> {
+/**
+ * Waits until one node has held the floating address for a while. Several holders would take the traffic from each other, so
+ * a new address that gets them is taken back.
+ *
+ * @param previousAddress The floating address that the cluster had before this command.
+ */
+async function waitForHolder(daemon: DaemonAddress, previousAddress: string | undefined): Promise<void> {
   writeError('Waiting for a node to take the floating address.\n');
   const startedAt = performance.now();
   let lastProblemAt = startedAt;
@@ -208,8 +214,12 @@ async function waitForHolder(daemon: DaemonAddress): Promise<void> {
     if (FloatingAddress === undefined) return;
     const { Address, Holders, Problems } = FloatingAddress;
     if (Problems.length > 0) lastProblemAt = performance.now();
-    if (lastProblemAt - startedAt > START_TIMEOUT_MS)
-      throw cliError('floating-address-failing', { reasons: Problems.map(printable) });
+    if (lastProblemAt - startedAt > START_TIMEOUT_MS) {
+      const reasons = Problems.map(printable);
+      if (Holders.length < 2 || Address === previousAddress) throw cliError('floating-address-failing', { reasons });
+      await setLabels(daemon, { 'floating-address': previousAddress ?? false });
+      throw cliError('floating-address-split', { reasons });
+    }
     if (performance.now() - lastProblemAt > HOLDER_STABLE_MS) {
       writeOutput(`${printable(`${Holders[0]} holds ${Address}`)}. Point your DNS records to this address.\n`);
       return;

@@ -53,6 +53,15 @@ test('the health URL fails only on a node that is cut off, even before any servi
   await expect.poll(healthOfAll).toEqual([200, 200, 200]);
 });
 
+test('an address is not kept if a firewall blocks the election', async () => {
+  const unblocks = await Promise.all(swarm.hosts.map((node) => filterInput(node, 'ip protocol 112 drop')));
+  const refused = await cluster.ruche(`ingress enable --floating-address ${cluster.address}`);
+  for (const unblock of unblocks) await unblock();
+  expect(refused).toMatchObject({ status: 1, stderr: expect.stringMatching(/was not kept.*private network/s) });
+  expect(await output('ingress status')).not.toContain(cluster.address);
+  await expect.poll(() => cluster.holders()).toEqual([]);
+});
+
 test('one node takes the address, and keeps it when others become ingress nodes', async () => {
   await cluster.deploy();
   await expect.poll(() => output('what-if --lose node1')).toMatch(/shop\.test +depends +a load balancer/);
