@@ -72,7 +72,9 @@ function setUp(...hosts: Host[]) {
     resolvers[0]?.resolve({ ...query, stack }, signal) ?? expect.unreachable();
   const resolveWithoutCredentials = () =>
     resolvers[0]?.resolve({ ...query, credentials: undefined }, signal) ?? expect.unreachable();
-  return { resolve, resolveIn, resolveWithoutCredentials, registryRequests, world };
+  const resolveDigest = (reference: string) =>
+    resolvers[0]?.resolve({ ...query, reference }, signal) ?? expect.unreachable();
+  return { resolve, resolveDigest, resolveIn, resolveWithoutCredentials, registryRequests, world };
 }
 
 test.each<[string, Host[], string]>([
@@ -258,4 +260,15 @@ test("stores the IDs of a registry's image, and reads them once for each digest"
 test('pins a digest whose manifest the registry withholds', async () => {
   const { resolve } = setUp({ listImages: () => Promise.reject(new Error('toomanyrequests')) });
   expect(await resolve()).toEqual({ Source: 'registry', Digest: digest('e') });
+});
+
+test("lists the images of a digest from its registry only, and fails without the registry's response", async () => {
+  const Images = [{ ID: digest('1'), Architecture: 'amd64' }];
+  const listImages = vi
+    .fn<() => Promise<ClusterImage[]>>()
+    .mockRejectedValueOnce(new Error('denied'))
+    .mockResolvedValue(Images);
+  const { resolveDigest } = setUp({ listImages, image: built('2', 5) });
+  await expect(resolveDigest(`app:1@${digest('d')}`)).rejects.toThrow('denied');
+  expect(await resolveDigest(`app:1@${digest('d')}`)).toEqual({ Source: 'registry', Digest: digest('d'), Images });
 });

@@ -10,6 +10,7 @@ import type { ImageLookup } from '../engine/index.ts';
 import {
   buildKey,
   type ClusterImage,
+  digestOfReference,
   hasFeatureLevel,
   type ImageOrigin,
   type ImagePin,
@@ -90,6 +91,11 @@ export class ManagerImageResolver implements ImageResolver {
   }
 
   async resolve(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
+    const Digest = digestOfReference(query.reference);
+    if (Digest !== undefined) {
+      const list = (credentials: PullCredentials | undefined) => this.#listImages(query.reference, credentials, signal);
+      return { Source: 'registry', Digest, Images: await this.#withCredentials(query, list, signal) };
+    }
     const pin = await this.#resolve(query, signal);
     if (pin.Source !== 'cluster') return pin;
     const copies = query.isForDeployment ? 1 : 2;
@@ -101,7 +107,7 @@ export class ManagerImageResolver implements ImageResolver {
     const { pin, registryCopy } = await this.#searchCluster(query, signal);
     if (pin !== undefined) return pin;
     try {
-      return await this.#resolveInRegistry(query, signal);
+      return await this.#withCredentials(query, (credentials) => this.#pinWith(credentials, query, signal), signal);
     } catch (error) {
       // Engines record pulls and pushes for a repository, not for a tag. A tag that the registry has never had was
       // therefore added with `docker tag`.
@@ -213,34 +219,47 @@ export class ManagerImageResolver implements ImageResolver {
   }
 
   /** Tries the service's own credentials first, and then the cluster's, because the first may have expired. */
-  async #resolveInRegistry(query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
+  async #withCredentials<Result>(
+    query: ImageQuery,
+    request: (credentials: PullCredentials | undefined) => Promise<Result>,
+    signal: AbortSignal,
+  ): Promise<Result> {
     const stored = clusterCredentials(this.#options.view(), query.stack, query.reference);
     try {
-      return await this.#pinWith(query.credentials ?? stored, query, signal);
+      return await request(query.credentials ?? stored);
     } catch (error) {
       if (signal.aborted || query.credentials === undefined || stored === undefined) throw error;
-      return await this.#pinWith(stored, query, signal);
+      return await request(stored);
     }
   }
 
   /** A pin without its images still works, for as long as the registry does. */
   async #pinWith(credentials: PullCredentials | undefined, query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
-    const { clock, log, listImages } = this.#options;
     const pin = { Source: 'registry', Digest: await this.#resolveWith(credentials, query, signal) } as const;
     if (query.lastPin?.Source === 'registry' && query.lastPin.Digest === pin.Digest) return query.lastPin;
-    const view = this.#options.view();
-    if (!hasFeatureLevel(view, LEVEL_0_7)) return pin;
+    if (!hasFeatureLevel(this.#options.view(), LEVEL_0_7)) return pin;
     const image = pinnedReference(query.reference, pin, undefined);
-    const deadline = { what: `listing the images of ${image}`, timeoutMs: LIST_IMAGES_TIMEOUT_MS, signal };
     try {
-      const list = (inner: AbortSignal) => listImages(image, architecturesOf(view), credentials, inner);
-      const Images = await withTimeout(clock, deadline, list);
+      const Images = await this.#listImages(image, credentials, signal);
       return Images.length === 0 ? pin : { ...pin, Images };
     } catch (error) {
       signal.throwIfAborted();
-      log.warn({ image, reason: messageOf(error) }, 'pinning an image that the nodes can get only from its registry');
+      this.#options.log.warn(
+        { image, reason: messageOf(error) },
+        'pinning an image that the nodes can get only from its registry',
+      );
       return pin;
     }
+  }
+
+  #listImages(
+    image: string,
+    credentials: PullCredentials | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly ClusterImage[]> {
+    const { clock, listImages, view } = this.#options;
+    const deadline = { what: `listing the images of ${image}`, timeoutMs: LIST_IMAGES_TIMEOUT_MS, signal };
+    return withTimeout(clock, deadline, (inner) => listImages(image, architecturesOf(view()), credentials, inner));
   }
 
   /** Queries the registry from this manager. If that fails, the others try, because they may have another route to it. */

@@ -35,7 +35,7 @@ import { expandPatch } from './patch.ts';
 import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
 import { applyStamp, compactTask, createStamp, type Stamp, withChosenTemplate, withSpecVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
-import { resolvedTemplates } from './templates.ts';
+import { listedTemplates, resolvedTemplates } from './templates.ts';
 import type { View } from './view.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
@@ -312,8 +312,11 @@ export class Store implements View {
   ) {
     if (before !== undefined && change.newVersion !== true) {
       const waitingFor = (request: string) => this.find('template', 'imageRequest', request);
-      for (const row of resolvedTemplates(before, object, waitingFor, stamp.index))
-        this.#write('template', templateKey(row.ServiceID, row.SpecVersion), row, changes);
+      const rows = [
+        ...resolvedTemplates(before, object, waitingFor, stamp.index),
+        ...listedTemplates(object, this.template(object.ID, before.Internal.SpecVersion), stamp.index),
+      ];
+      for (const row of rows) this.#write('template', templateKey(row.ServiceID, row.SpecVersion), row, changes);
       this.#write('service', object.ID, withSpecVersions(object, before.Internal), changes);
       return;
     }

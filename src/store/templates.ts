@@ -57,6 +57,17 @@ export function resolvedTemplates(
   );
 }
 
+/** Returns the current template with the images of its digest, if a write that keeps the service's specs has listed them. */
+export function listedTemplates(
+  after: Service,
+  current: TaskTemplate | undefined,
+  index: number,
+): readonly TaskTemplate[] {
+  const { Image } = after.Internal;
+  if (Image?.State !== 'listed' || current === undefined || current.Image !== undefined) return [];
+  return [{ ...current, Image, Internal: { Revision: index } }];
+}
+
 function previousVersion(service: Service, existing: readonly TaskTemplate[], specVersion: number): number | undefined {
   const { PreviousSpec, Spec } = service;
   if (PreviousSpec === undefined) return undefined;

@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import { bindSources, type TaskImage } from '../agent/index.ts';
 import { isRetryable, messageOf } from '../base/index.ts';
 import { clusterCredentials, type FetchObstacle } from '../control/index.ts';
-import { DOCKER_SOCKETS, pinOf, projectDirectories, STACK_LABEL, type TaskTemplate } from '../model/index.ts';
+import { DOCKER_SOCKETS, downloadPinOf, projectDirectories, STACK_LABEL, type TaskTemplate } from '../model/index.ts';
 import { requireResponsivePath, undefinedIfNotFound } from '../os/index.ts';
 import type { View } from '../store/index.ts';
 import { refused } from './errors.ts';
@@ -21,7 +21,7 @@ const isFixedPath = (path: string) => !path.includes('{{') && !DOCKER_SOCKETS.so
  */
 export function previewOf(view: View, template: TaskTemplate): TaskPreview {
   const { Image: reference = '', Mounts = [] } = template.Spec.ContainerSpec ?? {};
-  const pin = pinOf(template.Image);
+  const pin = downloadPinOf(template.Image);
   const stack = template.ServiceLabels?.[STACK_LABEL];
   const login = pin?.Source === 'cluster' ? undefined : clusterCredentials(view, stack, reference);
   return {

@@ -4,6 +4,7 @@ import {
   type ContainerId,
   cdiDeviceNames,
   describeVolumeProblem,
+  downloadPinOf,
   type ExpectedVolume,
   hasComposeStartup,
   type ImagePin,
@@ -239,7 +240,7 @@ export class StepRunner {
       ...observer,
       version,
       taskId: task.ID,
-      copyId: await this.#copyId(pinOf(template?.Image), signal),
+      copyId: await this.#copyId(downloadPinOf(template?.Image), signal),
     };
     await this.#options.images.ensure(image, template?.Credentials, signal, context);
   }

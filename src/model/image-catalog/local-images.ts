@@ -1,5 +1,5 @@
 import { projectDirectories } from '../project/directories.ts';
-import { pinOf } from '../service/image.ts';
+import { downloadPinOf, pinOf } from '../service/image.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 
 /**
@@ -20,6 +20,6 @@ export function localImageIds(template: Pick<TaskTemplate, 'Spec' | 'Image'>): r
 
 /** Returns the IDs of the images that a manager may send for a template. Those of a registry stand in for a pull that has failed. */
 export function transferableImageIds(template: Pick<TaskTemplate, 'Spec' | 'Image'>): readonly string[] {
-  const pinned = pinOf(template.Image)?.Images ?? [];
+  const pinned = downloadPinOf(template.Image)?.Images ?? [];
   return [...localImageIds(template), ...pinned.map(({ ID }) => ID)];
 }

@@ -29,7 +29,7 @@ export interface ClusterImage {
  * Which image the tasks of one service version run. It is stored beside the spec, so clients read back the reference
  * that they wrote.
  *
- * A version has none if its reference is a digest or an image ID.
+ * A version has none if its reference is an image ID, or a digest that no manager has looked up yet.
  */
 export type ServiceImage =
   /**
@@ -40,7 +40,12 @@ export type ServiceImage =
   /** `Warning` is set if the tag could not be resolved again, so that `Pin` is the last known one. */
   | { readonly State: 'pinned'; readonly Pin: ImagePin; readonly Warning?: string }
   /** No manager could resolve the tag, so each node resolves it itself. */
-  | { readonly State: 'unresolved'; readonly Reason: string };
+  | { readonly State: 'unresolved'; readonly Reason: string }
+  /**
+   * The reference has a digest, and `Pin` lists its images. The reference alone says what runs, so this state may arrive at
+   * any time without replacing a task.
+   */
+  | { readonly State: 'listed'; readonly Pin: ImagePin };
 
 /** The credentials for pulling a service's image: the unmodified value of the client's X-Registry-Auth header. */
 export interface PullCredentials {
@@ -78,6 +83,16 @@ export function pinOf(image: ServiceImage | undefined): ImagePin | undefined {
   return image?.State === 'pinned' ? image.Pin : undefined;
 }
 
+/** Returns the pin by which a node can download a version's image. Unlike `pinOf`, it does not tell versions apart. */
+export function downloadPinOf(image: ServiceImage | undefined): ImagePin | undefined {
+  return image?.State === 'listed' ? image.Pin : pinOf(image);
+}
+
+/** Returns the `sha256:…` digest at the end of a reference, if it has one. */
+export function digestOfReference(reference: string): string | undefined {
+  return /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1];
+}
+
 /** Returns where a pinned image was built or loaded. Uploaded images and those of a registry have no origin. */
 export function originOf(image: ServiceImage | undefined): ImageOrigin | undefined {
   const pin = pinOf(image);
@@ -101,7 +116,7 @@ export function pinDigest(pin: ImagePin): string {
  *   returned, which the node may be able to emulate.
  */
 export function pinnedReference(reference: string, pin: ImagePin, machine: string | undefined): string {
-  if (pin.Source === 'registry') return `${reference}@${pin.Digest}`;
+  if (pin.Source === 'registry') return `${reference.replace(/@.*/, '')}@${pin.Digest}`;
   const id = pinnedImageId(pin, machine) ?? pin.Images[0]?.ID;
   assert(id !== undefined, 'a pin has at least one image');
   return id;

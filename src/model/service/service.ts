@@ -4,7 +4,14 @@ import type { RouteTransfer } from '../ingress/serving.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
 import { acceptSchedule, type CronState, isScheduled } from '../schedule/scheduled-job.ts';
 import type { ReleaseCheck } from '../stack/release-checks.ts';
-import { type ImagePin, imageReferenceOf, type PullCredentials, pinOf, type ServiceImage } from './image.ts';
+import {
+  digestOfReference,
+  type ImagePin,
+  imageReferenceOf,
+  type PullCredentials,
+  pinOf,
+  type ServiceImage,
+} from './image.ts';
 import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
 import type { Run } from './run.ts';
@@ -166,6 +173,11 @@ export function withSkippedRun(service: Service, SkippedRun: SkippedRun): Servic
 
 /** Returns what the current spec of a service runs, whether the cluster pinned it or the client appended a digest. */
 export function currentPinOf({ Spec, Internal }: Service): ImagePin | undefined {
-  const Digest = /@(sha256:[0-9a-f]{64})$/.exec(imageReferenceOf(Spec))?.[1];
+  const Digest = digestOfReference(imageReferenceOf(Spec));
   return Digest === undefined ? pinOf(Internal.Image) : { Source: 'registry', Digest };
+}
+
+/** Reports whether a service names its image by a digest whose images no manager has listed yet. */
+export function hasUnlistedImage({ Spec, Internal }: Pick<Service, 'Spec' | 'Internal'>): boolean {
+  return Internal.Image === undefined && digestOfReference(imageReferenceOf(Spec)) !== undefined;
 }

@@ -24,6 +24,8 @@ export function describeImage({ Spec }: Service, image: ServiceImage): string {
       return `${reference}, pinned to ${pinDigest(image.Pin)} from the ${image.Pin.Source}`;
     case 'unresolved':
       return `${reference}, which each node resolves itself, because no manager could: ${image.Reason}`;
+    case 'listed':
+      return reference;
     default:
       return unreachable(image);
   }

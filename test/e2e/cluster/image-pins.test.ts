@@ -196,19 +196,28 @@ for (const engine of ['embedded', 'docker'] as const)
       await expect.poll(() => errorsOf('pulled'), patiently).toContain('keeps its previous image');
     });
 
-    test('a task moves to a node without its image while the registry is down', async () => {
-      const { image, publish, behavior } = await startRegistry(5006, swarm.hosts);
-      publish('moved');
-      await create('moving', '--no-resolve-image --constraint node.role==worker', image);
-      await expectVersions('moving', 'moved');
-      behavior.isBroken = true;
-      await docker(
-        'service update -d --no-resolve-image --constraint-rm node.role==worker --constraint-add node.role==manager moving',
-      );
-      await waitForUpdate('moving');
-      await expectVersions('moving', 'moved');
-      expect(await dockerOn(worker(), 'ps -q')).toBe('');
-    });
+    test.for([
+      { pinner: 'the managers', port: 5006, options: '--no-resolve-image --constraint node.role==worker' },
+      { pinner: 'the docker CLI', port: 5007, options: '--constraint node.role==worker' },
+    ])(
+      'a task moves without its registry, to a node that lacks the image that $pinner pinned',
+      async ({ port, options }) => {
+        const { image, publish, behavior } = await startRegistry(port, swarm.hosts);
+        const version = `moved-${port}`;
+        publish(version);
+        await create('moving', options, image);
+        await expectVersions('moving', version);
+        const reference = await docker('service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} moving');
+        expect(reference.includes('@sha256:')).toBe(!options.includes('--no-resolve-image'));
+        behavior.isBroken = true;
+        await docker(
+          'service update -d --no-resolve-image --constraint-rm node.role==worker --constraint-add node.role==manager moving',
+        );
+        await waitForUpdate('moving');
+        await expectVersions('moving', version);
+        expect(await dockerOn(worker(), 'ps -q')).toBe('');
+      },
+    );
 
     test('nodes resolve a tag that no manager can, wait for its registry, and report what differs', async () => {
       const { image, publish, behavior } = await startRegistry(5003, swarm.workers);

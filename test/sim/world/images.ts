@@ -23,7 +23,13 @@ const imageKinds: readonly ImageKind[] = [
 /** Number of versions of each image in the registry. */
 const VERSIONS = 9;
 
+/** The last version also has a digest, as the docker CLI writes it. */
 export function imageReference(kind: ImageKind, version: number): string {
+  const tag = imageTag(kind, version);
+  return version % VERSIONS === VERSIONS - 1 ? `${tag}@sha256:${'9'.repeat(64)}` : tag;
+}
+
+function imageTag(kind: ImageKind, version: number): string {
   return `${kind}:${1 + (version % VERSIONS)}`;
 }
 
@@ -65,7 +71,7 @@ export function neverStarts(kind: ImageKind): boolean {
 export function fillRegistry(engine: SimulatedEngine): void {
   for (const kind of imageKinds) {
     if (kind === 'missing') continue;
-    for (let version = 0; version < VERSIONS; version++) engine.registryImages.add(imageReference(kind, version));
+    for (let version = 0; version < VERSIONS; version++) engine.registryImages.add(imageTag(kind, version));
   }
 }
 

@@ -6,7 +6,7 @@ import {
   type TaskUsage,
   type VolumeIo,
 } from '../../../src/control/index.ts';
-import type { NodeExamination, NodeQuery, TaskQuery } from '../../../src/model/index.ts';
+import { digestOfReference, type NodeExamination, type NodeQuery, type TaskQuery } from '../../../src/model/index.ts';
 import { withProbability } from '../virtual/index.ts';
 
 /** The parts of a simulated manager that its jobs can use. */
@@ -44,8 +44,9 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
       simulatedCall(environment, signal, () => ({ start: 0, end: wallTime(environment.clock) })),
     readSecret: async (_data, host) => issued(host, CERTIFICATE_VALIDITY_MS),
   };
-  const movedTag = () => {
-    const Digest = `sha256:${Buffer.from(environment.random.bytes(32)).toString('hex')}`;
+  const movedTag = (reference: string) => {
+    const Digest =
+      digestOfReference(reference) ?? `sha256:${Buffer.from(environment.random.bytes(32)).toString('hex')}`;
     return { Source: 'registry', Digest } as const;
   };
   const images: LeaderIo['images'] = {
@@ -53,7 +54,7 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
       withTimeout(
         environment.clock,
         { what: `resolving ${reference}`, timeoutMs: REGISTRY_TIMEOUT_MS, signal },
-        (inner) => simulatedCall(environment, inner, movedTag),
+        (inner) => simulatedCall(environment, inner, () => movedTag(reference)),
       ),
   };
   return createLeaderJobs({

@@ -1,8 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { clusterPin, ImageWorld, registryPin } from '../../../../test/support/control/image-world.ts';
-import { type ImagePin, imageReferenceOf, pinDigest, type ServiceSpec } from '../../../model/index.ts';
+import {
+  type ImagePin,
+  imageReferenceOf,
+  pinDigest,
+  type ServiceSpec,
+  transferableImageIds,
+} from '../../../model/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { serviceUpdate } from '../writes/index.ts';
+import { imageListingJob } from './listing-job.ts';
 import { imageRecheckJob } from './recheck-job.ts';
 import { imageResolutionJob } from './resolution-job.ts';
 import { imageWatchJob } from './watch-job.ts';
@@ -201,4 +208,36 @@ test('schedules an image that was built in the cluster only on nodes of its arch
     }));
   world.create('app:1', { pin: { Source: 'cluster', Images: [{ ID: pinDigest(MONDAY), Architecture: 'arm64' }] } });
   expect(world.running(world.stored().ID).map(({ NodeID }) => NodeID)).toEqual([arm, arm]);
+});
+
+describe('listing', () => {
+  const listing = imageListingJob(resolver);
+  const listed: ImagePin = { Source: 'registry', Digest: pinDigest(MONDAY), Images: [{ ID: pinDigest(WEDNESDAY) }] };
+  const transferable = (world: ImageWorld) =>
+    world.running(world.stored().ID).map(({ ServiceID, Internal }) => {
+      const template = world.view.template(ServiceID, Internal.SpecVersion) ?? expect.unreachable();
+      return transferableImageIds(template);
+    });
+
+  test('lets the nodes share the image of a digest, and replaces no task then or in a later update', () => {
+    const world = new ImageWorld();
+    world.create(`app:1@${pinDigest(MONDAY)}`);
+    const [{ Version }, tasks] = [world.stored(), world.runningIds()];
+    expect(finish(world, listing, new Error('unreachable'))).toBe(false);
+    finish(world, listing, listed);
+    expect([world.stored().Version, [...listing.keys(world.view)]]).toEqual([Version, []]);
+    world.update((spec) => ({ ...spec, Labels: { team: 'shop' } }));
+    expect(world.runningIds()).toEqual(tasks);
+    expect(transferable(world)).toEqual([[pinDigest(WEDNESDAY)], [pinDigest(WEDNESDAY)]]);
+  });
+
+  test('forgets the images with their digest, and gets them back in a rollback', () => {
+    const world = new ImageWorld();
+    world.create(`app:1@${pinDigest(MONDAY)}`);
+    finish(world, listing, listed);
+    world.update(withTask({ ContainerSpec: { Image: `app:1@${pinDigest(TUESDAY)}` } }));
+    expect([transferable(world), [...listing.keys(world.view)]]).toEqual([[[], []], [world.stored().ID]]);
+    world.rollBack();
+    expect(transferable(world)).toEqual([[pinDigest(WEDNESDAY)], [pinDigest(WEDNESDAY)]]);
+  });
 });

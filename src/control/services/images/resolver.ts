@@ -3,7 +3,7 @@ import type { ImagePin, PullCredentials, ServiceSpec } from '../../../model/inde
 
 /** An image tag to resolve on behalf of a service. */
 export interface ImageQuery {
-  /** A name, with or without a tag. It must not be a digest or an image ID (see `isMutableReference`). */
+  /** A name, with or without a tag. Only `resolve` accepts a digest, and nothing accepts an image ID. */
   readonly reference: string;
   /** The stack of the service. Some image names and credentials are visible to one stack only. */
   readonly stack: string | undefined;
@@ -28,8 +28,9 @@ export interface ImageResolver {
   /**
    * Returns the cluster's image of this name, or else the registry's. It can take minutes if the registry hangs. It
    * returns a cluster's image when a second manager has a copy of it, or after a bounded wait. For a deployment, one copy is enough.
+   * For a digest, it returns the images that the registry serves under it.
    *
-   * @throws {RucheError} If no manager can resolve the tag.
+   * @throws {RucheError} If no manager can resolve the tag, or if the registry does not serve the digest.
    */
   resolve(query: ImageQuery, signal: AbortSignal): Promise<ImagePin>;
 }
