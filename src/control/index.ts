@@ -108,6 +108,7 @@ export {
   findDepartureObstacle,
   findFailoverObstacle,
   findOriginal,
+  findPromotableCopy,
   handoverProgress,
   isPrimaryLost,
   isRefusal,

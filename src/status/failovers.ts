@@ -19,6 +19,7 @@ import {
   findFailoverObstacle,
   findLockHolder,
   findOperation,
+  findPromotableCopy,
   findRejoinedNode,
   findStandbyGroup,
   hostnameOfData,
@@ -184,10 +185,11 @@ export function undoneJobs(view: View, since = Number.NEGATIVE_INFINITY): Findin
 }
 
 function describeGroup(
-  { view, now }: ProtectionSource,
+  source: ProtectionSource,
   failoverGroup: FailoverGroup,
   expected: readonly ExpectedFailover[],
 ): Finding | undefined {
+  const { view, now } = source;
   const [record] = failoverGroup.records;
   if (record === undefined) return undefined;
   // The warning about the volume says how to choose between its copies.
@@ -196,7 +198,7 @@ function describeGroup(
   if (failoverGroup.records.some((each) => mayBeRemovedWithStack(view, each))) return undefined;
   const group = findStandbyGroup(view, record);
   const writer = group && mainWriterOf(group);
-  if (group === undefined || writer === undefined) return describeUnsyncedGroup(view, failoverGroup, record);
+  if (group === undefined || writer === undefined) return describeUnsyncedGroup(source, failoverGroup, record);
 
   const claims = group.records.flatMap(({ Claims }) => Claims);
   const writers = group.services.filter(({ ID }) => claims.some(({ ServiceID }) => ServiceID === ID));
@@ -210,8 +212,8 @@ function describeGroup(
     const mustMove = isDrained || poolHealthOf(primary) === 'failing';
     const rejection = mustMove ? (findDepartureObstacle(view, group) ?? lastMoveError(view, record)) : undefined;
     if (rejection === undefined) return undefined;
-    const source = isDrained ? `the drained node ${host}` : `the failing disk of ${host}`;
-    return { ...subject, Message: `${names} cannot move from ${source} to the standby: ${rejection}` };
+    const origin = isDrained ? `the drained node ${host}` : `the failing disk of ${host}`;
+    return { ...subject, Message: `${names} cannot move from ${origin} to the standby: ${rejection}` };
   }
 
   const failover = expected.find(
@@ -227,7 +229,7 @@ function describeGroup(
   if (state === undefined) return undefined;
   if (state.kind === 'waiting')
     return { ...subject, Message: `the failover of ${names} from ${host} is waiting: ${state.reason}` };
-  const { advice, Remedies } = adviseOnRefusal(view, group, record);
+  const { advice, Remedies } = adviseOnRefusal(source, group, record);
   const Message = `${names} did not fail over from ${host}: ${state.reason}; ${advice}`;
   return { ...subject, Message, ...(Remedies.length > 0 && { Remedies }) };
 }
@@ -243,16 +245,15 @@ function lastMoveError(view: View, { Name, NodeID }: VolumeRecord): string | und
 }
 
 /** Lists the ways to continue after a refused failover, beginning with the one that loses the least. */
-function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord): Advice {
+function adviseOnRefusal(source: ProtectionSource, group: StandbyGroup, record: VolumeRecord): Advice {
+  const { view } = source;
   const holderId = copyHolderOf(record) ?? record.Standby?.NodeID;
   const holder = holderId && view.get('node', holderId);
   const toFormerPrimary = describeReturn(view, group);
   let fallback: Advice = { advice: 'restore a backup', Remedies: [] };
   if (toFormerPrimary !== undefined) fallback = { advice: toFormerPrimary.advice, Remedies: [toFormerPrimary.reset] };
-  else if (holder !== undefined) {
-    const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
-    fallback = adviseOnPromotion(view, remedy);
-  }
+  else if (holder !== undefined)
+    fallback = lacksUsableCopy(source, group, holder) ? adviseOnRestore(group) : adviseOnPromotion(view, group, holder);
 
   const rejoined = describeRejoinedData(view, group.records);
   if (rejoined !== undefined) {
@@ -266,14 +267,38 @@ function adviseOnRefusal(view: View, group: StandbyGroup, record: VolumeRecord):
   return { ...fallback, advice: `${lead} ${fallback.advice}` };
 }
 
-function adviseOnPromotion(view: View, remedy: Remedy & { readonly Kind: 'switch-to-standby' }): Advice {
+/**
+ * Reports whether a standby has said that it has no copy to promote. The store cannot tell: the first sync may have
+ * arrived or not, and a state that was restored can list a copy that has gone to the trash since.
+ */
+function lacksUsableCopy({ responses }: ProtectionSource, { records }: FailoverGroup, holder: Node): boolean {
+  const response = responses.get(holder.ID);
+  // A node is asked only about the volumes of which it is the current standby.
+  const wasAsked = records.every(({ Standby }) => Standby?.NodeID === holder.ID);
+  if (!wasAsked || response?.kind !== 'inventory') return false;
+  return 'refusal' in findPromotableCopy(records, response.inventory, nameOf('node', holder));
+}
+
+function adviseOnRestore({ records }: FailoverGroup): Advice {
+  const Remedies = records.map((record) => remedyOfVolume('list-snapshots', record));
+  const commands = Remedies.map(commandOf).join(' && ');
+  return { advice: `restore a backup or a snapshot; to list them, run: ${commands}`, Remedies };
+}
+
+function adviseOnPromotion(view: View, group: FailoverGroup, holder: Node): Advice {
+  const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
   const Remedies = acceptedRemedies(view, [remedy]);
   const advice = Remedies.length > 0 ? `run: ${commandOf(remedy)}` : `wait until ${remedy.Node} can take over`;
   return { advice, Remedies };
 }
 
 /** Names the copy of lost volumes whose service or label was removed. Only a user promotes that copy. */
-function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeRecord): Finding | undefined {
+function describeUnsyncedGroup(
+  source: ProtectionSource,
+  group: FailoverGroup,
+  record: VolumeRecord,
+): Finding | undefined {
+  const { view } = source;
   const holder = view.get('node', copyHolderOf(record) ?? '');
   const isBeingPromoted = findLockHolder(view, [volumeLock(record.NodeID, record.Name)]) !== undefined;
   if (holder === undefined || isBeingPromoted || !isPrimaryLost(view, group)) return undefined;
@@ -281,15 +306,16 @@ function describeUnsyncedGroup(view: View, group: FailoverGroup, record: VolumeR
   const { ID, Stack } = record;
   const volumes = describeVolumes(group.records.map(({ Name }) => Name));
   const host = hostnameOfData(view, record);
-  const remedy: Remedy = { Kind: 'switch-to-standby', Replica: nameOfGroup(group), Node: nameOf('node', holder) };
   const primary = view.get('node', record.NodeID);
   const isDown = primary?.Status.State === 'down';
-  const advice = isDown ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue with it,';
+  const lead = isDown ? `to lose nothing, ${describeRepair(view, primary)}, or else` : 'to continue,';
   const isUsed = group.records.some((each) => servicesOfRecord(view, each).length > 0);
-  const promotion = adviseOnPromotion(view, remedy);
   const usage = isUsed ? '' : ', which no service uses,';
-  const Message = `the data of ${volumes} on ${host}${usage} is not available, and the standby ${remedy.Node} has a copy; ${advice} ${promotion.advice}`;
-  return { Key: `failover/${ID}`, Message, Remedies: promotion.Remedies, ...(Stack && { Stack }) };
+  const isLacking = lacksUsableCopy(source, group, holder);
+  const copy = `the standby ${nameOf('node', holder)} has ${isLacking ? 'no usable' : 'a'} copy`;
+  const { advice, Remedies } = isLacking ? adviseOnRestore(group) : adviseOnPromotion(view, group, holder);
+  const Message = `the data of ${volumes} on ${host}${usage} is not available, and ${copy}; ${lead} ${advice}`;
+  return { Key: `failover/${ID}`, Message, Remedies, ...(Stack && { Stack }) };
 }
 
 /** Says why a group whose primary is lost does not run on its standby. An operation in progress has its own line in the status. */

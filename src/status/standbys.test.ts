@@ -164,6 +164,23 @@ test('the status offers no promotion that would be refused', () => {
   expect(finding()?.Message).toMatch(/or else wait until \S+ can take over$/);
 });
 
+test.each([
+  { cause: 'has not received its first copy', events: [], isRemoved: false },
+  { cause: 'has released a copy that the store lists', events: [SYNCED], isRemoved: false },
+  { cause: 'has released the copy of a removed service', events: [SYNCED], isRemoved: true },
+])('the status offers no promotion on a standby that $cause', ({ events, isRemoved }) => {
+  const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
+  world.changeRecord({}, ...events);
+  if (isRemoved) {
+    for (const { ID } of [...world.view.list('service')]) world.removeService(ID);
+    world.run(30);
+  }
+  world.setState(world.primary, 'down');
+  const [finding] = failoverFindings(world.withCopy(undefined));
+  expect(finding?.Remedies).toMatchObject([{ Kind: 'list-snapshots', Volume: 'shop_db' }]);
+  expect(finding?.Message).not.toContain('--accept-data-loss');
+});
+
 test('after a second failure without a copy, the status names the volume of the previous primary', () => {
   const world = new StandbyWorld({ 'ruche.volume.standby': '10s' });
   world.setState(world.primary, 'down');

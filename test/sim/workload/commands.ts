@@ -18,13 +18,14 @@ import {
 import { clockOffsetMs, previewStackName, stackId } from '../../../src/model/index.ts';
 import { acceptedRemedies, failoverFindings } from '../../../src/status/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { StandbyMonitor } from '../../../src/volumes/index.ts';
 import { applyFault } from '../faults/apply.ts';
 import type { StackMember } from '../plan/request.ts';
 import { ms, pick, randomStream } from '../virtual/index.ts';
 import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
-import { DATA_STACK, findDataHost, LEDGER } from './data.ts';
+import { DATA_STACK, findDataHost } from './data.ts';
 import { ABSENT } from './ledger.ts';
 import { ROTATED } from './secrets.ts';
 import { requestOf } from './stacks.ts';
@@ -202,9 +203,17 @@ async function restoreInSteps({ api, server }: Session): Promise<void> {
 }
 
 /** Returns the commands that the status offers for volumes and failovers, as far as the simulator has them. */
-function offeredCommands({ manager }: Server): string[] {
+async function offeredCommands({ world, server: { manager }, api }: Session): Promise<string[]> {
+  const monitor = new StandbyMonitor(api.clock, {
+    async describeStandby(nodeId, recordIds, signal) {
+      const host = world.data.reach(nodeId);
+      if (host === undefined) throw userError('the standby cannot be reached');
+      return await host.data.standby.describe(recordIds, signal);
+    },
+  });
+  const responses = await monitor.read(manager.view());
   const view = manager.view();
-  const source = { view, now: manager.storeNow(), responses: new Map() };
+  const source = { view, now: manager.storeNow(), responses };
   const findings = [...volumeRecordProblems(view, undefined), ...failoverFindings(source)];
   const remedies = findings.flatMap(({ Remedies = [] }) => acceptedRemedies(view, Remedies));
   const lines = remedies.map((remedy) => commandOf(remedy).replace(/^ruche /, ''));
@@ -212,20 +221,16 @@ function offeredCommands({ manager }: Server): string[] {
 }
 
 /** Follows one of the remedies of the status. The cluster may refuse it only if the status has stopped offering it. */
-async function followAdvice({ world, server, random }: Session): Promise<void> {
-  const advice = pick(random, offeredCommands(server));
+async function followAdvice(session: Session): Promise<void> {
+  const { world, random } = session;
+  const advice = pick(random, await offeredCommands(session));
   if (advice === undefined) return;
   world.count('branch advice followed');
   const error = await runCommand(world, advice);
-  // Only a standby knows that it has released a copy which an older state of the cluster lists. The error names a reset.
-  if (world.data.releasedCopies.size > 0 && error?.message.includes('has no complete copy')) {
-    await runCommand(world, `volume reset ${LEDGER}1`);
-    return;
-  }
   // The planner has accepted a command whose plan a concurrent deployment has made stale.
   const isRefusal =
     error && REFUSALS.includes(error.code) && !error.message.includes('changed since the plan was made');
-  if (isRefusal && offeredCommands(server).includes(advice))
+  if (isRefusal && (await offeredCommands(session)).includes(advice))
     world.fail('remedies-are-accepted', `the status offers "ruche ${advice}", but ${error.message}`);
 }
 

@@ -15,6 +15,7 @@ import {
   sourceAs,
   type Task,
   type VolumeOperation,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { fencedAt, hasLease, nodeFencedAt } from '../../replicas/tasks/index.ts';
@@ -94,15 +95,8 @@ export function chooseCopy(
   const group = groupOf(view, operation);
   if (group === undefined) return { refusal: GROUP_HAS_CHANGED };
   const { records } = group;
-  const recordIds = records.map(({ ID }) => ID);
-  // A manual failover also accepts volumes that were synced separately, because they were not one group before the outage.
-  const copy = findCopy(inventory, recordIds);
-  if (copy === undefined) return { refusal: `${Hostname} has no complete copy` };
-  // Refuse a copy whose generation is ahead of its record. The promotion would reuse a generation number that already
-  // stands for other data.
-  if (records.some(({ Generation }, at) => (copy.generations[at] ?? 0) > Generation))
-    return { refusal: `the copy on ${Hostname} is newer than the state from which the cluster was restored` };
-  if (DownSince === undefined) return copy;
+  const copy = findPromotableCopy(records, inventory, Hostname);
+  if ('refusal' in copy || DownSince === undefined) return copy;
 
   const synced = records[0] && findStandbyGroup(view, records[0]);
   if (synced === undefined) return { refusal: GROUP_HAS_CHANGED };
@@ -110,6 +104,23 @@ export function chooseCopy(
   if (obstacle === undefined) return copy;
   if (isRefusal(obstacle)) return { refusal: obstacle.reason };
   throw impossible(obstacle.reason);
+}
+
+/** Returns the copy that a user can promote on a standby, whatever its age. */
+export function findPromotableCopy(
+  records: readonly VolumeRecord[],
+  inventory: StandbyInventory,
+  hostname: string,
+): StandbyCopy | { readonly refusal: string } {
+  const recordIds = records.map(({ ID }) => ID);
+  // A manual failover also accepts volumes that were synced separately, because they were not one group before the outage.
+  const copy = findCopy(inventory, recordIds);
+  if (copy === undefined) return { refusal: `${hostname} has no complete copy` };
+  // Refuse a copy whose generation is ahead of its record. The promotion would reuse a generation number that already
+  // stands for other data.
+  if (records.some(({ Generation }, at) => (copy.generations[at] ?? 0) > Generation))
+    return { refusal: `the copy on ${hostname} is newer than the state from which the cluster was restored` };
+  return copy;
 }
 
 /** Promotes the copy by giving it the next generation, in the same transaction that lets the tasks start. */
