@@ -15,11 +15,14 @@ export const downNodesEvicted: Invariant = {
   observe: (world) => {
     const downSince = new Map<NodeId, Micros>();
     return {
-      onCommit: ({ changes }) => {
-        // A drain ends the eviction delay of the node's tasks, so the time limit restarts.
-        for (const { table, before, after } of changes)
+      onCommit: ({ changes }, view) => {
+        // A drain ends the eviction delay of a task, and so does the removal of its service. The time limit restarts then.
+        for (const { table, before, after } of changes) {
           if (table === 'node' && after?.Spec.Availability === 'drain' && before?.Spec.Availability !== 'drain')
             downSince.delete(after.ID);
+          if (table !== 'service' || before === undefined || after !== undefined) continue;
+          for (const { NodeID } of view.tasksOfService(before.ID)) if (NodeID) downSince.delete(NodeID);
+        }
       },
       onTick: (view) => {
         if (view === undefined) return;
