@@ -1137,6 +1137,7 @@ export {
   findCopyViolation,
   formerPrimariesOf,
   holdersOf,
+  isForgottenGeneration,
   isSameCopy,
   nodesWithCopy,
   roleOfCopy,

@@ -148,6 +148,16 @@ export function holdersOf({ NodeID, Copies = [] }: RecordPlaces): NodeId[] {
   return [...new Set([NodeID, ...Copies.map((copy) => copy.NodeID)])];
 }
 
+/**
+ * Reports whether the generation of a volume on another node makes that copy `newer`. A record that has come back from
+ * the trash has forgotten its former primaries, but it is ahead of all of them.
+ */
+export function isForgottenGeneration(record: RecordPlaces, nodeId: NodeId, generation: number): boolean {
+  const asPrimary = record.Copies?.find((copy) => copy.NodeID === nodeId && roleOfCopy(copy) === 'primary');
+  if (generation <= (asPrimary?.Generation ?? 0)) return false;
+  return generation >= record.Generation || nodesWithCopy(record, 'newer').includes(nodeId);
+}
+
 /** Puts copies into the order in which a record lists them, so that equal lists compare as equal. */
 export function sortCopies(copies: readonly VolumeCopy[]): VolumeCopy[] {
   return copies.toSorted(

@@ -59,9 +59,9 @@ export interface AncestryPosition {
 
 /** The result of comparing a node's volumes with their standbys, which precedes the first task with one of them. */
 export interface AncestryProof {
-  /** All standbys have responded in time. */
+  /** All nodes with a copy have responded in time. */
   readonly isComplete: boolean;
-  /** The IDs of the records whose standby has taken over, in a failover or a move that the store has forgotten. */
+  /** The IDs of the records that another node has taken over, in a failover or a move that the store has forgotten. */
   readonly supersededIds?: readonly string[];
 }
 

@@ -29,7 +29,7 @@ export interface AncestryProofOptions {
  * mark, where `check` finds it. One complete proof is enough for each epoch, because a disk is replaced only while the
  * daemon is down, and the store goes back in time only with a new epoch.
  *
- * After such a restore, the store can lack a failover. The leader's volume checks find the newer data on the standby and
+ * After such a restore, the store can lack a failover. The leader's volume checks find the newer data on its node and
  * make new tasks wait, but a task can be assigned before that. The proof keeps that task from starting. It marks nothing,
  * because the user may still choose this node's data.
  */

@@ -2,6 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { firstRecord } from '../../../test/support/control/copy-histories.ts';
 import type { SyncPlan } from '../../control/index.ts';
 import { findCompleteCopy, LEVEL_0_6, type NodeId, type StandbyVolume } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -395,5 +396,44 @@ describe('the ancestry', () => {
     a.own(1);
     await expect(sync()).rejects.toThrow('lacks writes');
     expect(a.marks.get('db')?.DivergedFrom).toBe(3);
+  });
+});
+
+describe('the proof before a start', () => {
+  const Until = '2026-01-02T00:00:00Z';
+
+  /** Node `a` has generation 2 of the record. Node `b` has this copy, and a volume with the given generation. */
+  function proveWith(copy: object, generation: number | undefined, nodeIds = ['a', 'b']) {
+    const record = {
+      ...firstRecord,
+      State: 'marked',
+      IsPooled: true,
+      Generation: 2,
+      Copies: [{ NodeID: 'b', ...copy }],
+    };
+    const view = { find: () => [record], get: (_table: string, id: string) => nodeIds.find((each) => each === id) };
+    const check = async () => (generation === undefined ? Promise.reject(new Error('silent')) : [{ generation }]);
+    const manager = () => ({ view: () => view as unknown as View, storeNow: () => 0 });
+    const transport = { check } as unknown as StandbyTransport;
+    return new StandbyRunner({ clock: new ManualClock(), manager, transport }).proveAncestry(firstRecord.NodeID, never);
+  }
+
+  test.each([
+    { State: 'receiving', Generation: 2 },
+    { State: 'released', Generation: 1, Until },
+    { State: 'retired', Generation: 1, Until },
+  ])('finds a forgotten failover to a node whose copy is $State', async (copy) => {
+    expect(await proveWith(copy, 3)).toEqual({ isComplete: true, supersededIds: [firstRecord.ID] });
+  });
+
+  test('accepts the generation that the store has assigned to that node, as in a restore that has failed', async () => {
+    const proof = await proveWith({ State: 'retired', Generation: 3, Until }, 3);
+    expect(proof).toEqual({ isComplete: true, supersededIds: [] });
+  });
+
+  test('is incomplete while a holder is silent, unless that node was removed', async () => {
+    const copy = { State: 'retired', Generation: 1, Until };
+    expect(await proveWith(copy, undefined)).toEqual({ isComplete: false, supersededIds: [] });
+    expect(await proveWith(copy, undefined, ['a'])).toEqual({ isComplete: true, supersededIds: [] });
   });
 });

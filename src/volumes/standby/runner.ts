@@ -12,6 +12,8 @@ import {
   copyHolderOf,
   expectedVolumeOf,
   findCompleteCopy,
+  holdersOf,
+  isForgottenGeneration,
   type NodeId,
   nameOf,
   type StandbyCopy,
@@ -20,6 +22,7 @@ import {
   type TaskTemplate,
   type VolumeRecord,
 } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { failed, volumeDataError } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { withStallTimeout } from '../streams.ts';
@@ -135,34 +138,34 @@ export class StandbyRunner implements StandbyIo {
   }
 
   /**
-   * Has a primary prove that its volumes descend from the copies on their standbys. It asks for this before its first task
-   * with such a volume starts. If a standby does not respond in time, the next sync and the next check of its volumes
-   * make up for that.
+   * Has a primary prove that its volumes descend from the copies on their standbys, and asks every other holder whether
+   * it has taken over. The primary asks for this before its first task with such a volume starts. If a node does not
+   * respond in time, the next sync and the next check of its volumes make up for that.
    */
   async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<AncestryProof> {
     const view = this.#options.manager().view();
-    const byHolder = Map.groupBy(view.find('volumeRecord', 'node', nodeId), copyHolderOf);
-    const supersededIds: string[] = [];
-    const withinLimit = (work: (inner: AbortSignal) => Promise<unknown>) =>
+    const records = [...view.find('volumeRecord', 'node', nodeId)];
+    const withinLimit = <T>(work: (inner: AbortSignal) => Promise<T>) =>
       this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, work);
-    const calls = [...byHolder].flatMap(([holder, records]) => {
-      if (holder === undefined) return [];
-      return [
-        withinLimit((inner) => this.prove(nodeId, holder, records, inner)),
-        withinLimit(async (inner) => supersededIds.push(...(await this.#findTakenOver(holder, records, inner)))),
-      ];
+
+    const proofs = Array.from(Map.groupBy(records, copyHolderOf), async ([standby, synced]) => {
+      if (standby !== undefined) await withinLimit((inner) => this.prove(nodeId, standby, synced, inner));
     });
-    const results = await Promise.allSettled(calls);
-    return { isComplete: results.every(({ status }) => status === 'fulfilled'), supersededIds };
+    const supersededIds = new Set<string>();
+    const checks = Array.from(recordsByOtherHolder(view, records), async ([holder, held]) => {
+      const takenOver = await withinLimit((inner) => this.#findTakenOver(holder, held, inner));
+      for (const { ID } of takenOver) supersededIds.add(ID);
+    });
+    const results = await Promise.allSettled([...proofs, ...checks]);
+    return { isComplete: results.every(({ status }) => status === 'fulfilled'), supersededIds: [...supersededIds] };
   }
 
-  /** Returns the IDs of the records of which a standby has a volume with a later generation than the store's. */
-  async #findTakenOver(standby: NodeId, records: readonly VolumeRecord[], signal: AbortSignal): Promise<string[]> {
+  /** Returns the records of which a node has a volume with a generation that the store has forgotten. */
+  async #findTakenOver(holder: NodeId, records: readonly VolumeRecord[], signal: AbortSignal): Promise<VolumeRecord[]> {
     // The check of a new volume marks nothing.
     const volumes = records.map((record) => ({ ...expectedVolumeOf(record), State: 'new' as const }));
-    const checks = await this.#options.transport.check(standby, volumes, signal);
-    const takenOver = records.filter(({ Generation }, at) => (checks[at]?.generation ?? 0) > Generation);
-    return takenOver.map(({ ID }) => ID);
+    const checks = await this.#options.transport.check(holder, volumes, signal);
+    return records.filter((record, at) => isForgottenGeneration(record, holder, checks[at]?.generation ?? 0));
   }
 
   async prove(
@@ -300,6 +303,16 @@ export class StandbyRunner implements StandbyIo {
   ): Promise<T> {
     return withTimeout(this.#options.clock, { what, timeoutMs, signal }, work);
   }
+}
+
+/** Groups the pooled records of a primary by each other node of the cluster that has, or has had, a copy of them. */
+function recordsByOtherHolder(view: View, records: readonly VolumeRecord[]): Map<NodeId, VolumeRecord[]> {
+  const byHolder = new Map<NodeId, VolumeRecord[]>();
+  for (const record of records.filter(({ IsPooled, State }) => IsPooled && State !== 'new')) {
+    const others = holdersOf(record).filter((id) => id !== record.NodeID && view.get('node', id) !== undefined);
+    for (const id of others) byHolder.getOrInsert(id, []).push(record);
+  }
+  return byHolder;
 }
 
 /** Reports whether a standby has stopped offering its own copy as a parent, because that differs from the original. */

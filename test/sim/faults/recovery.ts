@@ -47,8 +47,8 @@ export function forceNewCluster(world: World, remaining: Host, backup: Backup | 
 
 /**
  * Excuses what no node can know once the store has gone back to a backup. If the data has left its node since, and that
- * node has not been told, tasks can start with its volume again. `data-survives` checks that they do not while the
- * standby can object.
+ * node has not been told, tasks can start with its volume again. `data-survives` checks that they do not while
+ * another holder can object.
  */
 function expectOlderState(world: World, { records }: Backup): void {
   const { acknowledged, lastEntries, releasedCopies } = world.data;

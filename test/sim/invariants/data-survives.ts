@@ -1,5 +1,5 @@
 import { changedOperation, isLoadingDump } from '../../../src/control/index.ts';
-import { copyHolderOf, stackId, taskIdOf } from '../../../src/model/index.ts';
+import { holdersOf, stackId, taskIdOf } from '../../../src/model/index.ts';
 import type { Changed, View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import { ANONYMOUS_LEDGER, DATA_STACK, LEDGER, OVERLAPPER, SHARER } from '../workload/data.ts';
@@ -11,7 +11,7 @@ import type { Invariant } from './invariant.ts';
 
 const name = 'data-survives';
 
-/** A task starts at most this long after its node has asked the standby. */
+/** A task starts at most this long after its node has asked the other holders. */
 const START_TIME = ms(15_000);
 
 /**
@@ -69,18 +69,20 @@ export const dataSurvives: Invariant = {
   },
 };
 
-/** Fails if a task has started although its standby could have said that it has taken over, unknown to the store. */
+/** Fails if a task has started although another holder could have said that it has taken over, unknown to the store. */
 function checkForgottenFailover(world: World, host: Host, taskId: string): void {
   const view = world.view();
+  const { now } = world.timeline;
   for (const volume of view?.get('task', taskId)?.Internal.Volumes ?? []) {
     const record = view?.get('volumeRecord', volume.ID);
-    const standby = record && world.hostOf(copyHolderOf(record));
-    if (standby === undefined || (standby.data.generationOf(volume) ?? 0) <= volume.Generation) continue;
-    const { now } = world.timeline;
-    const wasReachable =
-      host.otherFaultsUntil <= now && Math.max(host.link.partitionedUntil, standby.otherFaultsUntil) + START_TIME < now;
-    if (wasReachable && world.data.reach(standby.nodeId) !== undefined)
-      world.fail(name, `task ${taskId} has started on ${host.name}, although ${standby.name} has newer data`);
+    const holders = record?.IsPooled ? holdersOf(record).flatMap((id) => world.hostOf(id) ?? []) : [];
+    for (const holder of holders) {
+      if (holder === host || (holder.data.generationOf(volume) ?? 0) <= volume.Generation) continue;
+      const troubleUntil = Math.max(host.link.partitionedUntil, holder.otherFaultsUntil);
+      const wasReachable = host.otherFaultsUntil <= now && troubleUntil + START_TIME < now;
+      if (wasReachable && view?.get('node', holder.nodeId) && world.data.reach(holder.nodeId) !== undefined)
+        world.fail(name, `task ${taskId} has started on ${host.name}, although ${holder.name} has newer data`);
+    }
   }
 }
 
