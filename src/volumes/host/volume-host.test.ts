@@ -92,6 +92,11 @@ test.each([
   engines.engine.inspectContainer = async () => ({ Id: 'c', State, Config: { Labels } }) as ContainerInspect;
   await run({ operation: 'supersede', volumes: [{ ...expected, Generation }] });
   expect(State.Running).toBe(keepsRunning);
+
+  // Its restart policy starts the container again after a reboot.
+  State.Running = true;
+  await run({ operation: 'check', volumes: [{ ...expected, Generation, State: 'new' }] });
+  expect(State.Running).toBe(keepsRunning);
 });
 
 const archiveOf =

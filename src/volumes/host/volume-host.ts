@@ -297,9 +297,13 @@ export class VolumeHost {
 
   async #supersede(current: ExpectedVolume, signal: AbortSignal): Promise<void> {
     await this.marks.supersede(current, signal);
-    const mark = await this.marks.markOf(current.Name, signal);
-    if (mark?.IsSuperseded && !mark.IsUnidentified && !isHostPath(current.Name))
-      await stopStrandedWriters(this.#engines, current.Name, signal);
+    await this.#stopWritersIfOutdated(current.Name, signal);
+  }
+
+  async #stopWritersIfOutdated(name: string, signal: AbortSignal): Promise<void> {
+    const mark = await this.marks.markOf(name, signal);
+    if (mark?.IsSuperseded && !mark.IsUnidentified && !isHostPath(name))
+      await stopStrandedWriters(this.#engines, name, signal);
   }
 
   async #check(expectedVolume: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
@@ -309,6 +313,8 @@ export class VolumeHost {
     // One unreadable mark must not fail the checks of the node's other volumes.
     const result = await this.marks.check(expectedVolume, signal).catch(skipRefusedMark);
     const check = result ?? { isUnreadable: true };
+    // After a reboot, the policy `always` starts a container again although it was stopped.
+    if (result?.problem === 'superseded') await this.#stopWritersIfOutdated(expectedVolume.Name, signal);
     if (directory !== undefined && (await isPooled(directory))) return { ...check, isPooled: true };
     return (await this.#isNetworkStorage(expectedVolume.Name, signal)) ? { ...check, isShared: true } : check;
   }

@@ -9,13 +9,13 @@ import {
   type ExpectedVolume,
   expectedVolumeOf,
   holdersOf,
+  isForgottenGeneration,
   locksOf,
   MAX_ADOPTED_GENERATION,
   type Node,
   type NodeId,
   nodesOfOperation,
   nodesWithCopy,
-  roleOfCopy,
   type VolumeCheck,
   type VolumeRecord,
   volumeLock,
@@ -165,11 +165,13 @@ function checkedRecords(view: View, nodeId: string): VolumeRecord[] {
 /**
  * Returns the records of other nodes of which a node is or was a holder. A failover may have made it their primary
  * without this store knowing, as after `ruche init --force-new-cluster` on a manager that was cut off.
+ * The check of a superseded volume also makes the node stop a standalone container that writes to it again.
  */
 function foreignRecords(view: View, nodeId: string): VolumeRecord[] {
-  return sortedById(view.find('volumeRecord', 'holder', nodeId)).filter(
-    (record) => record.NodeID !== nodeId && record.State !== 'new' && (record.IsPooled ?? hasNewerCopy(record, nodeId)),
-  );
+  return sortedById(view.find('volumeRecord', 'holder', nodeId)).filter((record) => {
+    if (record.NodeID === nodeId || record.State === 'new') return false;
+    return record.IsPooled ?? nodesWithCopy(record, 'newer', 'superseded').some((id) => id === nodeId);
+  });
 }
 
 function recordForeignCheck(
@@ -178,10 +180,8 @@ function recordForeignCheck(
   nodeId: NodeId,
   { generation = 0 }: VolumeCheck,
 ): void {
-  const { Copies = [], SkippedGeneration = 0 } = record;
-  const assigned = Copies.find((copy) => copy.NodeID === nodeId && roleOfCopy(copy) === 'primary')?.Generation ?? 0;
-  // A record that has come back from the trash has forgotten its former primaries, but it is ahead of all of them.
-  const isNewer = generation > assigned && (generation >= record.Generation || hasNewerCopy(record, nodeId));
+  const { SkippedGeneration = 0 } = record;
+  const isNewer = isForgottenGeneration(record, nodeId, generation);
   const skipped = Math.max(SkippedGeneration, Math.min(generation, MAX_ADOPTED_GENERATION));
   if (isNewer) writes.update(record, { SkippedGeneration: skipped }, { kind: 'reported-newer', nodeId });
   else writes.update(record, {}, { kind: 'reported-older', nodeId });
