@@ -1,12 +1,12 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
-import { advise, COMMAND } from '../model/index.ts';
+import { advise, COMMAND, orRun, type Remedy } from '../model/index.ts';
 
 export const controlError = defineErrors({
   'volume-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-conflict': {
     kind: 'conflict',
-    message: ({ kind, id }: { kind: 'restore' | 'move'; id: string }) =>
-      advise`${kind} ${id} is changing the same volume or service; wait for it, or run: ${{ Kind: `cancel-${kind}`, OperationID: id }}`,
+    message: ({ kind, id, cancellation }: { kind: 'restore' | 'move'; id: string; cancellation: Remedy | undefined }) =>
+      advise`${kind} ${id} is changing the same volume or service; wait for it${orRun(cancellation)}`,
   },
   'node-demote-last-manager': {
     kind: 'invalid',
@@ -38,8 +38,12 @@ export const controlError = defineErrors({
   },
   'node-has-data': {
     kind: 'conflict',
-    message: ({ node, id, data }: { node: string; id: string; data: string }) =>
-      advise`node ${node} has the data in ${data}; continue from the backups with "${{ Kind: 'replace-node', NodeID: id }}", or use --force to leave the data behind`,
+    message: ({ node, data, replacement }: { node: string; data: string; replacement: Remedy | undefined }) => {
+      const advice = replacement
+        ? advise`continue from its copies with "${replacement}"`
+        : 'it has no backup or standby, so bring the node back';
+      return advise`node ${node} has the data in ${data}; ${advice}, or use --force to leave the data behind`;
+    },
   },
   'node-may-write': {
     kind: 'conflict',
@@ -258,8 +262,10 @@ export const controlError = defineErrors({
   },
   'canary-absent': {
     kind: 'conflict',
-    message: ({ service }: { service: string }) =>
-      advise`service ${service} has no canary; after a promotion, you can roll back to the previous version with: ${{ Kind: 'roll-back', Service: service }}`,
+    message: ({ service, hasPreviousSpec }: { service: string; hasPreviousSpec: boolean }) =>
+      hasPreviousSpec
+        ? advise`service ${service} has no canary; after a promotion, you can roll back to the previous version with: ${{ Kind: 'roll-back', Service: service }}`
+        : `service ${service} has no canary`,
   },
   'canary-paused': {
     kind: 'conflict',
@@ -324,8 +330,18 @@ export const controlError = defineErrors({
   },
   'stack-busy': {
     kind: 'conflict',
-    message: ({ name, revision }: { name: string; revision: number }) =>
-      advise`revision ${revision} of stack ${name} is still in progress: wait for it with "${{ Kind: 'follow-deployment', Stack: name }}", or end it with "${{ Kind: 'cancel-deployment', Stack: name }}"`,
+    message: ({
+      name,
+      revision,
+      cancellation,
+    }: {
+      name: string;
+      revision: number;
+      cancellation: Remedy | undefined;
+    }) => {
+      const alternative = cancellation ? advise`, or end it with "${cancellation}"` : '';
+      return advise`revision ${revision} of stack ${name} is still in progress: wait for it with "${{ Kind: 'follow-deployment', Stack: name }}"${alternative}`;
+    },
   },
   'stack-has-canary': {
     kind: 'conflict',

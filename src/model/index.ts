@@ -146,7 +146,8 @@ export {
   checkInitRequest,
   initialSwarmSpec,
 } from './cluster/validate.ts';
-export { advise, type Explanation } from './commands/advise.ts';
+export { advise, type Explanation, orRun } from './commands/advise.ts';
+export { cancellationOfDeployment, cancellationOfOperation } from './commands/cancellations.ts';
 export { COMMAND, commandLine } from './commands/names.ts';
 export { type Remedy, remedySchema } from './commands/remedy.ts';
 export { commandOf, quoteCommand } from './commands/render.ts';

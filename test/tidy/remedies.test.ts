@@ -10,10 +10,7 @@ import { COMMAND, commandOf, type Remedy, remedySchema } from '../../src/model/i
 const NAME = "a b's $HOME";
 
 /** What a user would type for the placeholders whose values the parser checks. */
-const FILLED_IN = new Map([
-  ['TIME', '10m'],
-  ['NAME', 'pr-12'],
-]);
+const FILLED_IN = new Map([['TIME', '10m']]);
 
 interface Schema {
   readonly type?: string;
@@ -27,6 +24,7 @@ interface Variant {
 
 function sampleOf(field: string, { type }: Schema): unknown {
   if (field === 'Memory') return '4g';
+  if (field === 'Preview') return 'pr-12';
   if (field === 'RemovedAt') return '2030-01-31T08:00:00.123Z';
   return { string: NAME, integer: 3, boolean: true, array: [NAME, 'other'] }[type ?? ''];
 }

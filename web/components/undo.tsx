@@ -19,9 +19,10 @@ import { Notices } from './plan.tsx';
 export function UndoActions({ stack, latest }: { stack: string; latest: RevisionInfo | undefined }) {
   const hasData = useProtection().data?.Volumes.some(({ Stack }) => Stack === stack);
   const denied = latest && isInProgress(latest) ? 'A deployment is in progress.' : undefined;
+  const hasEarlierRevision = latest?.RollbackTo !== undefined || latest?.Origin === 'rollback';
   return (
     <>
-      {latest !== undefined && latest.Number > 1 && (
+      {hasEarlierRevision && (
         <Action label="Roll back" subject={stack} denied={denied} outlivesButton>
           <RollBack name={stack} />
         </Action>

@@ -69,7 +69,8 @@ export function identityOf(view: View, user: User, credential: Credential): Iden
   // The grants of a single sign-on user come from the settings of the endpoint.
   const sources = user.Internal.Sso === undefined ? [user] : [user, endpointOf(view) ?? user];
   const grantedAt = Math.max(...sources.map(({ UpdatedAt }) => Date.parse(UpdatedAt)));
-  const permissions = new Permissions(Scope === undefined ? grants : narrowGrants(grants, Scope), grantedAt);
+  const owner = user.Internal.Sso === undefined ? user.Spec : undefined;
+  const permissions = new Permissions(Scope === undefined ? grants : narrowGrants(grants, Scope), grantedAt, owner);
   return { user, credential, permissions };
 }
 

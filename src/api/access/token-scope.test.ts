@@ -152,3 +152,22 @@ test("a token's logins do not displace those of another token", async () => {
   for (let count = 0; count <= MAX_CREDENTIALS; count++) await api.send({}, 'POST', LOGIN, { Token });
   expect((await api.send(pipeline, 'GET', '/services')).status).toBe(200);
 });
+
+describe('the advice for a missing privilege', () => {
+  const published = { ...stackService('shop_site'), EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80 }] } };
+  async function refusalFor(Name: string, Allow: string[]): Promise<string> {
+    await api.user(Name, { Role: 'operator', Stack: 'shop', Allow });
+    const token = bearer(await newToken(Name, { Stack: 'shop', Allow: ['port:443'] }));
+    return (await api.send(token, 'POST', '/services/create', published)).body.message;
+  }
+
+  test('keeps the privileges that the user has beyond the token', async () => {
+    expect(await refusalFor('carla', ['port:443', 'images'])).toContain(
+      'ruche user grant carla --role operator --stack shop --allow port:443 --allow images --allow port:80;',
+    );
+  });
+
+  test('has no command if only the token lacks it', async () => {
+    expect(await refusalFor('dana', ['port'])).toMatch(/you lack \(port:80\); this token is limited/);
+  });
+});

@@ -6,12 +6,13 @@ import {
   advise,
   canonicalServiceSpec,
   checkLabelIsKnown,
-  commandOf,
+  type Explanation,
   equalCanonical,
   execCreateSchema,
-  type Grant,
   type Meta,
   networkCreateSchema,
+  Permissions,
+  type Privilege,
   presentServiceSpec,
   registryOf,
   type Service,
@@ -61,14 +62,13 @@ export function check(
   const { permissions } = context;
   const stack = stackOf({ Spec });
   requireOperator(context);
-  const grant = permissions.operatorGrant(stack);
-  if (grant === undefined)
+  if (!permissions.operates(stack))
     throw denied(
       stack === undefined
         ? advise`${what} belongs to no stack; use ${{ Kind: 'deploy' }}, or set the label ${STACK_LABEL} to one of your stacks`
         : `you are not an operator of stack ${stack}`,
     );
-  const missing = new Set<string>();
+  const missing = new Set<Privilege>();
   for (const requirement of requirements) {
     if (typeof requirement !== 'string')
       throw denied(`${what} sets ${requirement.field}, which requires the admin role`);
@@ -79,14 +79,23 @@ export function check(
     if (privilege.startsWith('label:')) checkLabelIsKnown(privilege.slice('label:'.length));
   if (missing.size > 0)
     throw denied(
-      `${what} requires privileges that you lack (${formatList([...missing])}); an administrator can add them with: ${grantCommand(grant, missing)}`,
+      advise`${what} requires privileges that you lack (${formatList([...missing])})${adviseOnGrant(permissions, stack, [...missing])}`,
     );
 }
 
-/** The command replaces the grant, so it repeats the scope and the present privileges. */
-function grantCommand({ Stack, PreviewsOnly, Allow = [] }: Grant, missing: ReadonlySet<string>): string {
+/**
+ * The command replaces the user's grant, so it repeats the scope and the present privileges. They must be those of the
+ * user and not those of a limited token, or the command would take the others away.
+ */
+function adviseOnGrant({ owner }: Permissions, stack: string | undefined, needed: readonly Privilege[]): Explanation {
+  if (owner === undefined) return '; ask an administrator to grant them';
+  const ofOwner = new Permissions(owner.Grants);
+  const missing = needed.filter((privilege) => !ofOwner.allowsIn(stack, privilege));
+  const grant = ofOwner.operatorGrant(stack);
+  if (grant === undefined || missing.length === 0) return '';
+  const { Stack, PreviewsOnly, Allow = [] } = grant;
   const scope = { ...(Stack !== undefined && { Stack }), ...(PreviewsOnly && { PreviewsOnly }) };
-  return commandOf({ Kind: 'grant-privileges', ...scope, Allow: [...Allow, ...missing] });
+  return advise`; an administrator can add them with: ${{ Kind: 'grant-privileges', User: owner.Name, ...scope, Allow: [...Allow, ...missing] }}`;
 }
 
 /** Like `check`. It also keeps operators from taking the names that other stacks refer to. */

@@ -3,14 +3,22 @@ import { parseRouteHost } from '../ingress/host-name.ts';
 import { parentStackOf } from '../stack/preview-name.ts';
 import type { Grant, Privilege } from './grant.ts';
 
+interface GrantOwner {
+  readonly Name: string;
+  readonly Grants: readonly Grant[];
+}
+
 /** What a list of grants permits. The stack `undefined` stands for the objects outside stacks. */
 export class Permissions {
   readonly grants: readonly Grant[];
+  /** The user with all their grants, of which a token may have only a part. Unset if the grants come from groups. */
+  readonly owner: GrantOwner | undefined;
   readonly #grantedAt: number;
 
   /** @param grantedAt The wall time in milliseconds since which the grants have been as they are. */
-  constructor(grants: readonly Grant[], grantedAt = Number.NEGATIVE_INFINITY) {
+  constructor(grants: readonly Grant[], grantedAt = Number.NEGATIVE_INFINITY, owner?: GrantOwner) {
     this.grants = grants;
+    this.owner = owner;
     this.#grantedAt = grantedAt;
   }
 

@@ -23,6 +23,11 @@ export function advise(literals: TemplateStringsArray, ...parts: readonly Part[]
   );
 }
 
+/** Returns the end of a sentence that offers a remedy as an alternative, or nothing if that would be refused now. */
+export function orRun(remedy: Remedy | undefined): Explanation {
+  return remedy === undefined ? '' : advise`, or run: ${remedy}`;
+}
+
 function adviceOf(part: Part): Advice<Remedy> {
   if (part instanceof Advice) return part;
   return typeof part === 'object' ? new Advice(commandOf(part), [part]) : new Advice(String(part), []);

@@ -42,7 +42,6 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'list-trash': () => 'ruche volume ls --trash',
   'list-trust-rules': () => 'ruche sso trust ls',
   'list-volumes': () => 'ruche volume ls',
-  'log-in-to-registry': () => 'ruche registry login REGISTRY',
   'plan-deployment': () => 'ruche deploy --dry-run',
   'print-join-command': () => 'ruche join-token worker',
   'print-unlock-key': () => 'docker swarm unlock-key',
@@ -61,6 +60,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'activate-node': ({ NodeID, Name = NodeID }) => line('ruche node update --availability active', Name),
   'set-public-address': ({ NodeID, Name = NodeID }) =>
     line('ruche node update --label-add ruche.public-address=ADDRESS', Name),
+  'promote-node': ({ Node }) => line('ruche node update --role manager', Node),
   'remove-node': ({ Node, IsForced }) => line('ruche node rm', IsForced && '--force', Node),
   'set-node-label': ({ Node, Label, Value }) => line('ruche node update --label-add', `${Label}=${Value}`, Node),
   'set-cluster-label': ({ Label, Value }) => line('ruche cluster update --label-add', `${Label}=${Value}`),
@@ -77,9 +77,9 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'unpause-container': ({ Container }) => line('docker unpause', Container),
 
   'trust-author': ({ User }) => line('ruche deploy --trust', User),
-  'grant-privileges': ({ Stack, PreviewsOnly, Allow }) =>
+  'grant-privileges': ({ User, Stack, PreviewsOnly, Allow }) =>
     line(
-      'ruche user grant USER --role operator',
+      `${line('ruche user grant', User)} --role operator`,
       ...option('--stack', Stack),
       PreviewsOnly && '--previews-only',
       ...repeated('--allow', Allow),
@@ -92,6 +92,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'deploy-detached': ({ Service }) => line('ruche deploy --detach', Service),
   'inspect-rollout': ({ Service }) => line('ruche rollout status', Service),
   'list-runs': ({ Service }) => line('ruche cron ls', Service),
+  'remove-constraint': ({ Service, Constraint }) => line('docker service update --constraint-rm', Constraint, Service),
   'remove-service': ({ Service }) => line('docker service rm', Service),
   'require-affinity': ({ Service }) => line('docker service update --label-add ruche.volume.affinity=require', Service),
   'restore-earlier-data': ({ Service }) => line('ruche restore', Service, '--at', 'TIME'),
@@ -123,7 +124,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'roll-back-stack': ({ Stack, Revision, WithData }) => line('ruche rollback', Stack, Revision, WithData && '--data'),
   'trash-stack': ({ Stack }) => line('ruche stack rm', Stack, '--volumes'),
   'remove-stack': ({ Stack }) => line('ruche stack rm', Stack),
-  'remove-preview': ({ Stack }) => line('ruche stack rm', Stack, '--preview', 'NAME'),
+  'remove-preview': ({ Stack, Preview }) => line('ruche stack rm', Stack, '--preview', Preview),
   'enable-previews': ({ Stack, Allow, MaxReplicas, MaxNetworks, Memory }) =>
     line(
       'ruche stack previews enable',
@@ -134,7 +135,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
       ...option('--memory', Memory),
     ),
   'remove-image': ({ Stack, Image }) => line('ruche image rm', ...option('--stack', Stack), Image),
-  'store-registry-login': ({ Stack, Registry }) => line('ruche registry login --stack', Stack, Registry),
+  'store-registry-login': ({ Stack, Registry }) => line('ruche registry login', ...option('--stack', Stack), Registry),
   'set-variable': ({ Name }) => line('ruche env set', Name),
   'remove-variable': ({ Name }) => line('ruche env rm', Name),
   'rotate-config': ({ Name }) => line('ruche config rotate', Name, 'FILE'),

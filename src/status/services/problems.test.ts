@@ -32,7 +32,7 @@ test('explains that a task waits for the node that has its data', () => {
 });
 
 test.each<[ImagePin | undefined, string]>([
-  [undefined, 'Check the image name'],
+  [undefined, 'Check the image name. A private image needs "ruche registry login docker.io"'],
   [{ Source: 'registry', Digest: 'sha256:a' }, 'may have deleted the pinned digest'],
   [{ Source: 'cluster', Images: [] }, 'built or loaded in the cluster'],
 ])('the advice for a missing image depends on its pin: %j', (Pin, advice) => {

@@ -11,18 +11,22 @@ import {
   errorReasonOf,
   fixConditions,
   hasTasks,
-  type ImagePin,
+  imageReferenceOf,
   isHealthReason,
   isJob,
   isTerminal,
   nameOf,
+  parentStackOf,
   parseInstant,
   pinOf,
   probeProblem,
+  type Remedy,
+  registryOfImage,
   type Service,
+  type ServiceSpec,
+  STACK_LABEL,
   serviceModeKind,
   type Task,
-  type TaskErrorReason,
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -213,8 +217,7 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
 function causeOfNotRunning(view: View, task: Task, now: Instant): Cause {
   const { State, Message, Err = '' } = task.Status;
   const reason = task.Status.Reason;
-  const pin = pinOf(view.template(task.ServiceID, task.Internal.SpecVersion)?.Image);
-  const errorCause = causeOfError(errorReasonOf(task.Status), Err || Message, pin);
+  const errorCause = causeOfError(view, task, Err || Message);
   if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
     return { Reason: 'health', Message };
   const waitCause = isTerminal(State) ? undefined : causeOfWait(view, task, now);
@@ -292,15 +295,15 @@ function describeFencingWait(view: View, task: Task, now: Instant): Cause | unde
   return undefined;
 }
 
-function causeOfError(reason: TaskErrorReason | undefined, Message: string, pin: ImagePin | undefined): Cause {
-  switch (reason) {
+function causeOfError(view: View, task: Task, Message: string): Cause {
+  switch (errorReasonOf(task.Status)) {
     case 'unhealthy':
     case 'exit-unhealthy':
       return { Reason: 'health', Message };
     case 'image-pending':
       return { Reason: 'waiting', Message };
     case 'image-unavailable':
-      return { Reason: 'image', Message, Hint: imageHint(pin) };
+      return { Reason: 'image', Message, Hint: imageHint(view, task) };
     case 'exit-out-of-memory':
       return { Reason: 'crash', Message, Hint: 'Raise --limit-memory, or free memory on the node.' };
     case 'exit':
@@ -314,12 +317,20 @@ function causeOfError(reason: TaskErrorReason | undefined, Message: string, pin:
 }
 
 /** A pin proves that the name was right when the service was deployed. */
-function imageHint(pin: ImagePin | undefined): string {
-  const login = `A private image needs ${quoteCommand({ Kind: 'log-in-to-registry' })} or --with-registry-auth.`;
+function imageHint(view: View, task: Task): string {
+  const pin = pinOf(view.template(task.ServiceID, task.Internal.SpecVersion)?.Image);
+  const login = `A private image needs ${quoteCommand(registryLogin(view.get('service', task.ServiceID)?.Spec ?? {}))} or --with-registry-auth.`;
   if (pin === undefined) return `Check the image name. ${login}`;
   if (pin.Source === 'cluster')
     return `The image was built or loaded in the cluster, and this node cannot get it. Check its copies with ${quoteCommand({ Kind: 'list-images' })}.`;
   return `The registry may have deleted the pinned digest. To use the tag's current one, run ${quoteCommand({ Kind: 'deploy-newest-images' })}, or force an update of the service. ${login}`;
+}
+
+/** Operators can store a login only for their stack. A preview uses that of its parent. */
+function registryLogin(spec: ServiceSpec): Remedy {
+  const stack = spec.Labels?.[STACK_LABEL];
+  const scope = stack === undefined ? {} : { Stack: parentStackOf(stack) ?? stack };
+  return { Kind: 'store-registry-login', ...scope, Registry: registryOfImage(imageReferenceOf(spec)) };
 }
 
 function describeWait({ Status, DesiredState, Internal }: Task, now: Instant): string {

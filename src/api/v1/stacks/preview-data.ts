@@ -3,22 +3,25 @@ import { compareText, formatList } from '../../../base/index.ts';
 import { describeSnapshot, type Plan, type VolumeRecordInfo } from '../../../contract/index.ts';
 import { type DeploymentPlan, type Finding, finding, warning } from '../../../control/index.ts';
 import {
+  advise,
   type BackupSnapshot,
-  COMMAND,
+  type Explanation,
   isInHistory,
   localVolumeMounts,
   nameInPreview,
+  orRun,
   type PreviewName,
   parsePreviewStack,
-  quoteCommand,
   type ServiceSpec,
   stackId,
   type VolumeStep,
 } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
 import { denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { backupRemedy } from '../volumes/backup-remedy.ts';
 import { availableBackups } from '../volumes/choice/catalog.ts';
 import { openCatalog } from '../volumes/choice/routes.ts';
 import { authorizeReading, prepareRestore } from '../volumes/restores.ts';
@@ -37,7 +40,7 @@ type SourceRecord = Pick<VolumeRecordInfo, 'ID' | 'Name' | 'IsReplicated' | 'Bra
 /** A preview gets the present data, even from a node whose clock is ahead. */
 const END_OF_TIME = '9999-01-01T00:00:00Z';
 
-const unavailable = (reason: string) => invalid(`the preview cannot start with data, because ${reason}`);
+const unavailable = (reason: Explanation) => invalid(advise`the preview cannot start with data, because ${reason}`);
 const isDump = ({ snapshot }: DataSource) => snapshot.Kind === 'dump';
 
 /**
@@ -56,7 +59,7 @@ export async function planPreviewData(
   const preview = parsePreviewStack(stack);
   if (preview === undefined) throw unavailable(`${stack} is not a preview`);
   if (view.get('stack', stackId(stack))?.Preview?.IsComplete) {
-    const message = `The preview keeps its data. For a new copy, remove it first with "${COMMAND.stackRm} --preview".`;
+    const message = advise`The preview keeps its data. For a new copy, remove it first with "${{ Kind: 'remove-preview', Stack: preview.parent, Preview: preview.name }}".`;
     return { steps: [], findings: [finding('note', 'data', stack, message)] };
   }
   if (exchange.identity?.permissions.operates(preview.parent) === false)
@@ -66,7 +69,7 @@ export async function planPreviewData(
   const nodes = new Map(Fit?.Volumes?.map(({ Name, NodeID }) => [Name, NodeID]));
   if (nodes.size === 0) throw unavailable(Fit?.Reason ?? 'the plan places no volume on a node');
   const placed = [...nodes.keys()];
-  const { sources, findings } = await findSources(ports, exchange, preview, placed);
+  const { sources, findings } = await findSources(ports, exchange, view, preview, placed);
   const specs = proposed.content.Services.map(({ Spec }) => Spec);
   for (const volume of unplacedVolumes(stack, specs, placed))
     findings.push(startsEmpty(volume, 'the deployment starts no task that mounts it'));
@@ -126,15 +129,22 @@ function startsEmpty(volume: string, reason: string): Finding {
   return warning('data-not-restored', volume, `${volume} starts empty, because ${reason}`);
 }
 
-async function findSources(ports: ApiPorts, exchange: Exchange, preview: PreviewName, volumes: readonly string[]) {
+async function findSources(
+  ports: ApiPorts,
+  exchange: Exchange,
+  view: View,
+  preview: PreviewName,
+  volumes: readonly string[],
+) {
   const { parent } = preview;
   const catalog = await openCatalog(ports, exchange);
   const { Snapshots: local } = await catalog.local();
   const saved = await (local.length === 0 ? catalog.backups() : availableBackups(catalog));
   const sources = chooseSources(preview, volumes, catalog.records, [...saved, ...local]);
   if (sources.length === 0) {
-    const advice = `add the label ruche.volume.snapshots, or run ${quoteCommand({ Kind: 'back-up' })}`;
-    throw unavailable([`the volumes of ${parent} have no snapshot`, ...catalog.notes, advice].join('; '));
+    const advice = advise`add the label ruche.volume.snapshots${orRun(backupRemedy(view))}`;
+    const facts = [`the volumes of ${parent} have no snapshot`, ...catalog.notes].join('; ');
+    throw unavailable(advise`${facts}; ${advice}`);
   }
   const findings = volumes.map((volume): Finding => {
     const source = sources.find((each) => each.volume === volume);

@@ -128,7 +128,7 @@ test('never takes a host name that another stack serves, exactly or with a wildc
   expect((await plan(admin, withLabels(web(), route('a.blog.test')))).body.message).toContain('a wildcard route');
   expect((await plan(admin, withLabels(web(), route('a.news.test')))).body.message).toContain('another stack');
   expect((await plan(ci, withLabels(web(), route('a.other.test')))).body.message).toContain(
-    "ruche user grant USER --role operator --stack shop --previews-only --allow 'host:*.shop.test' --allow host:a.other.test",
+    "ruche user grant ci --role operator --stack shop --previews-only --allow 'host:*.shop.test' --allow host:a.other.test",
   );
 });
 

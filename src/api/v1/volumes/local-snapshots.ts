@@ -14,13 +14,14 @@ import {
   advise,
   type BackupSnapshot,
   clockOffsetMs,
-  commandOf,
+  type Explanation,
   hasSnapshots,
   isHostPath,
   isJob,
   type Node,
   type NodeId,
   nameOf,
+  orRun,
   type Permissions,
   parseReplicaHostnames,
   type ReportedSnapshot,
@@ -40,6 +41,7 @@ import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
+import { backupRemedy } from './backup-remedy.ts';
 import { replicasMounting } from './copies.ts';
 
 /** A node responds from its memory. */
@@ -235,12 +237,12 @@ function findRecords(view: View, permissions: Permissions | undefined, name: str
   if (records.length > 0) return [...new Set(records)];
   if (ofStack.length === 0) throw controlError('object-not-found', { object: 'volume', id: name });
   throw controlError('volume-refused', {
-    reason: advise`the stack ${name} has no local snapshots; deploy it with "snapshots: 24h" under x-ruche, or run: ${{ Kind: 'back-up' }}`,
+    reason: advise`the stack ${name} has no local snapshots; deploy it with "snapshots: 24h" under x-ruche${orRun(backupRemedy(view))}`,
   });
 }
 
-function describeObstacle(view: View, record: VolumeRecord): string {
+function describeObstacle(view: View, record: VolumeRecord): Explanation {
   if (!record.IsPooled)
-    return `volume ${record.Name} has no local snapshots; deploy its service with the label ruche.volume.snapshots=24h, or run: ${commandOf({ Kind: 'back-up' })}`;
+    return advise`volume ${record.Name} has no local snapshots; deploy its service with the label ruche.volume.snapshots=24h${orRun(backupRemedy(view))}`;
   return describeRecordProblem(view, record) ?? `no task has run with volume ${record.Name} yet`;
 }

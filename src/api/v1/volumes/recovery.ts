@@ -26,6 +26,7 @@ import {
   warning,
 } from '../../../control/index.ts';
 import {
+  advise,
   type BackupSnapshot,
   CLUSTER_RESTORE_ID,
   type ClusterRestore,
@@ -286,7 +287,7 @@ async function recoverNode(
     const node = findSubject(view, 'node', exchange);
     if (node.Status.State === 'down') return node;
     throw invalid(
-      `${nameOf('node', node)} is not down, so it has newer data than its backups; to retire it, use: ${COMMAND.nodeRm} --move-to`,
+      advise`${nameOf('node', node)} is not down, so it has newer data than its backups; to retire it, run "${{ Kind: 'remove-node', Node: nameOf('node', node) }}", and add --move-to for data without a standby`,
     );
   };
   const initial = await consistentView(swarm, signal);

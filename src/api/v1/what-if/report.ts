@@ -23,6 +23,7 @@ import {
   nameOf,
   type Permissions,
   quoteCommand,
+  type Remedy,
   restartPolicy,
   type Service,
 } from '../../../model/index.ts';
@@ -45,7 +46,7 @@ export function describePrediction(
   const { managers, remaining, holds } = prediction.quorum;
   const Risks = [
     ...domains.risks(lose),
-    ...findRisks(prediction),
+    ...findRisks(view, prediction),
     ...blockedDrains(visibleView(view, permissions), drain, prediction),
   ];
   const Domains = domains.predict(lose, prediction);
@@ -84,13 +85,13 @@ function describeService(outcome: ServiceOutcome, nodeName: (id: NodeId) => stri
 }
 
 /** Lists what a scenario breaks, with the critical risks first. */
-export function findRisks({ quorum, services, relocations }: PredictionWithStandbys): Risk[] {
+export function findRisks(view: View, { quorum, services, relocations }: PredictionWithStandbys): Risk[] {
   const risks = services.toSorted(byName).flatMap((outcome) => {
     const own = relocationsOf(relocations, outcome.service);
     return [...serviceRisks(outcome, quorum.holds, own), ...failoverRisks(outcome, own)];
   });
   return [
-    ...quorumRisks(quorum),
+    ...quorumRisks(view, quorum),
     ...risks.filter(({ Critical }) => Critical),
     ...risks.filter(({ Critical }) => !Critical),
   ];
@@ -121,11 +122,20 @@ function blockedDrains(view: View, drain: readonly NodeId[], { services }: Predi
   });
 }
 
-function quorumRisks({ managers, remaining, holds }: Prediction['quorum']): Risk[] {
+function adviseOnManagers(view: View): string {
+  const workers = [...view.list('node')].filter(
+    ({ Internal, Status }) => Internal.Role !== 'manager' && Status.State === 'ready',
+  );
+  const [Node] = workers.map((node) => nameOf('node', node)).sort();
+  const remedy: Remedy = Node === undefined ? { Kind: 'add-node' } : { Kind: 'promote-node', Node };
+  return `Run three managers. To add one, run ${quoteCommand(remedy)}.`;
+}
+
+function quorumRisks(view: View, { managers, remaining, holds }: Prediction['quorum']): Risk[] {
   if (holds) return [];
   const Fix =
     managers < 3
-      ? `Run three managers. To add one, run "${COMMAND.nodeUpdate} --role manager NODE".`
+      ? adviseOnManagers(view)
       : 'Repair any unreachable manager, and place the managers so that a majority survives this failure.';
   const Message = `the managers lose their quorum (${remaining} of ${managers} remain), so no task is replaced`;
   return [{ Kind: 'quorum', Critical: true, Message, Fix }];

@@ -119,7 +119,7 @@ function* tryEachNode(
   for (const node of nodes) {
     const lose = [node.ID];
     const prediction = yield* predict({ lose });
-    const Risks = [...domains.risks(lose), ...findRisks(prediction)];
+    const Risks = [...domains.risks(lose), ...findRisks(initial, prediction)];
     Domains = worstPerHost([...Domains, ...domains.predict(lose, prediction)]);
     if (Risks.length > 0) weak.push({ ID: node.ID, Name: nameOf('node', node), Risks });
   }

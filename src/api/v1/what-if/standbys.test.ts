@@ -64,7 +64,10 @@ test('a service with a lease stops with the quorum, although its node is up', as
   world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'node', object: manager }] }]);
   expect(await predict(world, { lose: [manager.ID] })).toMatchObject({
     Services: [{ Name: 'shop_db', After: 0 }],
-    Risks: [{ Kind: 'quorum' }, { Kind: 'down', Fix: 'Keep the quorum.' }],
+    Risks: [
+      { Kind: 'quorum', Fix: expect.stringMatching(/--role manager host\d+/) },
+      { Kind: 'down', Fix: 'Keep the quorum.' },
+    ],
   });
 });
 

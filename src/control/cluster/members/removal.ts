@@ -1,11 +1,21 @@
 import { formatList, formatMs, type Instant } from '../../../base/index.ts';
-import { clockOffsetMs, modelError, type Node, type NodeId, nameOf, type VolumeRecord } from '../../../model/index.ts';
+import {
+  clockOffsetMs,
+  copyHolderOf,
+  modelError,
+  type Node,
+  type NodeId,
+  nameOf,
+  type Remedy,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { findRepository } from '../../data/backups/index.ts';
 import { controlError } from '../../errors.ts';
 import { cooldownWrites } from '../../network/allocator/index.ts';
 import { findUnstoppedWriter } from '../../replicas/tasks/index.ts';
 import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
-import { canRebuild, isOfGlobalService, mayHaveData } from '../../volumes/records/index.ts';
+import { canRebuild, findRejoinedNode, isOfGlobalService, mayHaveData } from '../../volumes/records/index.ts';
 
 /**
  * Returns the transaction that removes a node and starts the cooldown of its addresses.
@@ -46,11 +56,15 @@ export function rejectAbandonedData(view: View, node: Node): void {
   const isOnOtherNodes = ({ Name }: VolumeRecord) => [...view.find('volumeRecord', 'volume', Name)].length > 1;
   const isDispensable = (record: VolumeRecord) =>
     isOfGlobalService(record) ? isOnOtherNodes(record) : canRebuild(view, record);
-  const names = [...view.find('volumeRecord', 'node', node.ID)]
-    .filter((record) => record.IsRequired && mayHaveData(view, record) && !isDispensable(record))
-    .map(({ Name }) => Name);
-  if (names.length > 0)
-    throw controlError('node-has-data', { node: nameOf('node', node), id: node.ID, data: formatList(names.sort()) });
+  const records = [...view.find('volumeRecord', 'node', node.ID)].filter(
+    (record) => record.IsRequired && mayHaveData(view, record) && !isDispensable(record),
+  );
+  if (records.length === 0) return;
+  const data = formatList(records.map(({ Name }) => Name).sort());
+  const hasStandby = records.some((record) => copyHolderOf(record) !== undefined);
+  const mayHaveCopy = hasStandby || findRepository(view) !== undefined || findRejoinedNode(view, node) !== undefined;
+  const replacement: Remedy | undefined = mayHaveCopy ? { Kind: 'replace-node', NodeID: node.ID } : undefined;
+  throw controlError('node-has-data', { node: nameOf('node', node), data, replacement });
 }
 
 /**

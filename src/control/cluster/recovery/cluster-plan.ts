@@ -163,7 +163,7 @@ function* stateWarnings(view: View, isRehearsal: boolean): Generator<Warning> {
       yield warning(
         'placement',
         Name,
-        `${Name} has the constraint ${pin}; if no new machine matches it, remove it with: ${COMMAND.dockerServiceUpdate} --constraint-rm`,
+        advise`${Name} has the constraint ${pin}; if no new machine matches it, remove it with: ${{ Kind: 'remove-constraint', Service: Name, Constraint: pin }}`,
       );
   }
   for (const { Spec } of [...view.list('stack')].filter(isBeingDeployed))

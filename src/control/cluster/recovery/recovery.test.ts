@@ -490,7 +490,7 @@ test.each([
   const world = new RecoveryWorld([stateful('db', ['data'], spec), web]);
   world.save('db', 'files', 'data');
   const node = world.loseNodeOf('db');
-  expect(() => rejectAbandonedData(world.view, node)).toThrow('has the data in data');
+  expect(() => rejectAbandonedData(world.view, node)).toThrow(/has the data in data.*ruche node replace/);
   world.replace(node.ID);
   world.run(30);
   world.addNode({ labels: { disk: 'ssd' } });

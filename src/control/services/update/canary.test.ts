@@ -47,7 +47,11 @@ test('updates only the canary, waits, and continues after the promotion', () => 
   world.run(60);
   expect(images()).toEqual({ 'web:2': 4 });
   expect(status()?.State).toBe('completed');
-  expect(promote).toThrow('has no canary');
+  expect(promote).toThrow(/has no canary.*docker service rollback web/);
+});
+
+test('advises no rollback for a service that has never been updated', () => {
+  expect(running(4).promote).toThrow(/has no canary$/);
 });
 
 test('rounds a percentage up, and ignores a parallelism of 0', () => {

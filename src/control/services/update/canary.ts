@@ -199,5 +199,8 @@ export function canaryPromotion(service: Service): Transaction {
 /** @throws {RucheError} `canary-absent` if the service has no canary. */
 export function requireCanary(service: Service): void {
   if (service.Internal.Canary === undefined)
-    throw controlError('canary-absent', { service: nameOf('service', service) });
+    throw controlError('canary-absent', {
+      service: nameOf('service', service),
+      hasPreviousSpec: service.PreviousSpec !== undefined,
+    });
 }

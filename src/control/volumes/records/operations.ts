@@ -1,5 +1,6 @@
 /** Finds volume operations, which are moves, restores and imports. */
 import {
+  cancellationOfOperation,
   changesNode,
   isChangingData,
   isDumpPhase,
@@ -56,7 +57,11 @@ export function requireUnlocked(view: View, locks: readonly string[]): void {
   const holder = findLockHolder(view, locks);
   if (holder === undefined) return;
   const kind = changesNode(holder.Spec.Source) ? 'move' : 'restore';
-  throw controlError('volume-operation-conflict', { kind, id: holder.ID });
+  throw controlError('volume-operation-conflict', {
+    kind,
+    id: holder.ID,
+    cancellation: cancellationOfOperation(holder),
+  });
 }
 
 /**

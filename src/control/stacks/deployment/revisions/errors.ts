@@ -1,5 +1,5 @@
 import { plainMessageOf, RucheError } from '../../../../base/index.ts';
-import type { Explanation, StoredStack } from '../../../../model/index.ts';
+import { cancellationOfDeployment, type Explanation, type StoredStack } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { latestRecord, servicesOfStack } from './lookup.ts';
@@ -10,8 +10,9 @@ export const invalidStack = (reason: Explanation) => controlError('stack-invalid
 export function busyStack(view: View, stack: StoredStack): RucheError {
   const params = { name: stack.Spec.Name, revision: latestRecord(stack).Number };
   const [service] = [...servicesOfStack(view, params.name)].find(([, { Internal }]) => Internal.Canary) ?? [];
-  return service === undefined
-    ? controlError('stack-busy', params)
+  const cancellation = cancellationOfDeployment(stack);
+  return service === undefined || cancellation === undefined
+    ? controlError('stack-busy', { ...params, cancellation })
     : controlError('stack-has-canary', { ...params, service });
 }
 

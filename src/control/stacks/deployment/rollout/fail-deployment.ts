@@ -1,8 +1,10 @@
 /** Decides what follows when a deployment fails or is canceled: a rollback, or a stop with a note that explains why. */
 
 import { formatList, type Instant } from '../../../../base/index.ts';
-import { commandOf, quoteCommand, type Remedy } from '../../../../contract/index.ts';
+import { quoteCommand, type Remedy } from '../../../../contract/index.ts';
 import {
+  advise,
+  cancellationOfOperation,
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
@@ -14,6 +16,7 @@ import {
   isScheduled,
   LEVEL_0_7,
   type OperationSpec,
+  orRun,
   type PreReleaseSnapshot,
   type RevisionContent,
   type Service,
@@ -26,6 +29,7 @@ import { controlError } from '../../../errors.ts';
 import { staysCompleted } from '../../../replicas/state/index.ts';
 import { isOutdated } from '../../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
+import { findOperation } from '../../../volumes/records/index.ts';
 import { compareStack, matches, type ServiceChange } from '../revisions/compare.ts';
 import { putDeployment } from '../revisions/deployments.ts';
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
@@ -267,20 +271,18 @@ export function cancelDeployment(view: View, stack: StoredStack, user: string | 
   }
   const [step] = VolumeSteps?.IsRunning ? VolumeSteps.Remaining : [];
   const OperationID = VolumeSteps?.Started.at(-1);
+  const cancellationOf = (id = '') => {
+    const operation = findOperation(view, id);
+    return operation && cancellationOfOperation(operation);
+  };
   if (step !== undefined && OperationID !== undefined) {
-    const command = commandOf({ Kind: `cancel-${step.Kind}`, OperationID });
-    throw controlError('stack-conflict', {
-      reason: `a ${step.Kind} of data is running; to end it and the steps after it, run: ${command}`,
-    });
+    const cancellation = cancellationOf(OperationID);
+    const advice = cancellation ? advise`to end it and the steps after it, run: ${cancellation}` : 'wait for it';
+    throw controlError('stack-conflict', { reason: advise`a ${step.Kind} of data is running; ${advice}` });
   }
   if (Data?.Phase === 'restoring') {
-    const advice =
-      Data.OperationID === undefined
-        ? ''
-        : `, or run: ${commandOf({ Kind: 'cancel-restore', OperationID: Data.OperationID })}`;
-    throw controlError('stack-conflict', {
-      reason: `stack ${stack.Spec.Name} is restoring its data; wait for that${advice}`,
-    });
+    const reason = advise`stack ${stack.Spec.Name} is restoring its data; wait for that${orRun(cancellationOf(Data.OperationID))}`;
+    throw controlError('stack-conflict', { reason });
   }
   const Message = user === undefined ? 'it was canceled' : `it was canceled by ${user}`;
   return putDeployment(failDeployment(view, stack, { Message }, now));

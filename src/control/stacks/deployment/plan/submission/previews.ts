@@ -3,6 +3,7 @@
 import type { Instant } from '../../../../../base/index.ts';
 import {
   advise,
+  COMMAND,
   type Explanation,
   isReservedForPreviews,
   MAX_PREVIEW_STACK_LENGTH,
@@ -113,7 +114,7 @@ export function admitPreview(view: View, stack: string): PreviewSettings | undef
   }
   if (stored === undefined && previewsOf(view, parent).length >= settings.Limit)
     throw refused(
-      advise`the stack ${parent} has reached its limit of previews (${settings.Limit}); remove one with "${{ Kind: 'remove-preview', Stack: parent }}", or ask an administrator to raise the limit`,
+      advise`the stack ${parent} has reached its limit of previews (${settings.Limit}); remove one of those that "${{ Kind: 'list-stacks' }}" lists with "${COMMAND.stackRm} --preview", or ask an administrator to raise the limit`,
     );
   if (stored === undefined) checkUndeployedLimit(view, parent, stack);
   return settings;

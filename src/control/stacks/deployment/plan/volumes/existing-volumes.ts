@@ -9,11 +9,13 @@ import {
   advise,
   COMMAND,
   COMPOSE_HOSTNAME_ADVICE,
+  cancellationOfOperation,
   changesNode,
   describeVolumes,
   desiredReplicas,
   isHostPath,
   type NodeId,
+  orRun,
   parentStackOf,
   quoteCommand,
   type Remedy,
@@ -390,7 +392,7 @@ export function checkNoRestore(view: View, stack: string, usesData: boolean): vo
     return Source.Kind === 'dump' || (usesData && HeldSlots.length > 0);
   });
   if (restore === undefined) return;
-  const reason = advise`data is being restored in the stack ${stack}; wait for that, or run: ${{ Kind: 'cancel-restore', OperationID: restore.ID }}`;
+  const reason = advise`data is being restored in the stack ${stack}; wait for that${orRun(cancellationOfOperation(restore))}`;
   throw controlError('stack-conflict', { reason });
 }
 

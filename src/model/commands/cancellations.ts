@@ -1,0 +1,18 @@
+/** Says whether a cancellation is worth recommending. The planners refuse one after the point of no return. */
+import type { StoredStack } from '../stack/stack.ts';
+import { changesNode, hasOperationEnded, type VolumeOperation } from '../volume/volume-operation.ts';
+import type { Remedy } from './remedy.ts';
+
+/** Returns the remedy that cancels a move or a restore, unless that is putting its data in place or has done so. */
+export function cancellationOfOperation(operation: VolumeOperation): Remedy | undefined {
+  const { ID: OperationID, Spec, Status } = operation;
+  if (hasOperationEnded(operation) || ['swapping', 'reverting', 'starting'].includes(Status.Phase)) return undefined;
+  return { Kind: changesNode(Spec.Source) ? 'cancel-move' : 'cancel-restore', OperationID };
+}
+
+/** Returns the remedy that cancels a deployment, unless that waits for a change of its data or only cleans up. */
+export function cancellationOfDeployment({ Spec, Deployment }: StoredStack): Remedy | undefined {
+  const { Phase, Data, VolumeSteps } = Deployment;
+  if (Phase !== 'rollout' || VolumeSteps?.IsRunning || Data?.Phase === 'restoring') return undefined;
+  return { Kind: 'cancel-deployment', Stack: Spec.Name };
+}
