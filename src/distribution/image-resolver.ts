@@ -233,7 +233,7 @@ export class ManagerImageResolver implements ImageResolver {
     }
   }
 
-  /** A pin without its images still works, for as long as the registry does. */
+  /** A pin without its images works for as long as the registry does, and `imageListingJob` adds them later. */
   async #pinWith(credentials: PullCredentials | undefined, query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
     const pin = { Source: 'registry', Digest: await this.#resolveWith(credentials, query, signal) } as const;
     if (query.lastPin?.Source === 'registry' && query.lastPin.Digest === pin.Digest) return query.lastPin;

@@ -855,11 +855,11 @@ export {
   type AutoscaleState,
   type Canary,
   currentPinOf,
-  hasUnlistedImage,
   isJob,
   type Service,
   type UpdateState,
   type UpdateStatus,
+  unlistedDigestOf,
   withNextJobIteration,
   withSkippedRun,
 } from './service/service.ts';

@@ -29,7 +29,7 @@ export const MAX_CHANGES = 200;
  *
  * Two specs also have different templates if their `Internal.Image` calls for different images. A put without
  * `newVersion` may replace an image in the state `resolving` with its outcome, which the waiting templates then receive.
- * It may also give a service without an image the state `listed`, which its current template then receives.
+ * It may also list the images of the service's digest, which its current template then receives.
  *
  * `Internal.PreviousSpecVersion` identifies the template that matches `PreviousSpec`, and is absent if there is none. A
  * put without `newVersion` keeps both versions and must not change `Spec` or `PreviousSpec`, except for the replica count

@@ -1,4 +1,5 @@
 import {
+  downloadPinOf,
   equalCanonical,
   haveSameTaskEffects,
   imageRequestOf,
@@ -64,8 +65,13 @@ export function listedTemplates(
   index: number,
 ): readonly TaskTemplate[] {
   const { Image } = after.Internal;
-  if (Image?.State !== 'listed' || current === undefined || current.Image !== undefined) return [];
+  if (Image === undefined || current === undefined || !isSameImage(current.Image, Image)) return [];
+  if (!hasListedImages(Image) || hasListedImages(current.Image)) return [];
   return [{ ...current, Image, Internal: { Revision: index } }];
+}
+
+function hasListedImages(image: ServiceImage | undefined): boolean {
+  return downloadPinOf(image)?.Images !== undefined;
 }
 
 function previousVersion(service: Service, existing: readonly TaskTemplate[], specVersion: number): number | undefined {

@@ -19,7 +19,7 @@ import { buildKey, imageReferenceOf, imageRequestOf, originOf, pinDigest, pinOf 
 import { hasBackupSchedule } from './local-volumes.ts';
 import { taskNetworks } from './policies.ts';
 import { fixedPorts, portKey } from './ports.ts';
-import { hasUnlistedImage, type Service } from './service.ts';
+import { type Service, unlistedDigestOf } from './service.ts';
 import {
   endpointSpecSchema,
   type PortConfig,
@@ -96,7 +96,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
         (imageRequestOf(Internal.Image) ?? imageRequestOf(Internal.PreviousImage)) && 'imageRequest',
         Spec.Labels?.['ruche.image.watch'] && 'imageWatch',
         Internal.Image?.State === 'pinned' ? Internal.Image.Warning && 'imageWarning' : undefined,
-        hasUnlistedImage({ Spec, Internal }) ? 'unlistedImage' : undefined,
+        unlistedDigestOf({ Spec, Internal }) && 'unlistedImage',
         allowedRanges({ Spec, Internal }).length > 0 ? 'allowedRange' : undefined,
         Internal.Run && 'run',
         Internal.RouteTransfer && 'routeTransfer',

@@ -177,7 +177,9 @@ export function currentPinOf({ Spec, Internal }: Service): ImagePin | undefined 
   return Digest === undefined ? pinOf(Internal.Image) : { Source: 'registry', Digest };
 }
 
-/** Reports whether a service names its image by a digest whose images no manager has listed yet. */
-export function hasUnlistedImage({ Spec, Internal }: Pick<Service, 'Spec' | 'Internal'>): boolean {
-  return Internal.Image === undefined && digestOfReference(imageReferenceOf(Spec)) !== undefined;
+/** Returns the registry's digest that a service runs, if no manager has listed its images yet. */
+export function unlistedDigestOf({ Spec, Internal }: Pick<Service, 'Spec' | 'Internal'>): string | undefined {
+  if (Internal.Image === undefined) return digestOfReference(imageReferenceOf(Spec));
+  const pin = pinOf(Internal.Image);
+  return pin?.Source === 'registry' && pin.Images === undefined ? pin.Digest : undefined;
 }

@@ -231,6 +231,20 @@ describe('listing', () => {
     expect(transferable(world)).toEqual([[pinDigest(WEDNESDAY)], [pinDigest(WEDNESDAY)]]);
   });
 
+  test('completes a pin that has no images, and replaces no task then or in a later update', () => {
+    const world = new ImageWorld();
+    world.create('app:1', { pin: MONDAY });
+    const [{ ID, Version }, tasks] = [world.stored(), world.runningIds()];
+    expect(listing.input(world.view, ID)?.reference).toBe(`app:1@${pinDigest(MONDAY)}`);
+    expect(finish(world, listing, { ...listed, Source: 'registry', Digest: pinDigest(TUESDAY) })).toBe(false);
+    finish(world, listing, listed);
+    expect([world.stored().Version, [...listing.keys(world.view)]]).toEqual([Version, []]);
+    expect(world.stored().Internal.Image).toEqual({ State: 'pinned', Pin: listed });
+    expect(transferable(world)).toEqual([[pinDigest(WEDNESDAY)], [pinDigest(WEDNESDAY)]]);
+    world.update((spec) => ({ ...spec, Labels: { team: 'shop' } }));
+    expect(world.runningIds()).toEqual(tasks);
+  });
+
   test('forgets the images with their digest, and gets them back in a rollback', () => {
     const world = new ImageWorld();
     world.create(`app:1@${pinDigest(MONDAY)}`);

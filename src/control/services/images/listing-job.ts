@@ -1,11 +1,14 @@
 import {
   hasFeatureLevel,
-  hasUnlistedImage,
   type ImagePin,
   imageReferenceOf,
   LEVEL_0_7,
+  pinDigest,
+  pinnedReference,
   type Service,
+  type ServiceImage,
   STACK_LABEL,
+  unlistedDigestOf,
 } from '../../../model/index.ts';
 import type { Commit, View } from '../../../store/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
@@ -19,8 +22,9 @@ const MAX_CONCURRENT_LISTINGS = 4;
 const MAX_BACKOFF_MS = 3_600_000;
 
 /**
- * Stores which images a registry has under a digest that a client wrote into a service, so that the nodes can get them from
- * each other while the registry is down. It never changes what runs. Its keys are service IDs.
+ * Stores which images a registry has under the digest that a service runs, so that the nodes can get them from each other while
+ * the registry is down. A client wrote that digest, or a tag was pinned to it without its images. The job never changes what runs.
+ * Its keys are service IDs.
  */
 export function imageListingJob(resolver: Pick<ImageResolver, 'resolve'>): LeaderJob<ImageQuery, ImagePin> {
   return {
@@ -32,10 +36,11 @@ export function imageListingJob(resolver: Pick<ImageResolver, 'resolve'>): Leade
     changedKeys,
     input(view, id) {
       const service = view.get('service', id);
-      if (!isUnlisted(service) || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
+      const Digest = service && unlistedDigestOf(service);
+      if (service === undefined || Digest === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
       const { Spec, Internal } = service;
       return {
-        reference: imageReferenceOf(Spec),
+        reference: pinnedReference(imageReferenceOf(Spec), { Source: 'registry', Digest }, undefined),
         stack: Spec.Labels?.[STACK_LABEL],
         credentials: Internal.Credentials,
       };
@@ -44,8 +49,11 @@ export function imageListingJob(resolver: Pick<ImageResolver, 'resolve'>): Leade
     perform: (query, signal) => resolver.resolve(query, signal),
     record(view, id, outcome) {
       const service = view.get('service', id);
-      if (!isUnlisted(service) || outcome.kind === 'failed') return undefined;
-      const Image = { State: 'listed', Pin: outcome.result } as const;
+      if (service === undefined || outcome.kind === 'failed') return undefined;
+      const Pin = outcome.result;
+      if (unlistedDigestOf(service) !== pinDigest(Pin)) return undefined;
+      const stored = service.Internal.Image;
+      const Image: ServiceImage = stored?.State === 'pinned' ? { ...stored, Pin } : { State: 'listed', Pin };
       return putIfUnchanged('service', { ...service, Internal: { ...service.Internal, Image } });
     },
   };
@@ -63,6 +71,6 @@ function* changedKeys({ changes }: Commit, view: View): Iterable<string> {
   }
 }
 
-function isUnlisted(service: Service | undefined): service is Service {
-  return service !== undefined && hasUnlistedImage(service);
+function isUnlisted(service: Service | undefined): boolean {
+  return service !== undefined && unlistedDigestOf(service) !== undefined;
 }
