@@ -325,8 +325,11 @@ export const controlError = defineErrors({
   'stack-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'operation-in-progress': {
     kind: 'conflict',
-    message: ({ kind, hasStack }: { kind: string; hasStack: boolean }) =>
-      `a ${kind} is still in progress: ${hasStack ? `wait for it with "${COMMAND.stackWait}", or end it with "${COMMAND.stackCancel}"` : 'wait for it, and try again'}`,
+    message: ({ kind, hasStack, isCancelable }: { kind: string; hasStack: boolean; isCancelable: boolean }) => {
+      if (!hasStack) return `a ${kind} is still in progress: wait for it, and try again`;
+      const alternative = isCancelable ? `, or end it with "${COMMAND.stackCancel}"` : '';
+      return `a ${kind} is still in progress: wait for it with "${COMMAND.stackWait}"${alternative}`;
+    },
   },
   'stack-busy': {
     kind: 'conflict',

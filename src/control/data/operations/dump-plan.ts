@@ -5,6 +5,7 @@ import {
   advise,
   type BackupSnapshot,
   backupRecordId,
+  cancellationOfDeployment,
   type DumpSource,
   dataMounts,
   dataNameOf,
@@ -15,6 +16,7 @@ import {
   type Node,
   nameOf,
   nextLoader,
+  orRun,
   rebuildsVolumes,
   STACK_LABEL,
   stackId,
@@ -82,11 +84,12 @@ export function findLoader(
     throw impossible(
       advise`${name} has no task to load the dump; scale it up, or run: ${{ Kind: 'restart', Service: name }}`,
     );
-  const { Phase = 'ended', VolumeSteps } = view.get('stack', stackId(Stack ?? ''))?.Deployment ?? {};
+  const stack = view.get('stack', stackId(Stack ?? ''));
+  const { Phase = 'ended', VolumeSteps } = stack?.Deployment ?? {};
   // A deployment that waits for this dump does not change its loader meanwhile.
-  if (Stack !== undefined && Phase !== 'ended' && nextLoader(VolumeSteps) !== name)
+  if (stack !== undefined && Phase !== 'ended' && nextLoader(VolumeSteps) !== name)
     throw impossible(
-      advise`the stack ${Stack} is being deployed; wait for that, or run: ${{ Kind: 'cancel-deployment', Stack }}`,
+      advise`the stack ${Stack} is being deployed; wait for that${orRun(cancellationOfDeployment(stack))}`,
     );
   const { SpecVersion } = service.Internal;
   const Snapshot = { ID, Path, SizeBytes };

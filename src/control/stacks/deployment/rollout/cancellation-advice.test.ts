@@ -1,12 +1,15 @@
 import { expect, test } from 'vitest';
 import { OperationWorld } from '../../../../../test/support/control/operation-world.ts';
-import { job, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
+import { job, service } from '../../../../../test/support/control/stack-world.ts';
 import { RucheError } from '../../../../base/index.ts';
 import { hasOperationEnded } from '../../../../model/index.ts';
 import { operationCancellation } from '../../../data/operations/index.ts';
 import { listOperations, requireNoOperation } from '../../../volumes/records/index.ts';
 import { busyStack } from '../revisions/errors.ts';
 import { cancelDeployment } from './fail-deployment.ts';
+
+const Mounts = [{ Type: 'volume', Source: 'shop_data', Target: '/data' }] as const;
+const db = service('db', 'db:1', { Labels: { 'ruche.backup.restore-command': 'load' }, container: { Mounts } });
 
 function refusalOf(request: () => unknown): RucheError | undefined {
   try {
@@ -22,8 +25,7 @@ const offersCancellation = ({ remedies }: RucheError) => remedies.some(({ Kind }
 
 test.each(['files', 'dump'] as const)('an error offers to cancel a restore of %s only while that works', (kind) => {
   const world = new OperationWorld();
-  const Mounts = [{ Type: 'volume', Source: 'shop_data', Target: '/data' }] as const;
-  world.deploy([service('db', 'db:1', { Labels: { 'ruche.backup.restore-command': 'load' }, container: { Mounts } })]);
+  world.deploy([db]);
   const { NodeID } = world.assignedTask(world.named('db').ID);
   world.startRestore(world.snapshot('db', kind));
   const offers = new Set<boolean>();
@@ -41,13 +43,17 @@ test.each(['files', 'dump'] as const)('an error offers to cancel a restore of %s
 });
 
 test('an error offers to cancel a deployment only while that works', () => {
-  const world = new StackWorld();
-  world.deploy([service('web', 'web:1'), service('old', 'old:1')]);
-  world.start([service('web', 'web:2'), job('migrate', 'job:1')]);
+  const world = new OperationWorld();
+  world.deploy([db, service('web', 'web:1'), service('old', 'old:1')]);
+  const dump = world.snapshot('db', 'dump');
+  world.start([db, service('web', 'web:2'), job('migrate', 'job:1')]);
   const offers = new Set<boolean>();
   world.finish(() => {
-    const refusal = refusalOf(() => cancelDeployment(world.view, world.stack, undefined, world.clock.now()));
-    expect(offersCancellation(busyStack(world.view, world.stack))).toBe(refusal === undefined);
+    if (world.stack.Deployment.Phase === 'ended') return;
+    const refusal = refusalOf(() => cancelDeployment(world.view, world.stack, undefined, world.now));
+    const ofRestore = refusalOf(() => world.startRestore(dump)) ?? expect.unreachable();
+    for (const error of [busyStack(world.view, world.stack), ofRestore])
+      expect(offersCancellation(error)).toBe(refusal === undefined);
     offers.add(refusal === undefined);
   });
   expect(offers).toEqual(new Set([true, false]));

@@ -1,4 +1,5 @@
 import {
+  cancellationOfDeployment,
   hasFeatureLevel,
   LEVEL_0_7,
   type StackOperation,
@@ -67,7 +68,8 @@ export function endFailingRestarts(view: View, rivals: readonly StackOperation[]
     const { Kind: kind, Stacks } = rival.Operation;
     const ended = kind === 'restart' ? endFailingDeployment(view, rival, now) : undefined;
     if (ended !== undefined) return putDeployment(ended);
+    const isCancelable = cancellationOfDeployment(rival) !== undefined;
     // The caller may not be allowed to see the other stacks of the operation.
-    throw controlError('operation-in-progress', { kind, hasStack: Stacks.length > 0 });
+    throw controlError('operation-in-progress', { kind, hasStack: Stacks.length > 0, isCancelable });
   });
 }
