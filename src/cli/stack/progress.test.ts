@@ -135,3 +135,17 @@ test('the command to roll back appears as soon as visitors get errors', () => {
   display.close();
   expect(writes.join('')).toContain('To roll back now:   ruche rollback shop 1');
 });
+
+test('a terminal erases a wait that has ended, and a log keeps it', () => {
+  const waitOn = (terminal: object) => {
+    const { writes, display } = open(terminal);
+    display.update(status([entry('web', { State: 'done', Ready: 2 })]));
+    display.showWait(['Waiting for the standby of web.']);
+    display.showWait([]);
+    display.close();
+    return writes.filter((text) => text.includes('Waiting for the standby'));
+  };
+  expect(waitOn({})).toEqual(['[0:00] Waiting for the standby of web.\n']);
+  // Only a frame turns wrapping off, and the next frame replaces it.
+  expect(waitOn({ isTTY: true, columns: 80 })).toEqual([expect.stringContaining('\x1b[?7l')]);
+});

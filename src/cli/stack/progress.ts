@@ -29,6 +29,8 @@ export interface ProgressDisplay {
   update(status: DeploymentStatus): void;
   /** Prints a line that stays. */
   announce(line: string): void;
+  /** Says what the command waits for after the last update. A terminal shows only the lines of the latest call. */
+  showWait(lines: readonly string[]): void;
   /** Stops the timers, and leaves the last state on the screen. */
   close(): void;
 }
@@ -38,6 +40,7 @@ interface Renderer {
   /** @param notice Tells the user what to do, if the deployment waits for a person. */
   show(rows: readonly Row[], notice: readonly string[]): void;
   announce(line: string): void;
+  showWait(lines: readonly string[]): void;
   close(): void;
 }
 
@@ -82,6 +85,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
         );
     },
     announce,
+    showWait: (lines) => renderer.showWait(lines),
     close() {
       stall.close();
       advice.close();
@@ -232,6 +236,10 @@ class AppendedLines implements Renderer {
     this.#heartbeat.refresh();
   }
 
+  showWait(lines: readonly string[]): void {
+    for (const line of lines) this.announce(line);
+  }
+
   close(): void {
     clearInterval(this.#heartbeat);
     for (const { timer } of this.#deferred.values()) clearTimeout(timer);
@@ -285,6 +293,10 @@ class LiveTable implements Renderer {
     this.#replace([]);
     this.#screen.write(terminalText(`${line}\n`));
     this.#draw();
+  }
+
+  showWait(lines: readonly string[]): void {
+    this.show(this.#rows, lines);
   }
 
   close(): void {

@@ -129,13 +129,14 @@ async function waitForPendingWork(
   fetchAgain: () => Promise<DeploymentStatus | undefined>,
   display: ProgressDisplay,
 ): Promise<DeploymentStatus> {
-  for (const work of pendingWork(ended)) display.announce(printable(`Waiting for ${work}.`));
+  display.showWait(pendingWork(ended).map((work) => printable(`Waiting for ${work}.`)));
   const giveUpAt = performance.now() + PENDING_WORK_WAIT_MS;
   let status = ended;
   while (pendingWork(status).length > 0 && performance.now() < giveUpAt) {
     await delay(RETRY_DELAY_MS);
     status = (await fetchAgain()) ?? status;
   }
+  display.showWait([]);
   return status;
 }
 
