@@ -47,7 +47,7 @@ export async function restoreAsTyped(fullName: string | undefined, flags: Restor
 export async function restore(name: string | undefined, flags: RestoreFlags, stack = name): Promise<void> {
   if ((flags.snapshot ?? flags.at ?? flags.cancel) === undefined)
     throw usageError(
-      `choose what to restore with --snapshot or --at; to list the snapshots, run: ${commandOf({ Kind: 'search-snapshots', ...(name !== undefined && { Name: name }) })}`,
+      `choose what to restore with --snapshot or --at; to list the snapshots, run: ${commandOf({ Kind: 'search-snapshots' })}`,
     );
   const daemon = await resolveDaemon(flags);
   if (flags.cancel !== undefined) return printPlain(await cancelOperation(daemon, flags.cancel, flags.yes === true));

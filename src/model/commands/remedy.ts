@@ -183,7 +183,7 @@ export const remedySchema = Type.Union(
       ),
       Volume: text(),
     }),
-    Type.Object({ Kind: oneOf('search-snapshots'), Name: optional(text('That of a volume, a service or a stack.')) }),
+    Type.Object({ Kind: oneOf('search-snapshots'), Name: optional(text('That of a volume or a service.')) }),
     Type.Object({ Kind: oneOf('restore-snapshots'), SnapshotIDs: list(text()) }),
     Type.Object({ Kind: oneOf('save-dump'), Service: text(), SnapshotID: text() }),
     Type.Object({

@@ -34,7 +34,7 @@ export async function checkDataRollback(
     const [first] = found;
     if (first === undefined || found.length < snapshot.IDs.length) {
       const cause = Missing.find(({ NodeID }) => NodeID === snapshot.NodeID)?.Reason ?? 'it has expired or was deleted';
-      const reason = advise`the release's snapshot of ${volumes} is not available: ${cause}; for others, run: ${{ Kind: 'search-snapshots', Name: stack }}`;
+      const reason = advise`the release's snapshot of ${volumes} is not available: ${cause}; for others, run: ${{ Kind: 'search-snapshots' }}`;
       throw controlError('stack-conflict', { reason });
     }
     for (const each of found) authorizeLocalSnapshot(view, permissions, each);

@@ -192,7 +192,7 @@ export function dataRollbackTarget(
 ): { readonly number: number; readonly snapshots: readonly TakenSnapshot[] } {
   const refuse = (problem: string) =>
     controlError('stack-conflict', {
-      reason: advise`${problem}; roll back without --data, and see "${{ Kind: 'search-snapshots', Name: Spec.Name }}" for other snapshots`,
+      reason: advise`${problem}; roll back without --data, and see "${{ Kind: 'search-snapshots' }}" for other snapshots`,
     });
   const number = requested?.Number ?? History.findLast(({ Origin }) => Origin === 'deploy')?.RollbackTo;
   const release = History.findLast(({ RollbackTo, Snapshots }) => RollbackTo === number && Snapshots !== undefined);
