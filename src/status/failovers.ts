@@ -253,7 +253,9 @@ function adviseOnRefusal(source: ProtectionSource, group: StandbyGroup, record: 
   let fallback: Advice = { advice: 'restore a backup', Remedies: [] };
   if (toFormerPrimary !== undefined) fallback = { advice: toFormerPrimary.advice, Remedies: [toFormerPrimary.reset] };
   else if (holder !== undefined)
-    fallback = lacksUsableCopy(source, group, holder) ? adviseOnRestore(group) : adviseOnPromotion(view, group, holder);
+    fallback = lacksUsableCopy(source, group, holder)
+      ? adviseOnRestore(view, group)
+      : adviseOnPromotion(view, group, holder);
 
   const rejoined = describeRejoinedData(view, group.records);
   if (rejoined !== undefined) {
@@ -279,10 +281,16 @@ function lacksUsableCopy({ responses }: ProtectionSource, { records }: FailoverG
   return 'refusal' in findPromotableCopy(records, response.inventory, nameOf('node', holder));
 }
 
-function adviseOnRestore({ records }: FailoverGroup): Advice {
-  const Remedies = records.map((record) => remedyOfVolume('list-snapshots', record));
-  const commands = Remedies.map(commandOf).join(' && ');
-  return { advice: `restore a backup or a snapshot; to list them, run: ${commands}`, Remedies };
+function adviseOnRestore(view: View, { records }: FailoverGroup): Advice {
+  const listings = records.map((record) => remedyOfVolume('list-snapshots', record));
+  const resets = acceptedRemedies(
+    view,
+    records.map((record) => remedyOfVolume('reset-volume', record)),
+  );
+  const commands = (remedies: Remedy[]) => remedies.map(commandOf).join(' && ');
+  const restore = `restore a backup or a snapshot; to list them, run: ${commands(listings)}`;
+  const reset = resets.length === 0 ? '' : `; to give the data up instead, run: ${commands(resets)}`;
+  return { advice: restore + reset, Remedies: [...listings, ...resets] };
 }
 
 function adviseOnPromotion(view: View, group: FailoverGroup, holder: Node): Advice {
@@ -313,7 +321,7 @@ function describeUnsyncedGroup(
   const usage = isUsed ? '' : ', which no service uses,';
   const isLacking = lacksUsableCopy(source, group, holder);
   const copy = `the standby ${nameOf('node', holder)} has ${isLacking ? 'no usable' : 'a'} copy`;
-  const { advice, Remedies } = isLacking ? adviseOnRestore(group) : adviseOnPromotion(view, group, holder);
+  const { advice, Remedies } = isLacking ? adviseOnRestore(view, group) : adviseOnPromotion(view, group, holder);
   const Message = `the data of ${volumes} on ${host}${usage} is not available, and ${copy}; ${lead} ${advice}`;
   return { Key: `failover/${ID}`, Message, Remedies, ...(Stack && { Stack }) };
 }

@@ -177,7 +177,7 @@ test.each([
   }
   world.setState(world.primary, 'down');
   const [finding] = failoverFindings(world.withCopy(undefined));
-  expect(finding?.Remedies).toMatchObject([{ Kind: 'list-snapshots', Volume: 'shop_db' }]);
+  expect(finding?.Remedies).toMatchObject([{ Kind: 'list-snapshots', Volume: 'shop_db' }, { Kind: 'reset-volume' }]);
   expect(finding?.Message).not.toContain('--accept-data-loss');
 });
 
