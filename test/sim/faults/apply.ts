@@ -287,12 +287,16 @@ function restoreOlderDisk(world: World, host: Host): (() => void) | undefined {
   if (boot === undefined) return undefined;
   return () => {
     const { acknowledged, lastEntries, lostWithDisk } = world.data;
-    const entriesOf = (name: string) => new Set(host.data.volumes.get(name)?.entries);
-    const before = new Map(Array.from(host.data.volumes.keys(), (name) => [name, entriesOf(name)]));
+    // The trash counts too, because an older state of the cluster can make its generation the current one again.
+    const entriesOnDisk = () => {
+      const written = host.data.describeDisk().filter(({ key }) => !host.data.pool.snapshots.get(key)?.isReceived);
+      return new Set(written.flatMap(({ entries }) => entries));
+    };
+    const before = entriesOnDisk();
     host.data.restoreImage();
+    for (const entry of before.difference(entriesOnDisk())) lostWithDisk.add(entry);
     for (const record of world.view()?.find('volumeRecord', 'node', host.nodeId) ?? []) {
-      const onDisk = entriesOf(record.Name);
-      for (const entry of before.get(record.Name)?.difference(onDisk) ?? []) lostWithDisk.add(entry);
+      const onDisk = new Set(host.data.volumes.get(record.Name)?.entries);
       lastEntries.delete(generationKey(record));
       if (isLeftBehind(record)) continue;
       // A task may start without the later writes only if no standby can tell it about them.

@@ -78,7 +78,7 @@ export class ClusterData {
   /** What each operation has last staged from a standby's copy, by operation and volume. */
   readonly clones = new Map<string, readonly number[]>();
   readonly snapshots: SimulatedSnapshot[] = [];
-  /** The entries that have vanished from a primary's volume because its disk went back to an image. */
+  /** The entries that have vanished from the host that wrote them, because its disk went back to an image. */
   readonly lostWithDisk = new Set<number>();
   /** Set once an older state of the cluster has been restored. The nodes can then have other data than the store says. */
   isStoreOlder = false;
