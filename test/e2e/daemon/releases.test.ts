@@ -46,6 +46,9 @@ describe.each(releases)('an upgrade from version %s', (release) => {
 
   test('keeps the objects, users, task history, images and volumes of its state directory', async () => {
     const { daemon, shell } = await startAfter(`tar -xzf ${fixture}/state.tar.gz`);
+    // The extraction has given the volume a new directory, so a task would wait for the original. In release-data.test.ts,
+    // a disk image keeps the directories, as an upgrade does.
+    await shell('ruche volume reset --yes data');
     await shell('docker service scale --detach web=1');
     await waitForReplicas(daemon, 'web');
     expect(await shell('ruche exec -n web /busybox cat /image /run/secrets/secret /config /data/file')).toBe(
