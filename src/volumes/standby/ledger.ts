@@ -170,9 +170,12 @@ export class StandbyLedger {
   }
 
   /** Holds a snapshot that has arrived. It replaces one from an interrupted sync, but never the complete copy. */
-  noteArrival({ recordId }: StandbyVolume, id: string, signal: AbortSignal): Promise<void> {
+  noteArrival(request: Pick<StreamRequest, 'volume' | 'id' | 'parentId'>, signal: AbortSignal): Promise<void> {
+    const { volume, id, parentId } = request;
+    const { recordId } = volume;
     return this.#lock.run(async () => {
       const complete = entryOf(await this.#read(), recordId);
+      await this.#trashAbandoned(recordId, [id, parentId, complete?.snapshotId]);
       await this.#holdOnly(recordId, [id, complete?.snapshotId]);
     }, signal);
   }
@@ -196,8 +199,9 @@ export class StandbyLedger {
       for (const { recordId, snapshotId } of volumes) await this.#hold(recordId, snapshotId);
       // Move the previous copy to the trash if the new one may not continue it. After a lost primary was restored from
       // an older backup, the previous copy is the only one with the writes in between.
-      for (const { recordId, generation, isUnproven } of volumes) {
+      for (const { recordId, snapshotId, generation, isUnproven } of volumes) {
         const previous = entryOf(state, recordId);
+        await this.#trashAbandoned(recordId, [snapshotId, previous?.snapshotId]);
         if (previous !== undefined && (previous.generation < generation || isUnproven))
           await this.#storage.setTrashed(previous.snapshotId, true);
       }
@@ -296,6 +300,17 @@ export class StandbyLedger {
 
   #snapshotsOf(recordId: string): LocalSnapshot[] {
     return this.#storage.listSnapshots().filter((snapshot) => snapshot.recordId === recordId);
+  }
+
+  /**
+   * Moves the snapshot of an interrupted sync to the trash, unless it is among `continuedIds`. The proof of ancestry covers
+   * only the complete copy. If the primary has returned with an older disk, that snapshot can have writes which it lacks.
+   */
+  async #trashAbandoned(recordId: string, continuedIds: ReadonlyArray<string | undefined>): Promise<void> {
+    for (const { id, isReceived, holds } of this.#snapshotsOf(recordId)) {
+      const isAbandoned = isReceived && holds.includes(standbyHolder(recordId)) && !continuedIds.includes(id);
+      if (isAbandoned) await this.#storage.setTrashed(id, true);
+    }
   }
 
   async #hold(recordId: string, id: string): Promise<void> {

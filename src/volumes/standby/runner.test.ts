@@ -120,7 +120,7 @@ function start() {
       streams.push(stream);
       await hooks.onStream(stream);
       nodeOf(to).snapshots.set(id, { ...snapshot, holds: [], isReceived: true });
-      await nodeOf(to).ledger.noteArrival(volume, id, never);
+      await nodeOf(to).ledger.noteArrival({ volume, id, ...(parentId && { parentId }) }, never);
     },
     commitStandby: (id, request) => nodeOf(id).ledger.commit(request, never),
     compareSnapshot: () => expect.unreachable(),
@@ -205,7 +205,25 @@ test('keeps the last complete copy during an interrupted sync, and continues fro
   await sync();
   expect(streams).toEqual(['files=third from files=first']);
   expect(await b.copy()).toEqual(['third', 'third']);
+  expect(b.trashed).toEqual([]);
 });
+
+test.each(['first', 'fork'])(
+  'keeps what an interrupted sync has brought, if the primary returns with an older disk that has %s',
+  async (content) => {
+    const { a, b, hooks, sync, write } = start();
+    await sync();
+    const restoreImage = a.saveImage();
+    write(a, 'second');
+    hooks.onStream = async (stream) => stream.startsWith('files') && Promise.reject(failure('volume-node-unreachable'));
+    await expect(sync()).rejects.toThrow('a fault');
+    hooks.onStream = async () => undefined;
+    restoreImage();
+    write(a, content);
+    await sync();
+    expect(b.trashed).toEqual(['db=second']);
+  },
+);
 
 test('sends a full stream after a rejected incremental one, and for unrelated data', async () => {
   const { a, b, streams, hooks, sync } = start();

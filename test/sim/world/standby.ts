@@ -51,8 +51,9 @@ export function simulatedStandbyTransport(
         onCloned(receipt, entries);
         return receipt;
       }),
-    async relaySnapshot({ from, to }, { volume, id, parentId }, _onBytes, signal) {
-      await call(to, signal, (data) => data.standby.admit({ volume, ...(parentId && { parentId }) }, signal));
+    async relaySnapshot({ from, to }, request, _onBytes, signal) {
+      const { volume, id, parentId } = request;
+      await call(to, signal, (data) => data.standby.admit(request, signal));
       const snapshot = await call(from, signal, (data) => {
         data.pool.requireIo('read');
         return data.pool.require(id);
@@ -68,7 +69,7 @@ export function simulatedStandbyTransport(
         pool.exists = true;
         if (!pool.snapshots.has(id))
           pool.snapshots.set(id, { ...snapshot, generation: volume.generation, holds, expiresAt: 0, isReceived: true });
-        await standby.noteArrival(volume, id, signal);
+        await standby.noteArrival(request, signal);
       });
     },
     retire: ({ nodeId, current, snapshots }, signal) =>
