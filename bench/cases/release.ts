@@ -13,9 +13,10 @@ import { type Result, summarize } from '../runner/statistics.ts';
 const RELEASE = '0.6.0';
 const FULL = { rounds: 3, megabytes: 300 };
 const QUICK = { rounds: 1, megabytes: 30 };
-const CASES = ['first', 'change'] as const;
+/** The first change can pay for something that later ones reuse. */
+const CASES = ['first', 'change', 'next change'] as const;
 
-type Round = Readonly<Record<(typeof CASES)[number], readonly PhaseTimes[]>>;
+type Round = Readonly<Record<(typeof CASES)[number], PhaseTimes>>;
 
 interface Side {
   readonly name: string;
@@ -81,8 +82,7 @@ async function* compare(
   for (const baseline of baselines)
     for (const release of CASES)
       for (const phase of PHASES) {
-        const samples = (side: Side) =>
-          (results.get(side) ?? []).flatMap((round) => round[release].map((times) => times[phase]));
+        const samples = (side: Side) => (results.get(side) ?? []).map((round) => round[release][phase]);
         const row = { bench: 'release', case: `${name}, ${baseline.name}: ${release}, ${phase}`, unit: 'ms' } as const;
         yield summarize(row, samples(current), samples(baseline));
       }
@@ -98,7 +98,7 @@ async function runRound({ platform, project }: Side, client: Client, signal: Abo
   };
   try {
     await writeProject(directory, project);
-    const round = { first: [await measure()], change: [await measure(), await measure()] };
+    const round = { first: await measure(), change: await measure(), 'next change': await measure() };
     await command.remove(directory);
     return round;
   } finally {

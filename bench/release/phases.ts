@@ -2,6 +2,7 @@
 import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
+import { commandRunnerPid } from '../../test/support/command.ts';
 import { timed } from '../runner/bench.ts';
 import { statOf } from '../runner/process-stat.ts';
 import { COMMAND_TIMEOUT_MS, type Command, type Platform } from './platforms.ts';
@@ -55,7 +56,9 @@ export async function timeRelease(
 /** Counts the commands that have ended, and the client's Docker. */
 function clientCpuMs({ dockerdPid }: Command): number {
   const dockerd = dockerdPid === undefined ? { cpuMs: 0, childrenCpuMs: 0 } : statOf(dockerdPid);
-  return statOf(process.pid).childrenCpuMs + dockerd.cpuMs + dockerd.childrenCpuMs;
+  const runnerPid = commandRunnerPid();
+  const commandsMs = runnerPid === undefined ? 0 : statOf(runnerPid).childrenCpuMs;
+  return commandsMs + dockerd.cpuMs + dockerd.childrenCpuMs;
 }
 
 /** Uses a new connection, which can reach any replica. Returns undefined while nothing serves the port. */

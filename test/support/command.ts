@@ -51,6 +51,11 @@ export function run(command: string, args: readonly string[], options: CommandOp
   return deferred.promise;
 }
 
+/** Returns the ID of the process whose children the commands are, once one has run. */
+export function commandRunnerPid(): number | undefined {
+  return runner?.pid;
+}
+
 function startRunner(): ChildProcess {
   const child = fork(resolve('test/support/command-runner.ts'), {
     execArgv: ['--max-semi-space-size=1'],
