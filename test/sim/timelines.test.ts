@@ -340,7 +340,9 @@ describe('leader crash with three managers', () => {
     });
     const created = history.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
     expect(created.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
-    expectWithin(history.at(/completed: update completed$/), 5 + 2 * 3 + 5, 3 * (STOP + START));
+    const downloads = ['web.1', 'web.2', 'web.3'].map((slot) => downloadOf(history, slot, 5));
+    const downloadTime = downloads.reduce((sum, { start, end }) => sum + end - start, 0);
+    expectWithin(history.at(/completed: update completed$/), 5 + downloadTime + 2 * 3 + 5, 3 * (STOP + START));
   });
 });
 
