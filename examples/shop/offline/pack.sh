@@ -17,6 +17,7 @@ create_root() {
 # The keys of that cache include the address of the registry.
 root=$work/node
 create_root "$root"
+mkdir -p "$root/usr/local/lib"
 npm install --loglevel=error --global --prefix "$root/usr/local" npm@10.9.2
 cp ../package.json ../package-lock.json "$work"
 (cd "$work" && npm ci --loglevel=error --no-audit --cache "$root/var/cache/npm")
