@@ -116,6 +116,7 @@ export { SystemCallError } from './syscalls/native.ts';
 export { kernelNetlink, type Netlink } from './syscalls/netlink.ts';
 export type { LinkKind, NetlinkRequest, NewLink } from './syscalls/netlink-requests.ts';
 export { NAMESPACE_DIRECTORY } from './syscalls/network-namespaces.ts';
+export type { RecordedTable } from './syscalls/nftables.ts';
 export { type FilterInstruction, NativeSocket, type SocketOptions } from './syscalls/socket.ts';
 export { Terminal } from './syscalls/terminal.ts';
 export {

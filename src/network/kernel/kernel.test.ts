@@ -7,6 +7,12 @@ import { planNode } from '../plan/plan.ts';
 import { FAMILIES } from '../plan/rules.ts';
 import { type KernelOptions, NetworkKernel } from './kernel.ts';
 
+/** With these, all rules arrive at `run`. */
+const withoutCopies = {
+  recordTable: async () => ({ kind: 'rejected', reason: 'this is a test' }) as const,
+  replayTable: () => expect.unreachable(),
+};
+
 /** Creates a kernel whose netlink requests also arrive at `run`, as text for a program named `netlink`. */
 function fakeKernel(
   options: Omit<KernelOptions, 'netlink'>,
@@ -16,7 +22,7 @@ function fakeKernel(
     const lines = batchLines({ program: 'netlink', requests });
     await options.run(['netlink', namespace], lines.map((line) => `${line}\n`).join(''));
   };
-  return new NetworkKernel({ ...options, netlink: { apply, waitUntilUp } });
+  return new NetworkKernel({ ...options, netlink: { apply, waitUntilUp, ...withoutCopies } });
 }
 
 test('links a task whose namespace appears during a change in the next change', async () => {
@@ -236,6 +242,7 @@ test('deletes the links of a sandbox as one group, and accepts that some have di
         if (options?.ignoresMissingLinks) deletions.push(batchLines({ program: 'netlink', requests }));
       },
       waitUntilUp: async () => undefined,
+      ...withoutCopies,
     },
     list: async () => ['r-net-demo'],
     isSandbox: (name) => name === 'r-net-demo',

@@ -1,4 +1,4 @@
-import { Semaphore } from '../../base/index.ts';
+import { type Log, Semaphore } from '../../base/index.ts';
 import type { Netlink } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
 import type { Batch, ProgramBatch } from '../plan/commands.ts';
@@ -14,8 +14,9 @@ import {
 import type { Item, Link } from '../plan/items.ts';
 import { HOST_NAMESPACE, LINK_PREFIX } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
-import type { RuleSet, TableFamily } from '../plan/rules.ts';
+import { type RuleSet, replacesTable, type TableFamily } from '../plan/rules.ts';
 import { parseState, readStateScript } from './read-state.ts';
+import { TaskTables } from './task-tables.ts';
 
 /** Runs a command with `input` on stdin and returns its stdout. Rejects with its error output if it fails. */
 export type RunWithInput = (command: readonly string[], input: string) => Promise<string>;
@@ -46,13 +47,16 @@ const ROUNDS_BEFORE_EXCLUSION = MAX_ROUNDS - 2;
 /** The limit on concurrent commands. Hundreds of them would slow each other down until they time out. */
 const MAX_COMMANDS = 8;
 
+const NFT = ['nft', '-f', '-'];
+
 export interface KernelOptions {
   readonly run: RunWithInput;
-  readonly netlink: Pick<Netlink, 'apply' | 'waitUntilUp'>;
+  readonly netlink: Pick<Netlink, 'apply' | 'waitUntilUp' | 'recordTable' | 'replayTable'>;
   /** Lists all named network namespaces on the host. */
   readonly list: () => Promise<readonly string[]>;
   /** Whether a namespace is a sandbox of this daemon. */
   readonly isSandbox: (namespace: string) => boolean;
+  readonly log?: Pick<Log, 'warn'>;
 }
 
 /**
@@ -68,6 +72,7 @@ export interface ObservedState {
 export class NetworkKernel {
   readonly #options: KernelOptions;
   readonly #commands = new Semaphore(MAX_COMMANDS);
+  readonly #taskTables: TaskTables;
   /** The last applied plan. Undefined at first and during a change. */
   #applied: NodePlan | undefined;
   #invalidated: ReadonlySet<string> | 'all' = new Set();
@@ -80,6 +85,8 @@ export class NetworkKernel {
 
   constructor(options: KernelOptions) {
     this.#options = options;
+    const runNft = (path: string, text: string) => this.#execute(['nsenter', `--net=${path}`, ...NFT], text);
+    this.#taskTables = new TaskTables({ netlink: options.netlink, runNft, log: options.log });
   }
 
   /**
@@ -311,9 +318,7 @@ export class NetworkKernel {
   ): Promise<{ readonly done: ReadonlySet<Batch>; readonly failures: readonly unknown[] }> {
     // Batches for a task's namespace are never forced, because the container may have its own device with the same
     // name.
-    const isShared = ({ namespace = HOST_NAMESPACE }: Batch) =>
-      namespace === HOST_NAMESPACE || this.#options.isSandbox(namespace);
-    const run = (batch: Batch) => this.#runBatch(batch, isForced && isShared(batch));
+    const run = (batch: Batch) => this.#runBatch(batch, isForced && !this.#isForTask(batch));
     const done = new Set<Batch>();
     const failures: unknown[] = [];
     for (const stage of stages) {
@@ -346,7 +351,13 @@ export class NetworkKernel {
         isForced,
         ignoresMissingLinks: batch.isDeletion === true,
       });
+    if (batch.program === 'nft' && this.#isForTask(batch) && replacesTable(batch.text))
+      return await this.#taskTables.replace(namespace, batch.text);
     await this.#execute(commandLine(batch), batch.text);
+  }
+
+  #isForTask({ namespace = HOST_NAMESPACE }: Batch): boolean {
+    return namespace !== HOST_NAMESPACE && !this.#options.isSandbox(namespace);
   }
 
   #execute(command: readonly string[], input: string): Promise<string> {
@@ -405,7 +416,7 @@ function commandLine({ program, namespace }: Omit<ProgramBatch, 'text'>): readon
   const inside = inNamespace(namespace);
   switch (program) {
     case 'nft':
-      return [...inside, 'nft', '-f', '-'];
+      return [...inside, ...NFT];
     case 'wg':
       // wg has no batch mode, so each line holds the arguments of one run.
       return [...inside, 'xargs', '-r', '-x', '-L', '1', 'wg'];

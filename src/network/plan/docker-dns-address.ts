@@ -2,13 +2,9 @@ import type { LocalTask } from './desired-state.ts';
 import type { Item } from './items.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
 import { interfaceName, type TaskNetwork } from './sandbox.ts';
-import { NAME_SERVER } from './uplink.ts';
 
 /** The address of Docker's embedded DNS server, which many nginx and HAProxy configurations hard-code. */
 export const DOCKER_NAME_SERVER = '127.0.0.11';
-
-/** The rule in a task's namespace that sends queries for Docker's address to the node's DNS server. */
-export const dockerNameServerRule = `ip daddr ${DOCKER_NAME_SERVER} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`;
 
 /**
  * Whether the node answers the task's queries to 127.0.0.11 through this endpoint. A Docker Engine has its own server at

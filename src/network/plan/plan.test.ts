@@ -302,7 +302,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "table inet ruche_networks {
       chain to_dns {
         type nat hook output priority -100;
-        ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat ip to 169.254.255.53
+        ip daddr 127.0.0.11 udp dport 53 dnat ip to 169.254.255.53
+        ip daddr 127.0.0.11 tcp dport 53 dnat ip to 169.254.255.53
       }
     }",
       ],

@@ -76,6 +76,11 @@ export function ruleLines(before: RuleSet | undefined, after: RuleSet): readonly
   return lines.length === 0 ? lines : [...lines, `add chain ${tableName(after.family)} ${SIGNATURE}`];
 }
 
+/** Whether a text of `ruleLines` only creates or replaces one whole table, so that its result depends on no earlier state. */
+export function replacesTable(text: string): boolean {
+  return /^add table (.+)\ndelete table \1\ntable \1 \{\n(?: .*\n)*\}\nadd chain \1 \w+\n$/.test(text);
+}
+
 function changeLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
   const table = tableName(after.family);
   if (before === undefined || !hasSameStructure(before, after))

@@ -1,5 +1,5 @@
 import type { LocalTask } from './desired-state.ts';
-import { dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
+import { DOCKER_NAME_SERVER, servesDockerNameServer } from './docker-dns-address.ts';
 import { isIpv4 } from './names.ts';
 import { type PublishedLink, taskReplyChains } from './reply-routing.ts';
 import type { RuleSet } from './rules.ts';
@@ -7,7 +7,7 @@ import { NAME_SERVER } from './uplink.ts';
 
 /**
  * Returns the rules for a task's namespace. They depend only on the task's own endpoints, so they do not change when
- * other tasks come and go.
+ * other tasks come and go. They have no sets, because `TaskTables` cannot copy those.
  *
  * @param ingressSubnets The subnets of the ingress network. Empty if the task is not on it, or without tproxy support.
  * @param publishedLink Undefined if the task publishes no ports.
@@ -27,7 +27,12 @@ export function taskRules(
 
 /** Returns the rules that redirect a task's DNS queries to the node, if this endpoint has the route to the DNS server. */
 function dnsRulesOf(task: LocalTask): readonly string[] {
-  return [...(servesDockerNameServer(task) ? [dockerNameServerRule] : []), ...dnsRedirectRules(task)];
+  const forDocker = servesDockerNameServer(task) ? redirectQueries(`ip daddr ${DOCKER_NAME_SERVER}`) : [];
+  return [...forDocker, ...dnsRedirectRules(task)];
+}
+
+function redirectQueries(match: string): readonly string[] {
+  return ['udp', 'tcp'].map((protocol) => `${match} ${protocol} dport 53 dnat ip to ${NAME_SERVER}`);
 }
 
 /**
@@ -36,10 +41,7 @@ function dnsRulesOf(task: LocalTask): readonly string[] {
  * redirected, so a server on one of the container's own links is unaffected.
  */
 function dnsRedirectRules({ otherNameServers = [] }: LocalTask): readonly string[] {
-  return otherNameServers.map(
-    (server) =>
-      `ip daddr ${server} rt ip nexthop != ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
-  );
+  return otherNameServers.flatMap((server) => redirectQueries(`ip daddr ${server} rt ip nexthop != ${server}`));
 }
 
 /** A redirected query has the source address of the container's default route, which is on another network. */

@@ -101,7 +101,7 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
   const list = options.list ?? (() => namespaces.list());
   const runWithInput = withInput(run);
   const isSandbox = (name: string) => name.startsWith(`${owner}-net-`);
-  const kernel = new NetworkKernel({ run: runWithInput, netlink, list, isSandbox });
+  const kernel = new NetworkKernel({ run: runWithInput, netlink, list, isSandbox, log });
   const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
   const sysctls = kernelSysctls();

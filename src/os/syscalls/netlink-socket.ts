@@ -1,11 +1,11 @@
-// The framing of routing netlink. See netlink(7) and rtnetlink(7). Both supported architectures are little-endian.
+// The framing of netlink. See netlink(7) and rtnetlink(7). Both supported architectures are little-endian.
 import { closeSync, readSync, writeSync } from 'node:fs';
 import { FAMILIES } from './addresses.ts';
 import { call, SystemCallError } from './native.ts';
 
 const SOCK_RAW = 3;
 const SOCK_CLOEXEC = 0o2000000;
-const NETLINK_ROUTE = 0;
+const PROTOCOLS = { route: 0, netfilter: 12 } as const;
 const SOL_NETLINK = 270;
 /** An error response does not repeat the payload of its request. */
 const NETLINK_CAP_ACK = 10;
@@ -14,15 +14,19 @@ const NETLINK_EXT_ACK = 11;
 
 const NLM_F_REQUEST = 1;
 const NLM_F_ACK = 4;
+const NLM_F_DUMP = 0x300;
 const NLMSG_ERROR = 2;
+const NLMSG_DONE = 3;
 const NLMSGERR_ATTR_MSG = 1;
 
 const HEADER_BYTES = 16;
 const ATTRIBUTE_HEADER_BYTES = 4;
+/** The two highest bits of an attribute's type are flags. */
+const ATTRIBUTE_TYPE_MASK = 0x3fff;
 /** An error response starts with the error number and the header of its request. */
 const ERROR_BYTES = 4 + HEADER_BYTES;
 
-/** The largest response describes one link, in under 2 KiB. */
+/** The kernel fills at most this much with one part of a listing. */
 const responseBuffer = Buffer.alloc(32 * 1024);
 
 export interface Message {
@@ -44,12 +48,13 @@ export class NetlinkError extends SystemCallError {
 
 /**
  * A blocking socket for the namespace that the thread is in when it is opened. The kernel handles a request during the
- * write and sends exactly one response, so reading never waits and no sequence numbers are needed.
+ * write and responds at once, so reading never waits and no sequence numbers are needed.
  */
 export class NetlinkSocket implements Disposable {
-  readonly #fd = call('socket', FAMILIES.netlink, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+  readonly #fd: number;
 
-  constructor() {
+  constructor(protocol: keyof typeof PROTOCOLS = 'route') {
+    this.#fd = call('socket', FAMILIES.netlink, SOCK_RAW | SOCK_CLOEXEC, PROTOCOLS[protocol]);
     const enabled = int32(1);
     for (const option of [NETLINK_CAP_ACK, NETLINK_EXT_ACK])
       call('setsockopt', this.#fd, SOL_NETLINK, option, enabled, enabled.length);
@@ -57,32 +62,73 @@ export class NetlinkSocket implements Disposable {
 
   /** Sends a message that changes something. Throws a `NetlinkError` if the kernel rejects it. */
   change(message: Message): void {
-    this.#exchange({ ...message, flags: message.flags | NLM_F_ACK });
+    this.#exchange([acknowledged(message)]);
   }
 
   /** Returns the payload of the response, which is valid until the next message. Throws a `NetlinkError`. */
   query(type: number, ...parts: readonly Buffer[]): Buffer {
-    return this.#exchange({ type, flags: 0, parts });
+    return this.#exchange([{ type, flags: 0, parts }]);
   }
 
-  #exchange({ type, flags, parts }: Message): Buffer {
-    const request = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...parts]);
-    request.writeUInt32LE(request.length, 0);
-    request.writeUInt16LE(type, 4);
-    request.writeUInt16LE(flags | NLM_F_REQUEST, 6);
-    writeSync(this.#fd, request);
+  /**
+   * Sends messages in one packet. Exactly one of them must be `acknowledged`. Throws a `NetlinkError` for the first that the
+   * kernel rejects. Close the socket then, because more responses may follow.
+   */
+  changeTogether(messages: readonly Message[]): void {
+    this.#exchange(messages);
+  }
 
-    const payload = responseBuffer.subarray(HEADER_BYTES, readSync(this.#fd, responseBuffer));
-    // An acknowledgment is an error response with the number 0.
-    const errno = responseBuffer.readUInt16LE(4) === NLMSG_ERROR ? payload.readInt32LE(0) : 0;
-    if (errno === 0) return payload;
-    const explanation = findAttribute(payload.subarray(ERROR_BYTES), NLMSGERR_ATTR_MSG);
-    throw new NetlinkError(errno, explanation?.toString().replace(/\0$/, ''));
+  /** Returns the payload of each object of a type. Throws a `NetlinkError`. */
+  list(type: number, ...parts: readonly Buffer[]): Buffer[] {
+    writeSync(this.#fd, encodeMessage({ type, flags: NLM_F_DUMP, parts }));
+    const payloads: Buffer[] = [];
+    for (;;) {
+      let packet = Buffer.from(this.#read());
+      while (packet.length > 0) {
+        const payload = payloadOf(packet);
+        if (packet.readUInt16LE(4) === NLMSG_DONE) return payloads;
+        payloads.push(payload);
+        packet = packet.subarray(aligned(HEADER_BYTES + payload.length));
+      }
+    }
+  }
+
+  #exchange(messages: readonly Message[]): Buffer {
+    writeSync(this.#fd, Buffer.concat(messages.map(encodeMessage)));
+    return payloadOf(this.#read());
+  }
+
+  #read(): Buffer {
+    return responseBuffer.subarray(0, readSync(this.#fd, responseBuffer));
   }
 
   [Symbol.dispose](): void {
     closeSync(this.#fd);
   }
+}
+
+/** Makes the kernel respond to a message even if it succeeds. */
+export function acknowledged(message: Message): Message {
+  return { ...message, flags: message.flags | NLM_F_ACK };
+}
+
+function encodeMessage({ type, flags, parts }: Message): Buffer {
+  const encoded = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...parts]);
+  encoded.writeUInt32LE(encoded.length, 0);
+  encoded.writeUInt16LE(type, 4);
+  encoded.writeUInt16LE(flags | NLM_F_REQUEST, 6);
+  return encoded;
+}
+
+/** Returns the payload of the first message in a packet, or throws the error that this message reports. */
+function payloadOf(packet: Buffer): Buffer {
+  const payload = packet.subarray(HEADER_BYTES, packet.readUInt32LE(0));
+  // An acknowledgment is an error response with the number 0. The end of a listing has such a number too.
+  const type = packet.readUInt16LE(4);
+  const errno = type === NLMSG_ERROR || type === NLMSG_DONE ? payload.readInt32LE(0) : 0;
+  if (errno === 0) return payload;
+  const explanation = findAttribute(payload.subarray(ERROR_BYTES), NLMSGERR_ATTR_MSG);
+  throw new NetlinkError(errno, explanation?.toString().replace(/\0$/, ''));
 }
 
 /** Encodes an attribute whose value is the concatenation of the parts. */
@@ -94,16 +140,25 @@ export function attribute(type: number, ...parts: readonly Buffer[]): Buffer {
   return encoded;
 }
 
-/** Returns the value of the first attribute of this type in a sequence of attributes. */
-export function findAttribute(attributes: Buffer, type: number): Buffer | undefined {
+export interface Attribute {
+  readonly type: number;
+  readonly value: Buffer;
+}
+
+/** Decodes a sequence of attributes. */
+export function* attributesOf(attributes: Buffer): Generator<Attribute> {
   let offset = 0;
   while (offset + ATTRIBUTE_HEADER_BYTES <= attributes.length) {
     const length = Math.max(attributes.readUInt16LE(offset), ATTRIBUTE_HEADER_BYTES);
-    const isMatch = attributes.readUInt16LE(offset + 2) === type;
-    if (isMatch) return attributes.subarray(offset + ATTRIBUTE_HEADER_BYTES, offset + length);
+    const type = attributes.readUInt16LE(offset + 2) & ATTRIBUTE_TYPE_MASK;
+    yield { type, value: attributes.subarray(offset + ATTRIBUTE_HEADER_BYTES, offset + length) };
     offset += aligned(length);
   }
-  return undefined;
+}
+
+/** Returns the value of the first attribute of this type in a sequence of attributes. */
+export function findAttribute(attributes: Buffer, type: number): Buffer | undefined {
+  return attributesOf(attributes).find((each) => each.type === type)?.value;
 }
 
 export function int32(value: number): Buffer {

@@ -1,6 +1,8 @@
+import { closeSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ApplyOptions } from './netlink-operations.ts';
 import type { NetlinkRequest } from './netlink-requests.ts';
+import type { RecordedTable, Recording } from './nftables.ts';
 import { abandonThread, callOnThread } from './thread.ts';
 
 /** Requests take milliseconds, and a batch of thousands takes a second, so a thread that takes this long is stuck. */
@@ -10,7 +12,7 @@ const LINK_UP_TIMEOUT_MS = 2_000;
 const LINK_UP_POLL_MS = 5;
 
 /**
- * Changes links, addresses and routes without starting a process. The calls block in the kernel, so a thread makes them,
+ * Changes links, addresses, routes and tables without starting a process. The calls block in the kernel, so a thread makes them,
  * one call after the other. Namespaces are identified as in `NetlinkRequest`.
  */
 export interface Netlink {
@@ -23,6 +25,13 @@ export interface Netlink {
    * that do not exist. The host receives the events only of namespaces that have an ID.
    */
   assignNamespaceIds(names: readonly string[]): Promise<ReadonlyMap<number, string>>;
+  /**
+   * Records an nftables table, which must have no sets. `create` gets the path of an empty namespace that no container can
+   * reach, and creates the table there.
+   */
+  recordTable(create: (namespacePath: string) => Promise<unknown>): Promise<Recording>;
+  /** Creates or replaces a recorded table in a named namespace, in one transaction. */
+  replayTable(namespace: string, table: RecordedTable): Promise<void>;
 }
 
 /** @param hostPath The path of the host's namespace. */
@@ -46,6 +55,14 @@ export function kernelNetlink(hostPath = '/proc/self/ns/net'): Netlink {
       }
     },
     assignNamespaceIds: (names) => withDeadline(callOnThread('netlink', 'assignNamespaceIds', hostPath, names)),
+    async recordTable(create) {
+      using files = new DisposableStack();
+      const scratch = files.adopt(await withDeadline(callOnThread('netlink', 'openScratchNamespace')), closeSync);
+      const path = `/proc/${process.pid}/fd/${scratch}`;
+      await create(path);
+      return await withDeadline(callOnThread('netlink', 'recordTable', path));
+    },
+    replayTable: (namespace, table) => withDeadline(callOnThread('netlink', 'replayTable', namespace, table)),
   };
 }
 

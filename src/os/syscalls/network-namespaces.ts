@@ -57,6 +57,14 @@ export function addNamespace(name: string): void {
   );
 }
 
+/** Returns the descriptor of a new namespace without a name. The namespace ends when the caller closes it. */
+export function openScratchNamespace(): number {
+  return visit(
+    () => call('unshare', CLONE_NEWNET),
+    () => openSync(OWN_NAMESPACE, 'r'),
+  );
+}
+
 /** Removes the name of a namespace if it exists. Processes inside keep the namespace alive until they exit. */
 export function deleteNamespace(name: string): void {
   const path = namespacePath(name);

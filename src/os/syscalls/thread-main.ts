@@ -7,7 +7,8 @@ import { findInodeFlagsSync, readGenerationsSync, sampleExtentsSync } from './bt
 import { findNextExtentSync, readAttributeSync } from './files.ts';
 import { asSystemCallError, call } from './native.ts';
 import { applyRequests, assignNamespaceIds, linksNotUp } from './netlink-operations.ts';
-import { inNetwork } from './network-namespaces.ts';
+import { inNetwork, openScratchNamespace } from './network-namespaces.ts';
+import { recordTable, replayTable } from './nftables.ts';
 
 const operations = {
   socket: (namespace: string, family: number, type: number, protocol: number) =>
@@ -16,6 +17,9 @@ const operations = {
   applyRequests,
   linksNotUp,
   assignNamespaceIds,
+  openScratchNamespace,
+  recordTable,
+  replayTable,
   readAttribute: readAttributeSync,
   findNextExtent: findNextExtentSync,
   readGenerations: readGenerationsSync,

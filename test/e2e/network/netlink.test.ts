@@ -2,6 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { NetworkKernel } from '../../../src/network/index.ts';
+import { batch } from '../../../src/network/plan/commands.ts';
+import type { LocalTask } from '../../../src/network/plan/desired-state.ts';
+import { ruleLines } from '../../../src/network/plan/rules.ts';
+import { taskRules } from '../../../src/network/plan/task-rules.ts';
 import { kernelNetlink, type NetlinkRequest } from '../../../src/os/index.ts';
 import { describeRequest } from '../../../src/os/syscalls/netlink-requests.ts';
 import { succeed } from '../../support/command.ts';
@@ -240,4 +244,51 @@ test('recovers a sandbox whose creation a crash has interrupted', async () => {
   });
   await kernel.reconcile(new Map([[sandbox, [{ kind: 'link', type: 'bridge', name: 'br0', mtu: 1450, mac: mac(1) }]]]));
   expect(await linkNames(sandbox)).toEqual(['lo', 'br0']);
+});
+
+/** Returns the batch that gives a task every kind of rule. */
+function taskTableBatch(namespace: string, mtu = 1450) {
+  const endpoint = { hasDefaultRoute: true, otherNameServers: ['192.0.2.53'] } as unknown as LocalTask;
+  const rules = taskRules([endpoint], ['10.0.0.0/24'], { device: 'eth0', mtu, gatewayMac: mac(1) });
+  return batch('nft', namespace, ruleLines(undefined, rules));
+}
+
+function kernelThatCounts(commands: string[]): NetworkKernel {
+  const run = ([file = '', ...args]: readonly string[], input: string) => {
+    commands.push(args.join(' '));
+    return succeed(file, args, { input });
+  };
+  return new NetworkKernel({ run, netlink, list: async () => [], isSandbox: () => false });
+}
+
+test('runs nft once for tasks with the same rules, and gives each the table that nft would create', async () => {
+  const [reference, ...tasks] = [await createNamespace(), await createNamespace(), await createNamespace()];
+  const listing = (namespace: string) => runIn(namespace, ['nft', 'list', 'ruleset']);
+  const commands: string[] = [];
+  const kernel = kernelThatCounts(commands);
+  // The second table replaces the first.
+  for (const mtu of [1450, 1370]) {
+    await runIn(reference, ['nft', '-f', '-'], taskTableBatch(reference, mtu)[0]?.text);
+    await kernel.apply([tasks.flatMap((task) => taskTableBatch(task, mtu))]);
+    expect(await listing(reference)).toContain(`tcp option maxseg size set ${mtu - 40}`);
+    for (const task of tasks) expect(await listing(task)).toBe(await listing(reference));
+  }
+  expect(commands).toHaveLength(2);
+});
+
+test("copies nothing that a task has added to its own namespace, and keeps the task's tables", async () => {
+  const [first, second] = [await createNamespace(), await createNamespace()];
+  await runIn(first, ['nft', 'add table inet own; add chain inet own chain1']);
+  const kernel = kernelThatCounts([]);
+  for (const task of [first, second]) await kernel.apply([taskTableBatch(task)]);
+  expect(await runIn(first, ['nft', 'list', 'tables'])).toBe('table inet own\ntable inet ruche_networks');
+  expect(await runIn(second, ['nft', 'list', 'tables'])).toBe('table inet ruche_networks');
+});
+
+test('runs nft for each task if the kernel cannot copy the table', async () => {
+  const task = await createNamespace();
+  const chains = new Map([['with_set', ['tcp dport { 80, 443 } accept']]]);
+  const lines = ruleLines(undefined, { family: 'inet', sets: new Map(), chains });
+  await kernelThatCounts([]).apply([batch('nft', task, lines)]);
+  expect(await runIn(task, ['nft', 'list', 'ruleset'])).toContain('{ 80, 443 }');
 });
