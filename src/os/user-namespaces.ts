@@ -1,13 +1,11 @@
 // See docs/design/user-namespaces.md.
 
-import { once } from 'node:events';
-import { openSync } from 'node:fs';
-import { statfs, writeFile } from 'node:fs/promises';
+import { statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname } from 'node:path';
-import { isOlderVersion, releaseOf } from '../base/index.ts';
-import { describeExit, spawn, waitForExit } from './exec.ts';
+import { isOlderVersion, messageOf, releaseOf } from '../base/index.ts';
 import { readIfExists, undefinedIfNotFound } from './processes.ts';
+import { type NamespaceCreator, openNewUserNamespace } from './syscalls/namespaces.ts';
 
 /**
  * The user and group IDs of containers on the host. The range covers the large IDs of Active Directory, which end up in images and
@@ -24,11 +22,8 @@ export const NAMESPACE_RLIMITS = ['memlock', 'msgqueue', 'nproc', 'sigpending'] 
 export interface NamespaceQuota {
   /** Any natural number. Namespaces with different ones almost certainly get different owners. */
   readonly key: number;
-  /** Each is a number or `unlimited`. The default is the limit of this process. */
-  readonly rlimits: Readonly<Partial<Record<(typeof NAMESPACE_RLIMITS)[number], string>>>;
+  readonly rlimits: NamespaceCreator['rlimits'];
 }
-
-const MAX_STDERR_BYTES = 2000;
 
 /** overlayfs accepts idmapped layers from this version on. */
 const MIN_KERNEL = '5.19';
@@ -86,39 +81,21 @@ async function fileSystemOf(path: string): Promise<number> {
 }
 
 /**
- * Returns the descriptor of a new user namespace with `ID_MAPPING`. A child creates it, because a process with threads cannot.
+ * Returns the descriptor of a new user namespace with `ID_MAPPING`. Only for a helper process.
  *
  * The kernel charges the inotify instances and watches, message queues, pending signals and locked shared memory of a namespace to the
- * user who created it. If that were root, one container could use up the quotas of all others and of the node's own services. The child
- * therefore runs as a user that exists only for this namespace.
+ * user who created it. If that were root, one container could use up the quotas of all others and of the node's own services. The creator
+ * is therefore a user that exists only for this namespace.
  *
  * @param quota Without it, root creates the namespace.
  */
-export async function createUserNamespace(quota: NamespaceQuota | undefined): Promise<number> {
-  const [program = '', ...args] = [...(quota === undefined ? [] : ownerCommand(quota)), 'unshare', '--user', 'cat'];
-  const child = spawn(program, args, { stdio: 'pipe' });
-  const exited = waitForExit(child, MAX_STDERR_BYTES).then(describeExit);
+export function createUserNamespace(quota: NamespaceQuota | undefined): number {
+  const user = quota === undefined ? 0 : OWNER_IDS.first + (quota.key % OWNER_IDS.count);
+  const { containerID, hostID, size } = ID_MAPPING;
   try {
-    // The echo shows that the child is in the namespace.
-    child.stdin?.write('\n');
-    const echoed = child.stdout ? once(child.stdout, 'data').then(() => undefined) : exited;
-    const failure = await Promise.race([echoed, exited]);
-    if (failure !== undefined)
-      throw new Error(`cannot create a user namespace (${failure}): check the sysctl user.max_user_namespaces`);
-    const { containerID, hostID, size } = ID_MAPPING;
-    for (const map of ['uid_map', 'gid_map'])
-      await writeFile(`/proc/${child.pid}/${map}`, `${containerID} ${hostID} ${size}`);
-    return openSync(`/proc/${child.pid}/ns/user`, 'r');
-  } finally {
-    child.stdin?.end();
+    return openNewUserNamespace({ user, rlimits: quota?.rlimits ?? {} }, `${containerID} ${hostID} ${size}`);
+  } catch (cause) {
+    const advice = 'check the sysctl user.max_user_namespaces';
+    throw new Error(`cannot create a user namespace (${messageOf(cause)}): ${advice}`, { cause });
   }
-}
-
-/** Returns the start of a command line that runs the rest as the owner of a namespace, with its limits. */
-function ownerCommand({ key, rlimits }: NamespaceQuota): string[] {
-  const owner = OWNER_IDS.first + (key % OWNER_IDS.count);
-  // Debian and Ubuntu can forbid new user namespaces to a process without this capability.
-  const asOwner = ['setpriv', `--reuid=${owner}`, '--inh-caps=+sys_admin', '--ambient-caps=+sys_admin'];
-  const limits = Object.entries(rlimits).map(([name, value]) => `--${name}=${value}`);
-  return limits.length === 0 ? asOwner : ['prlimit', ...limits, ...asOwner];
 }

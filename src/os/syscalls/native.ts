@@ -15,9 +15,12 @@ const SIGNATURES = {
   __errno_location: { return: 'pointer', arguments: [] },
   bind: int('i32', 'pointer', 'u32'),
   cfmakeraw: { return: 'void', arguments: ['pointer'] },
+  clone: int('pointer', 'pointer', 'i32', 'pointer'),
   connect: int('i32', 'pointer', 'u32'),
   flock: int('i32', 'i32'),
   free: { return: 'void', arguments: ['pointer'] },
+  getpid: int(),
+  getrlimit: int('i32', 'pointer'),
   getsockopt: int('i32', 'i32', 'i32', 'pointer', 'pointer'),
   getxattr: int('string', 'string', 'pointer', 'u64'),
   ioctl: int('i32', 'u64', 'pointer'),
@@ -29,6 +32,7 @@ const SIGNATURES = {
   setfsgid: int('u32'),
   setfsuid: int('u32'),
   setns: int('i32', 'i32'),
+  setrlimit: int('i32', 'pointer'),
   setsockopt: int('i32', 'i32', 'i32', 'pointer', 'u32'),
   shutdown: int('i32', 'i32'),
   socket: int('i32', 'i32', 'i32'),
@@ -43,14 +47,16 @@ const SIGNATURES = {
   uv_poll_init: int('pointer', 'pointer', 'i32'),
   uv_poll_start: int('pointer', 'i32', 'pointer'),
   uv_poll_stop: int('pointer'),
+  waitpid: int('i32', 'pointer', 'i32'),
 } as const;
 
-/** The system calls for which glibc 2.28 exports no function. */
+/** The system calls for which glibc 2.28 exports no function, or only one that changes all threads. */
 const NUMBERS = {
   mknodat: { x64: 259n, arm64: 33n },
   mount_setattr: { x64: 442n, arm64: 442n },
   move_mount: { x64: 429n, arm64: 429n },
   open_tree: { x64: 428n, arm64: 428n },
+  setresuid: { x64: 117n, arm64: 147n },
 } as const;
 
 type Functions = Ffi.WrappedFunctionsFromDefinitions<typeof SIGNATURES>;

@@ -48,7 +48,7 @@ export class StageError extends Error {
  */
 export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => Promise<Result>): Promise<Result> {
   using descriptors = new DisposableStack();
-  const userNamespace = descriptors.adopt(await createUserNamespace(plan.quota), fs.closeSync);
+  const userNamespace = descriptors.adopt(createUserNamespace(plan.quota), fs.closeSync);
   const mounts = new Map<string, number>();
   mounts.set(STAGED_USER_NAMESPACE, descriptors.adopt(cloneMountSync(userNamespace, false), fs.closeSync));
   for (const bind of [...layerBinds(plan), ...plan.binds]) {
