@@ -1,11 +1,12 @@
 /** The calls of btrfs-progs, and what the kernel reports about a mounted btrfs. All paths are absolute, and the daemon chooses them. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { lstat, readdir, readFile, realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { basename, join } from 'node:path';
 import {
   execOutput,
   findProgram,
+  ifExists,
   readGenerations,
   readIfExists,
   TOOL_ENVIRONMENT,
@@ -58,12 +59,11 @@ export async function findSysfsDirectory(device: string): Promise<string | undef
  * Returns the space that btrfs has promised to data which is not on the disk yet. `statfs` reports it as free, so without this a
  * writer that never syncs fills a pool that still seems to be empty.
  */
-export async function measurePendingBytes(sysfsDirectory: string): Promise<number> {
+export function measurePendingBytes(sysfsDirectory: string): number {
+  // This runs many times a second. The counters are in memory, so the thread pool would only add to its cost.
+  const read = (name: string) => ifExists(() => readFileSync(join(sysfsDirectory, 'allocation/data', name), 'utf8'));
   // Data passes from the first counter to the second one, and then to `statfs`. Reading them in that order misses none.
-  const counters = await Array.fromAsync(['bytes_may_use', 'bytes_reserved'], (name) =>
-    readIfExists(join(sysfsDirectory, 'allocation/data', name)),
-  );
-  return counters.reduce((sum, text) => sum + Number(text ?? 0), 0);
+  return ['bytes_may_use', 'bytes_reserved'].reduce((sum, name) => sum + Number(read(name) ?? 0), 0);
 }
 
 /** Returns how many I/O errors and corruptions a file system has ever counted. Linux shows the counters since version 5.14. */

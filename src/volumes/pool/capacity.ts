@@ -208,7 +208,7 @@ export class PoolCapacity {
   /** Data in the page cache counts as used. The order of the two readings ensures that none of it is missed. */
   async #measure(): Promise<{ readonly totalBytes: number; readonly freeBytes: number }> {
     const sysfsDirectory = this.#storage.sysfsDirectory();
-    const pendingBytes = sysfsDirectory === undefined ? 0 : await measurePendingBytes(sysfsDirectory);
+    const pendingBytes = sysfsDirectory === undefined ? 0 : measurePendingBytes(sysfsDirectory);
     const { totalBytes, freeBytes } = await measureDisk(this.#storage.mountPoint);
     return { totalBytes, freeBytes: freeBytes - pendingBytes };
   }

@@ -70,29 +70,39 @@ export class SendStreamRewriter {
 
   /** Takes the next chunk of the stream, and returns the bytes to send, which may be none. */
   push(chunk: Uint8Array): Buffer {
+    const input = Buffer.concat([this.#rest, chunk]);
     const output: Buffer[] = [];
-    this.#rest = Buffer.concat([this.#rest, chunk]);
-    for (let frame = this.#takeFrame(); frame !== undefined; frame = this.#takeFrame()) {
-      output.push(...(this.#hasHeader ? this.#rewrite(frame) : [frame]));
+    // Each file has several commands. Nearly all pass unchanged, and decoding them would cost more than sending them.
+    let unchangedStart = 0;
+    let start = 0;
+    for (let end = this.#endOfFrame(input, start); end <= input.length; end = this.#endOfFrame(input, start)) {
+      if (this.#hasHeader) this.hasLongPath ||= containsLongPath(input, start, end);
+      if (this.#hasHeader && this.#mayChange(input.readUInt16LE(start + 4))) {
+        output.push(input.subarray(unchangedStart, start), ...this.#rewrite(input.subarray(start, end)));
+        unchangedStart = end;
+      }
       this.#hasHeader = true;
+      start = end;
     }
-    return Buffer.concat(output);
+    this.#rest = input.subarray(start);
+    const unchanged = input.subarray(unchangedStart, start);
+    return output.length === 0 ? unchanged : Buffer.concat([...output, unchanged]);
   }
 
-  /** Removes the header or the next command from the input, if it is complete. */
-  #takeFrame(): Buffer | undefined {
-    const input = this.#rest;
-    if (input.length < COMMAND_HEADER_BYTES) return undefined;
-    const length = this.#hasHeader ? COMMAND_HEADER_BYTES + input.readUInt32LE(0) : STREAM_HEADER_BYTES;
-    if (input.length < length) return undefined;
-    this.#rest = input.subarray(length);
-    return input.subarray(0, length);
+  /** Returns where the header or the command at `start` ends, or infinity if too little of it has arrived to tell. */
+  #endOfFrame(input: Buffer, start: number): number {
+    if (!this.#hasHeader) return STREAM_HEADER_BYTES;
+    if (input.length < start + COMMAND_HEADER_BYTES) return Number.POSITIVE_INFINITY;
+    return start + COMMAND_HEADER_BYTES + input.readUInt32LE(start);
+  }
+
+  #mayChange(type: number): boolean {
+    if (this.#hole !== undefined || type === COMMANDS.setXattr || type === COMMANDS.removeXattr) return true;
+    return this.#isIncremental && type === COMMANDS.write;
   }
 
   #rewrite(frame: Buffer): Buffer[] {
     const command = decodeCommand(frame);
-    const paths = [ATTRIBUTES.path, ATTRIBUTES.pathTo].flatMap((type) => command.attributes.get(type) ?? []);
-    if (paths.some((path) => path.length > MAX_PATH_BYTES)) this.hasLongPath = true;
     if (isBtrfsProperty(command)) return [];
 
     const previous = this.#hole;
@@ -106,6 +116,17 @@ export class SendStreamRewriter {
     const punch = previous === undefined ? [] : encodeHole(previous);
     return hole === undefined ? [...punch, frame] : punch;
   }
+}
+
+/** Reports whether the command between two offsets has a path of more than `MAX_PATH_BYTES`. */
+function containsLongPath(input: Buffer, start: number, end: number): boolean {
+  for (let at = start + COMMAND_HEADER_BYTES; at < end;) {
+    const type = input.readUInt16LE(at);
+    const length = input.readUInt16LE(at + 2);
+    if (length > MAX_PATH_BYTES && (type === ATTRIBUTES.path || type === ATTRIBUTES.pathTo)) return true;
+    at += ATTRIBUTE_HEADER_BYTES + length;
+  }
+  return false;
 }
 
 function isBtrfsProperty({ type, attributes }: Command): boolean {
