@@ -146,14 +146,16 @@ export interface Attribute {
 }
 
 /** Decodes a sequence of attributes. */
-export function* attributesOf(attributes: Buffer): Generator<Attribute> {
+export function attributesOf(attributes: Buffer): Attribute[] {
+  const decoded: Attribute[] = [];
   let offset = 0;
   while (offset + ATTRIBUTE_HEADER_BYTES <= attributes.length) {
     const length = Math.max(attributes.readUInt16LE(offset), ATTRIBUTE_HEADER_BYTES);
     const type = attributes.readUInt16LE(offset + 2) & ATTRIBUTE_TYPE_MASK;
-    yield { type, value: attributes.subarray(offset + ATTRIBUTE_HEADER_BYTES, offset + length) };
+    decoded.push({ type, value: attributes.subarray(offset + ATTRIBUTE_HEADER_BYTES, offset + length) });
     offset += aligned(length);
   }
+  return decoded;
 }
 
 /** Returns the value of the first attribute of this type in a sequence of attributes. */

@@ -108,13 +108,13 @@ function select(payload: Buffer, types: readonly number[]): Buffer {
 
 function filter(attributes: Buffer, isKept: (type: number) => boolean): Buffer[] {
   const kept = attributesOf(attributes).filter(({ type }) => isKept(type));
-  return Array.from(kept, ({ type, value }) => attribute(type, value));
+  return kept.map(({ type, value }) => attribute(type, value));
 }
 
 function recordRule(rule: Buffer): Buffer {
   const listed = findAttribute(rule.subarray(HEADER_BYTES), RULE_EXPRESSIONS);
   assert(listed !== undefined, 'a rule has expressions');
-  const expressions = Array.from(attributesOf(listed), ({ type, value }) => attribute(type, recordExpression(value)));
+  const expressions = attributesOf(listed).map(({ type, value }) => attribute(type, recordExpression(value)));
   return Buffer.concat([select(rule, Object.values(RULE_LOCATION)), attribute(RULE_EXPRESSIONS, ...expressions)]);
 }
 
