@@ -29,6 +29,13 @@ done
 umount --lazy /sys
 mount --move "$run/sys" /sys
 
+# crun refuses a host that has controllers in both versions of cgroups.
+controllers=/sys/fs/cgroup/unified/cgroup.controllers
+if [ -e "$run/sbin/crun" ] && [ -e "$controllers" ]; then
+  : >"$run/no-controllers"
+  mount --bind "$run/no-controllers" "$controllers"
+fi
+
 # The sandbox has an address and a default route, as a real host does. Connections to the outside fail immediately.
 ip -batch - <<END
 link set lo up

@@ -68,7 +68,7 @@ const USAGE = `Usage: npm test
   --soak           use ten times as many seeds, kills and random changes, and add the longest suites (not for the gate)
   --vm             test the packages on Debian in QEMU, instead of running the suites
   --packaged-runc  use the runc of Ruche's packages instead of this machine's
-  --debian-13      use HAProxy, restic, nft and the other programs of Debian 13 instead of this machine's
+  --debian-13      use crun, HAProxy, restic, nft and the other programs of Debian 13 instead of this machine's
   --system-docker  use this machine's Docker Engine instead of version 26
 `;
 

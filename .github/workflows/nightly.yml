@@ -31,6 +31,9 @@ jobs:
       # The full tier leaves out the check that the simulator finds planted bugs.
       - run: .devcontainer/run npm run test:full -- sim-self-test
         if: matrix.shard == 1
+      # Debian 12 has no crun that Ruche supports.
+      - run: .devcontainer/run npm run test:full -- --debian-13 --packaged-runc embedded security
+        if: matrix.shard == 2
       - uses: actions/upload-artifact@v6
         if: always()
         with:

@@ -116,6 +116,7 @@ export class EmbeddedBaseline implements Baseline {
     // The engine also avoids `runc start`, which is a second run of a large program.
     const hasStarted = await releaseInitProcess(
       join(this.#directory, 'runc', container.id, 'exec.fifo'),
+      'read',
       container.pid,
     );
     if (!hasStarted) throw new Error(`baseline container ${container.id} exited before its start`);

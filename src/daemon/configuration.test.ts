@@ -25,6 +25,7 @@ describe('configuration', () => {
     ['[]', 'a JSON object'],
     ['{"engine":"podman"}', '"engine" must be one of embedded, docker'],
     ['{"socket":"ruche.sock"}', '"socket" must be an absolute path'],
+    ['{"engine":"docker","taskRuntime":"crun"}', '"taskRuntime" must be left out when "engine" is "docker"'],
     ['{"labels":[1]}', '"labels" must be a list of labels'],
     ['{"state-directory":"/x"}', 'did you mean "stateDirectory"?'],
     ['{"hostname":"node 2"}', '"hostname" must be a hostname'],

@@ -111,6 +111,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
     accepts: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string' && each.startsWith('/')),
   },
   engine: oneOf('embedded', 'embedded', 'docker'),
+  taskRuntime: oneOf('runc', 'auto', 'runc', 'crun'),
   dockerSocket: path('/var/run/docker.sock'),
   dockerSocketMount: oneOf('ruche', 'ruche', 'host'),
   listen: {
@@ -263,7 +264,7 @@ export function parseConfiguration(text: string, file: string, flags: FlagValues
     values.set(key, entry.value);
   }
   problems.push(...validateTlsPaths(file, values), ...validateListeners(values));
-  problems.push(...validateLogDefaults(file, values));
+  problems.push(...validateLogDefaults(file, values), ...validateTaskRuntime(file, values));
   const [first] = problems;
   if (problems.length === 1 && first !== undefined) throw first;
   if (first !== undefined)
@@ -310,6 +311,12 @@ function validateTlsPaths(file: string, values: ReadonlyMap<string, unknown>): R
   return ['tlsCa', 'tlsCert', 'tlsKey']
     .filter((key) => (values.get(key) ?? '') === '')
     .map((key) => daemonError('configuration-value-invalid', { file, key, expected }));
+}
+
+function validateTaskRuntime(file: string, values: ReadonlyMap<string, unknown>): RucheError[] {
+  if (values.get('engine') !== 'docker' || !values.has('taskRuntime')) return [];
+  const expected = 'left out when "engine" is "docker", because a Docker Engine chooses its own runtime';
+  return [daemonError('configuration-value-invalid', { file, key: 'taskRuntime', expected })];
 }
 
 /** Checks the log options against the log driver and the engine, unless a value has already been reported as invalid. */

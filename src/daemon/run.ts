@@ -22,6 +22,7 @@ import {
   openNodeVolumes,
   openVolumePool,
   ownerName,
+  readFeatureLevel,
   requireSameEngine,
   requireSupportedLevel,
   SpaceRequests,
@@ -94,7 +95,12 @@ async function start(
   const pool = await openVolumePool(context, space.reclaimSpace);
   shutdown.add('volume pool', () => pool.close());
   const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
-  const engineContext = { ...context, pool, reclaimSpace: space.reclaimSpace };
+  const engineContext = {
+    ...context,
+    pool,
+    reclaimSpace: space.reclaimSpace,
+    readFeatureLevel: () => readFeatureLevel(configuration.stateDirectory),
+  };
   const node = await openEngine(engineContext, (source) =>
     apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),
   );

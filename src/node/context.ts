@@ -23,6 +23,8 @@ export interface NodeConfig {
   /** The directories with CDI specifications, in ascending order of priority. */
   readonly cdiDirectories: readonly string[];
   readonly engine: 'embedded' | 'docker';
+  /** The embedded engine's runtime for tasks with user namespaces. `auto` means crun if the host has a supported one. */
+  readonly taskRuntime: 'auto' | 'runc' | 'crun';
   readonly dockerSocket: string;
   /** What a container gets when it mounts `/var/run/docker.sock`: Ruche's API, or the host's file at that path. */
   readonly dockerSocketMount: 'ruche' | 'host';

@@ -80,6 +80,7 @@ export {
   ifExists,
   isAlive,
   isAliveSync,
+  isBeforeExec,
   killNow,
   type ProcessIdentity,
   processArguments,
@@ -110,15 +111,16 @@ export { parseSignal } from './signals.ts';
 export { streamProgram } from './stream-program.ts';
 export { ipAddressBytes } from './syscalls/addresses.ts';
 export { bindMountSync, makeSpecialFileSync, readAttributeSync, tryLock, waitForLock } from './syscalls/files.ts';
-export { attachMountSync, changeMountSync, cloneMountSync, mountSync } from './syscalls/mounts.ts';
+export { attachMountSync, changeMountSync, cloneMountSync, forbidClonesSync, mountSync } from './syscalls/mounts.ts';
 export { inNewNamespaces, withFileSystemId } from './syscalls/namespaces.ts';
 export { SystemCallError } from './syscalls/native.ts';
 export { kernelNetlink, type Netlink } from './syscalls/netlink.ts';
 export type { LinkKind, NetlinkRequest, NewLink } from './syscalls/netlink-requests.ts';
 export { NAMESPACE_DIRECTORY } from './syscalls/network-namespaces.ts';
 export type { RecordedTable } from './syscalls/nftables.ts';
+export { openPipe } from './syscalls/pipes.ts';
 export { type FilterInstruction, NativeSocket, type SocketOptions } from './syscalls/socket.ts';
-export { Terminal } from './syscalls/terminal.ts';
+export { Terminal, TerminalReceiver } from './syscalls/terminal.ts';
 export {
   findInodeFlags,
   findNextExtent,

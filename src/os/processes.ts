@@ -36,7 +36,10 @@ export function undefinedIfNotFound(cause: unknown): undefined {
 interface ProcessStat {
   readonly name: string;
   readonly startTicks: string;
+  readonly flags: number;
 }
+
+const PF_FORKNOEXEC = 0x40;
 
 /**
  * Parses `/proc/PID/stat`. The name can contain any character, so fields are counted from the last `)`.
@@ -50,7 +53,7 @@ function parseStat(stat: string | undefined): ProcessStat | undefined {
   const fields = stat.slice(nameEnd + 2).split(' ');
   const [state, threads, startTicks] = [fields[0], fields[17], fields[19]];
   if (startTicks === undefined || state === 'X' || (state === 'Z' && Number(threads) <= 1)) return undefined;
-  return { name: stat.slice(stat.indexOf('(') + 1, nameEnd), startTicks };
+  return { name: stat.slice(stat.indexOf('(') + 1, nameEnd), startTicks, flags: Number(fields[6]) };
 }
 
 async function readStat(pid: number): Promise<ProcessStat | undefined> {
@@ -66,6 +69,12 @@ export async function identify(pid: number): Promise<ProcessIdentity | undefined
 /** Returns a process's name (`comm`, at most 15 characters), or `undefined` if it has exited or is a zombie. */
 export async function processName(pid: number): Promise<string | undefined> {
   return (await readStat(pid))?.name;
+}
+
+/** Reports whether a process is alive, and has not executed a program since it was forked. */
+export async function isBeforeExec(pid: number): Promise<boolean> {
+  const stat = await readStat(pid);
+  return stat !== undefined && (stat.flags & PF_FORKNOEXEC) !== 0;
 }
 
 export async function isAlive(identity: ProcessIdentity): Promise<boolean> {

@@ -1,14 +1,14 @@
 // The programs of Debian 13 that the daemon runs, for `npm run test:full -- --debian-13` on a machine with Debian 12.
+import { hash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { succeed, succeedOnline } from './command.ts';
 
 const INSTALL_TIMEOUT_MS = 900_000;
-const CACHE_DIRECTORY = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'ruche', 'programs-trixie');
 
-const PACKAGES = 'btrfs-progs,conmon,conntrack,haproxy,iproute2,keepalived,nftables,restic,rsync';
-const PROGRAMS = 'bridge btrfs conmon conntrack haproxy ip keepalived mkfs.btrfs nft restic rsync ss';
+const PACKAGES = 'btrfs-progs,conmon,conntrack,crun,haproxy,iproute2,keepalived,nftables,restic,rsync';
+const PROGRAMS = 'bridge btrfs conmon conntrack crun haproxy ip keepalived mkfs.btrfs nft restic rsync ss';
 
 /** The programs need newer libraries than Debian 12 has, so they are linked to copies that are kept next to them. */
 const INSTALL_SCRIPT = `set -e
@@ -31,10 +31,22 @@ sed -i 's|/etc/keepalived/keepalived.config-opts|/usr/local/sbin/keepalived.conf
 rm -rf --one-file-system root
 mv partial files`;
 
-/** Copies the programs to `directory`. They work once that directory is mounted at /usr/local/sbin. */
-export async function installDebian13Programs(directory: string): Promise<void> {
+const CACHE_DIRECTORY = join(
+  process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'),
+  'ruche',
+  `programs-trixie-${hash('sha256', INSTALL_SCRIPT).slice(0, 8)}`,
+);
+
+/**
+ * Copies the programs to `directory`. They work once that directory is mounted at /usr/local/sbin.
+ *
+ * @param names The programs to copy. The default is all of them.
+ */
+export async function installDebian13Programs(directory: string, names?: readonly string[]): Promise<void> {
   await mkdir(CACHE_DIRECTORY, { recursive: true });
   const install = [CACHE_DIRECTORY, 'sh', '-c', INSTALL_SCRIPT, 'sh', CACHE_DIRECTORY];
   await succeedOnline('flock', install, { timeoutMs: INSTALL_TIMEOUT_MS });
-  await succeed('cp', ['-aT', join(CACHE_DIRECTORY, 'files'), directory]);
+  await mkdir(directory, { recursive: true });
+  const sources = (names === undefined ? ['.'] : [...names, 'lib']).map((name) => `${CACHE_DIRECTORY}/files/${name}`);
+  await succeed('cp', ['-a', ...sources, directory]);
 }

@@ -5,12 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock, Random } from '../../src/base/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine, type ImageSource } from '../../src/engine/embedded/index.ts';
-import type { ContainerCreate, CreateOptions } from '../../src/engine/index.ts';
+import type { ContainerCreate, CreateOptions, ExecCreate } from '../../src/engine/index.ts';
 import { imageError } from '../../src/images/errors.ts';
 import type { ImageRunConfig, ResolvedImage } from '../../src/images/index.ts';
 import type { ContainerId } from '../../src/model/index.ts';
 import { eachRecord } from './engine/log-records.ts';
 import { waitForNoLeftovers } from './leftovers.ts';
+import type { TaskRuntime } from './runtimes.ts';
 
 export const systemClock: Clock = {
   now: () => Date.now(),
@@ -179,10 +180,23 @@ export interface EngineFixture {
   dispose(): Promise<void>;
 }
 
-/** Opens an engine for the tests in one file. */
-export async function createEngineFixture(): Promise<EngineFixture> {
+/** Opens an engine that gives every container a user namespace, as tasks have, and starts it with this runtime. */
+export async function openTaskEngine(
+  directories: EngineDirectories,
+  taskRuntime: TaskRuntime,
+): Promise<EmbeddedEngine> {
+  const secretsDirectory = join(directories.root, 'secrets');
+  const engine = await openEngine(directories, undefined, { taskRuntime, secretsDirectory });
+  const create = engine.createContainer.bind(engine);
+  engine.createContainer = (name, body, options) =>
+    create(name, body, { userNamespace: { optOutTargets: [] }, ...options });
+  return engine;
+}
+
+/** Opens an engine for the tests in one file. With a runtime, it is one of `openTaskEngine`. */
+export async function createEngineFixture(taskRuntime?: TaskRuntime): Promise<EngineFixture> {
   const directories = createDirectories();
-  const engine = await openEngine(directories);
+  const engine = await (taskRuntime ? openTaskEngine(directories, taskRuntime) : openEngine(directories));
   return {
     directories,
     engine,
@@ -244,6 +258,15 @@ export async function runShell(
   } finally {
     await engine.removeContainer(id, stepTimeout());
   }
+}
+
+/** Runs an exec with both outputs attached, and returns them with its exit code. */
+export async function runExec(engine: EmbeddedEngine, container: ContainerId, create: ExecCreate) {
+  const id = await engine.createExec(container, { AttachStdout: true, AttachStderr: true, ...create }, stepTimeout());
+  const stream = await engine.startExec(id, stepTimeout());
+  const output = { stdout: '', stderr: '' };
+  for await (const frame of stream.output) output[frame.stream] += Buffer.from(frame.bytes).toString();
+  return { ...output, code: await stream.exitCode };
 }
 
 /** Starts a container that runs until it is stopped. */

@@ -23,13 +23,13 @@ export const address = (index: number) => `198.18.0.${index}`;
 
 /**
  * Returns the directory with the image of a Debian suite, and builds it unless it is cached. The guests are offline, so
- * the image contains the dependencies that the package declares.
+ * the image contains the dependencies that the package declares, and Debian 13's crun.
  */
 export async function buildImage(suite: string, architecture: 'amd64' | 'arm64' = 'amd64'): Promise<string> {
   const script = join(import.meta.dirname, architecture === 'amd64' ? 'build-image.sh' : 'build-arm64-image.sh');
   const parent = join(CACHE, architecture === 'amd64' ? suite : `${suite}-${architecture}`);
   const [, depends = ''] = /^Depends: (.+)/m.exec(await readFile('packaging/debian/control', 'utf8')) ?? [];
-  const packages = depends.replace(/\(.*?\)| /g, '');
+  const packages = depends.replace(/\(.*?\)| /g, '') + (suite === 'trixie' ? ',crun' : '');
   const image = join(parent, hash('sha256', packages + (await readFile(script, 'utf8'))).slice(0, 12));
   if (existsSync(join(image, 'disk.img'))) return image;
   await rm(parent, { recursive: true, force: true });

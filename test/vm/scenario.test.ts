@@ -24,6 +24,8 @@ import {
 } from './guests.ts';
 
 const NEXT_VERSION = `${Number.parseInt(version, 10) + 1}.0.0`;
+const SUITE = process.env.DEBIAN_SUITE ?? 'bookworm';
+const RUNTIME = SUITE === 'trixie' ? 'crun' : 'runc';
 const MANAGER = 1;
 const WORKER = 2;
 const GUESTS = [MANAGER, WORKER];
@@ -72,7 +74,7 @@ async function expectConfinement(): Promise<void> {
 }
 
 beforeAll(async () => {
-  image = await buildImage(process.env.DEBIAN_SUITE ?? 'bookworm');
+  image = await buildImage(SUITE);
   await prepareHost(directory);
   await Promise.all([
     ...GUESTS.map((index) => createGuest(directory, image, index)),
@@ -89,6 +91,7 @@ afterEach(async ({ task }) => {
 
 test('installs the package', async () => {
   await on(WORKER, "echo '/srv *(rw,no_root_squash,no_subtree_check)' >/etc/exports; systemctl start nfs-server");
+  await onBoth(`mkdir /etc/ruche; echo '{"taskRuntime": "${RUNTIME}"}' > /etc/ruche/ruche.json`);
   await onBoth(`mount -r /dev/vdb /mnt; dpkg -i /mnt/${version}.deb; systemctl is-active ruche`);
   await Promise.all(GUESTS.map(forwardSocket));
   await Promise.all(GUESTS.map((index) => expect.poll(() => importBusybox({ socket: socket(index) })).toBeUndefined()));
@@ -151,6 +154,19 @@ stat -c %u /run/secrets/greeting; cat /proc/sys/kernel/shmmni /proc/1/attr/curre
   expect(await on(WORKER, `stat -c %u:%g ${volume}/owned`)).toBe('70:71');
   await expect.poll(() => dockerOn(WORKER, ['logs', web])).toContain('linked');
   await expect.poll(() => dockerOn(WORKER, ['diff', web])).toContain('/etc/passwd');
+});
+
+test(`confines the execs of a task of ${RUNTIME}, and leaves the host's /dev/null alone`, async () => {
+  const web = await dockerOn(WORKER, ['ps', '-qf', 'name=app_web']);
+  expect(await dockerOn(WORKER, ['inspect', '-f', '{{.HostConfig.Runtime}}', web])).toBe(RUNTIME);
+  await dockerOn(WORKER, ['update', '--pids-limit', '77', web]);
+  const script = `cat /proc/self/attr/current /proc/self/oom_score_adj /proc/self/cgroup /sys/fs/cgroup/pids.max
+sleep 600 & kill $!; wait $! 2> /dev/null; echo $? > /dev/stdout; touch /run/secrets/greeting 2> /dev/null || echo read-only`;
+  const expected = ['ruche-default (enforce)', '0', '0::/', '77', '143', 'read-only'];
+  for (const flags of [[], ['--tty']])
+    expect((await dockerOn(WORKER, ['exec', ...flags, web, 'sh', '-c', script])).split(/\r?\n/)).toEqual(expected);
+  expect(await on(WORKER, 'stat -c %u:%g:%a /dev/null')).toBe('0:0:666');
+  expect(await on(WORKER, 'journalctl -u ruche')).not.toContain('cannot copy the rules');
 });
 
 test('keeps a volume with snapshots in a btrfs pool, for a task in a user namespace', async () => {
@@ -237,7 +253,7 @@ test('keeps its state, its volume records, synced data and snapshots in a power 
 });
 
 test('a purge leaves nothing behind, and keeps the data on the NFS server', async () => {
-  await onBoth('dpkg --purge ruche');
+  await onBoth('dpkg --purge ruche; rm -rf /etc/ruche');
   // An idle kernel worker keeps the name of its last queue, which can be that of a deleted WireGuard link.
   const state = `ps -eo args | grep -v '^.kworker/[0-9u]'; ip link; ip netns; losetup; nft list tables; cat /proc/mounts /etc/group
 ls /etc /run /usr/bin /usr/lib /var/lib /var/cache /sys/fs/cgroup /etc/systemd/system/*.wants`;

@@ -16,7 +16,7 @@ import type { LogShipping } from './logs/shipping/log-shipping.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';
 import type { ProgramCheck } from './runtime/program-check.ts';
-import type { Runc } from './runtime/runc.ts';
+import type { Runtime } from './runtime/runtime.ts';
 import type { StartProbe } from './runtime/start-probe.ts';
 import type { AccountFiles } from './spec/user.ts';
 import type { Volumes } from './volumes/volumes.ts';
@@ -54,7 +54,13 @@ export interface EngineContext {
   readonly containers: ContainerTable;
   readonly volumes: Volumes;
   readonly images: ImageSource;
-  readonly runc: Runc;
+  /** It also cleans up after the containers of crun, which may have been uninstalled. For all else, use `runtimeOf`. */
+  readonly runc: Runtime;
+  readonly crun: Runtime;
+  /** Set if the containers that suit crun are started with it. */
+  readonly crunVersion: string | undefined;
+  /** See `EmbeddedEngineOptions`. */
+  readonly mayUseCrun: () => Promise<boolean>;
   readonly launcher: Launcher;
   readonly cgroups: Cgroups;
   readonly exits: ExitDirectory;

@@ -20,9 +20,10 @@ import { checkLogDefaults, type LogDefaults } from './logs/settings.ts';
 import { LogShipping } from './logs/shipping/log-shipping.ts';
 import { Cgroups } from './runtime/cgroups.ts';
 import { ExitDirectory } from './runtime/exit-directory.ts';
+import { findCrun, type RuntimeSetting } from './runtime/find-crun.ts';
 import { MONITOR_OOM_SCORE } from './runtime/monitor.ts';
 import { ProgramCheck } from './runtime/program-check.ts';
-import { Runc } from './runtime/runc.ts';
+import { Runtime } from './runtime/runtime.ts';
 import { StartProbe } from './runtime/start-probe.ts';
 import type { RemoveLinkedData } from './volumes/volume-store.ts';
 import { Volumes } from './volumes/volumes.ts';
@@ -35,7 +36,7 @@ const STARTS_PER_CPU = 2;
 export interface EmbeddedEngineOptions {
   /** Persistent storage for containers, volumes and exit codes. Created with mode 0700. */
   readonly stateDirectory: string;
-  /** Storage for runc's state and for execs. Its contents are invalid after a reboot. */
+  /** Storage for the runtimes' state and for execs. Its contents are invalid after a reboot. */
   readonly runDirectory: string;
   /** The tmpfs directory in which the agent writes the files of secrets and configs. */
   readonly secretsDirectory?: string;
@@ -47,6 +48,10 @@ export interface EmbeddedEngineOptions {
   readonly version: string;
   /** Engine labels for the node description, each as `key=value`. */
   readonly labels?: readonly string[];
+  /** The runtime of containers with user namespaces. Defaults to `runc`. */
+  readonly taskRuntime?: RuntimeSetting;
+  /** Called before each start that could use crun. If it returns false, that start uses runc. */
+  readonly mayUseCrun?: () => Promise<boolean>;
   /** Defaults to `json-file` without options. */
   readonly logDefaults?: LogDefaults;
   /** Receives the logs of task containers when they are removed. It must be on the file system of `stateDirectory`. */
@@ -77,6 +82,9 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
   await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
   await mkdir(runDirectory, { recursive: true, mode: 0o700 });
   const host = await readHostInfo(runDirectory, options.bootIdFile);
+  const userNamespaceObstacle = await findUserNamespaceObstacle(stateDirectory);
+  const crun = await findCrun(options.taskRuntime ?? 'runc', userNamespaceObstacle, options.log);
+  const programs = [host.runcPath, host.conmonPath, ...(crun.versionInUse === undefined ? [] : [crun.path])];
   const cgroups = new Cgroups({
     version: host.cgroupVersion,
     mounts: host.cgroupMounts,
@@ -99,7 +107,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     random: options.random,
     log,
     host,
-    userNamespaceObstacle: await findUserNamespaceObstacle(stateDirectory),
+    userNamespaceObstacle,
     runDirectory,
     secretsDirectory: options.secretsDirectory,
     resolveBindSource: options.resolveBindSource,
@@ -115,7 +123,10 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
       log,
     }),
     images: options.images,
-    runc: new Runc({ path: host.runcPath, root: directories.runc, launcher }),
+    runc: new Runtime({ name: 'runc', path: host.runcPath, root: directories.runc }, launcher),
+    crun: new Runtime({ name: 'crun', path: crun.path, root: directories.runc }, launcher),
+    crunVersion: crun.versionInUse,
+    mayUseCrun: options.mayUseCrun ?? (async () => true),
     launcher,
     cgroups,
     exits: new ExitDirectory(directories.exits, directories.runc),
@@ -124,7 +135,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     logShipping: new LogShipping({ directory: directories.shipping, hostname: host.hostname, clock, log }),
     logArchive: options.logArchive,
     startLimiter: new Semaphore(maxConcurrentStarts(host)),
-    programCheck: new ProgramCheck([host.runcPath, host.conmonPath], launcher, clock),
+    programCheck: new ProgramCheck(programs, launcher, clock),
     startProbe: new StartProbe(join(stateDirectory, 'start-probe')),
     autoRemover: new AutoRemover(),
     restarter: new Restarter(),

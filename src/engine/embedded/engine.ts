@@ -39,6 +39,7 @@ import { handleExit, sweep } from './containers/exit.ts';
 import { toContainerInspect } from './containers/inspect.ts';
 import { pruneContainers, writableLayerSizes } from './containers/prune.ts';
 import { recover } from './containers/recover.ts';
+import { runtimeOf } from './containers/runtime-choice.ts';
 import { connectNetwork, disconnectNetwork, restoreSandboxes } from './containers/sandbox.ts';
 import { startContainer } from './containers/start.ts';
 import { containerStats } from './containers/stats.ts';
@@ -75,7 +76,7 @@ export interface ProgramResult {
   readonly stderr: string;
 }
 
-/** Runs OCI images with runc and one monitor process per container. See `index.ts` for an overview. */
+/** Runs OCI images with runc or crun, and one monitor process per container. See `index.ts` for an overview. */
 export interface EmbeddedEngine extends LocalEngine {
   readonly kind: 'embedded';
   /** Returns false if the container is not running or does not exist. */
@@ -88,7 +89,7 @@ export interface EmbeddedEngine extends LocalEngine {
     options?: { readonly input?: string; readonly maxOutputBytes?: number },
   ): Promise<ProgramResult>;
   /**
-   * Rejects if runc or conmon cannot be run, or does not exit within the timeout. After a failed start, it also rejects if
+   * Rejects if a runtime or conmon cannot be run, or does not exit within the timeout. After a failed start, it also rejects if
    * they cannot create an empty container, which may take longer. Calls must not overlap.
    */
   checkRuntime(timeoutMs: number): Promise<void>;
@@ -297,7 +298,9 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   resumeCommand(id: ContainerId): readonly string[] {
-    return this.#context.runc.resumeCommand(id);
+    const record = this.#context.containers.get(id)?.record;
+    // The pause of a container that has been removed reports that.
+    return (record === undefined ? this.#context.runc : runtimeOf(this.#context, record)).resumeCommand(id);
   }
 
   async renameContainer(id: ContainerId, name: string): Promise<void> {
@@ -430,7 +433,9 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   get components(): ReadonlyArray<{ readonly Name: string; readonly Version: string }> {
-    return [{ Name: 'runc', Version: this.#context.host.runcVersion }];
+    const { host, crunVersion } = this.#context;
+    const crun = crunVersion === undefined ? [] : [{ Name: 'crun', Version: crunVersion }];
+    return [{ Name: 'runc', Version: host.runcVersion }, ...crun];
   }
 
   /** Stops execs and watches, which belong to the daemon. Containers keep running. */

@@ -192,6 +192,11 @@ export const embeddedError = defineErrors({
     retryable: true,
     message: () => 'the standard input of the process is closed',
   },
+  'engine-crun-unusable': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) =>
+      `cannot run tasks with crun: ${reason}; remove "taskRuntime" from the configuration to use runc`,
+  },
   'engine-needs-root': {
     kind: 'unavailable',
     message: () => 'the embedded engine requires root: start the daemon with sudo',

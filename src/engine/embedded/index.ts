@@ -1,5 +1,5 @@
 /**
- * The embedded engine runs OCI images as containers with runc, without Docker.
+ * The embedded engine runs OCI images as containers with runc or crun, without Docker.
  *
  * - Each container has a monitor (conmon) that owns its output and persists its exit code, so containers outlive the
  *   daemon.

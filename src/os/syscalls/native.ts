@@ -13,6 +13,7 @@ const int = <const Arguments extends readonly Ffi.ArgumentType[]>(...types: Argu
  */
 const SIGNATURES = {
   __errno_location: { return: 'pointer', arguments: [] },
+  accept4: int('i32', 'pointer', 'pointer', 'i32'),
   bind: int('i32', 'pointer', 'u32'),
   cfmakeraw: { return: 'void', arguments: ['pointer'] },
   clone: int('pointer', 'pointer', 'i32', 'pointer'),
@@ -24,10 +25,13 @@ const SIGNATURES = {
   getsockopt: int('i32', 'i32', 'i32', 'pointer', 'pointer'),
   getxattr: int('string', 'string', 'pointer', 'u64'),
   ioctl: int('i32', 'u64', 'pointer'),
+  listen: int('i32', 'i32'),
   malloc: { return: 'pointer', arguments: ['u64'] },
   malloc_trim: int('u64'),
   mount: int('string', 'string', 'string', 'u64', 'pointer'),
+  pipe2: int('pointer', 'i32'),
   prctl: int('i32', 'u64', 'u64', 'u64', 'u64'),
+  recvmsg: int('i32', 'pointer', 'i32'),
   sendto: int('i32', 'pointer', 'u64', 'i32', 'pointer', 'u32'),
   setfsgid: int('u32'),
   setfsuid: int('u32'),

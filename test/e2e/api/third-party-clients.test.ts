@@ -13,7 +13,9 @@ describe('a manager with the embedded engine and a worker with a Docker Engine',
 
   test('reports the Docker version whose API it serves, and its own version', async () => {
     const dockerVersion = expect.stringMatching(/^28\.3\.0\+ruche\.\d+-\d+-\d+[^.]*$/);
-    expect((await cluster.manager.get('/version')).body).toMatchObject({
+    const { Components, ...version } = (await cluster.manager.get('/version')).body as { Components: unknown[] };
+    // A host with crun lists that last.
+    expect({ ...version, Components: Components.slice(0, 3) }).toMatchObject({
       Version: dockerVersion,
       Platform: { Name: expect.stringMatching(/^Ruche \d/) },
       Components: [{ Name: 'Engine', Version: dockerVersion }, { Name: 'Ruche' }, { Name: 'runc' }],

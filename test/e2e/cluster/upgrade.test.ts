@@ -135,4 +135,34 @@ describe('an upgrade from the real version 0.6.0', withRelease('0.6.0'), () => {
     await deploy(newRelease, 'last');
     expect(await starts()).toEqual(['first', 'mixed', 'mixed', 'last']);
   });
+
+  test('can enter, pause and stop a container that version 0.6.0 has started', async () => {
+    const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 0);
+    await importBusybox({ socket: swarm.socketOf('node1') });
+    const docker = (line: string) => dockerOk('node1', line);
+    const startTask = async (name: string) => {
+      await docker(`service create -qd --no-resolve-image --name ${name} --stop-signal KILL busybox sleep 86400`);
+      await expect.poll(() => docker(`ps -qf name=${name}`)).not.toBe('');
+      return docker(`ps -qf name=${name}`);
+    };
+    const inspect = (container: string, field: string) => docker(`inspect -f {{.${field}}} ${container}`);
+    const old = await startTask('old');
+    const pid = await inspect(old, 'State.Pid');
+
+    await ruche('cluster', 'hold');
+    await install(newRelease, 'node1');
+    // The node can still return to a version that knows only runc.
+    expect(await inspect(await startTask('held'), 'HostConfig.Runtime')).toBe('runc');
+    await ruche('cluster', 'release');
+    await expect.poll(featureLevel).toBe(LEVEL_0_7);
+    expect(await inspect(await startTask('new'), 'HostConfig.Runtime')).toBe('runc');
+
+    expect([await inspect(old, 'State.Pid'), await inspect(old, 'HostConfig.Runtime')]).toEqual([pid, 'runc']);
+    expect(await docker(`exec ${old} echo inside`)).toBe('inside');
+    await docker(`pause ${old}`);
+    expect(await inspect(old, 'State.Status')).toBe('paused');
+    await docker(`unpause ${old}`);
+    await docker(`stop ${old}`);
+    expect(await inspect(old, 'State.ExitCode')).toBe('137');
+  });
 });

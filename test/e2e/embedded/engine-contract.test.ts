@@ -1,5 +1,7 @@
-import { createDirectories, openEngine, removeDirectories } from '../../support/embedded.ts';
+import { describe } from 'vitest';
+import { createDirectories, openEngine, openTaskEngine, removeDirectories } from '../../support/embedded.ts';
 import { engineSuite } from '../../support/engine/contract/suite.ts';
+import { withRuntime } from '../../support/runtimes.ts';
 
 engineSuite({
   name: 'embedded',
@@ -12,4 +14,19 @@ engineSuite({
       stop: async () => removeDirectories(directories),
     };
   },
+});
+
+describe('with crun', withRuntime('crun'), () => {
+  engineSuite({
+    name: 'embedded',
+    image: 'busybox',
+    start: async () => {
+      const directories = createDirectories();
+      return {
+        engine: await openTaskEngine(directories, 'crun'),
+        reopen: () => openTaskEngine(directories, 'crun'),
+        stop: async () => removeDirectories(directories),
+      };
+    },
+  });
 });

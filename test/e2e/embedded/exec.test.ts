@@ -7,16 +7,27 @@ import type { ContainerCreate, ExecCreate, ProcessStream } from '../../../src/en
 import type { ContainerId } from '../../../src/model/index.ts';
 import { findByArgument } from '../../../src/os/index.ts';
 import { createEngineFixture, type EngineFixture, startLongRunning, stepTimeout } from '../../support/embedded.ts';
+import { TASK_RUNTIMES, type TaskRuntime, withRuntime } from '../../support/runtimes.ts';
 
+let runtime: TaskRuntime | undefined;
 let fixture: EngineFixture;
 let engine: EmbeddedEngine;
 let container: ContainerId;
-beforeAll(async () => {
-  fixture = await createEngineFixture();
-  ({ engine } = fixture);
-  container = await startLongRunning(engine, { Env: ['OWN=1'] });
-});
-afterAll(() => fixture?.dispose());
+
+/** Defines tests for a container without a user namespace, and for one with it on each runtime. */
+function describeForEachRuntime(title: string, defineTests: () => void): void {
+  for (const each of [undefined, ...TASK_RUNTIMES])
+    describe(each === undefined ? title : `${title}, in a user namespace of ${each}`, withRuntime(each), () => {
+      beforeAll(async () => {
+        runtime = each;
+        fixture = await createEngineFixture(each);
+        ({ engine } = fixture);
+        container = await startLongRunning(engine, { Env: ['OWN=1'] });
+      });
+      afterAll(() => fixture?.dispose());
+      defineTests();
+    });
+}
 
 const attached = { AttachStdin: true, AttachStdout: true, AttachStderr: true };
 
@@ -47,7 +58,7 @@ async function readUntil(
   return text;
 }
 
-describe('exec without a terminal', () => {
+describeForEachRuntime('exec without a terminal', () => {
   test('returns both streams and the exit code, and applies the environment, user and working directory', async () => {
     const { id, stream } = await start({
       ...attached,
@@ -214,7 +225,7 @@ describe('exec without a terminal', () => {
   });
 });
 
-describe('exec with a terminal', () => {
+describeForEachRuntime('exec with a terminal', () => {
   test('allocates a TTY of the requested size, echoes input once, resizes and returns the exit code', async () => {
     const { id, stream } = await start({ ...attached, Tty: true, Cmd: ['sh'], ConsoleSize: [30, 100] });
     const output = stream.output[Symbol.asyncIterator]();
@@ -257,7 +268,7 @@ describe('exec with a terminal', () => {
   });
 });
 
-describe('attach', () => {
+describeForEachRuntime('attach', () => {
   test('forwards stdin and its EOF to the main process, and streams partial lines of output', async () => {
     const id = await engine.createContainer(
       'attached',
@@ -318,7 +329,7 @@ describe('attach', () => {
     ];
     const writing = failed.write(Buffer.from('x'));
     await expect(engine.startContainer(id, stepTimeout())).rejects.toThrow(
-      'failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: exec: "no-such-program": executable file not found in $PATH: unknown',
+      `failed to create shim task: OCI runtime create failed: ${runtime ?? 'runc'} create failed: unable to start container process: exec: "no-such-program": executable file not found in $PATH: unknown`,
     );
     await expect(writing).rejects.toMatchObject({ code: 'exec-input-closed' });
     expect(await collect(failed)).toEqual({ stdout: '', stderr: '' });
@@ -371,7 +382,7 @@ describe('attach', () => {
   });
 });
 
-describe('health', () => {
+describeForEachRuntime('health', () => {
   const MS = 1_000_000;
 
   test('updates the health status from check results and emits events', async () => {

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
 import { type JailMount, runOnExit, TOOL_ENVIRONMENT } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
+import { runtimeOf } from '../containers/runtime-choice.ts';
 import { pauseContainer, unpauseContainer } from '../containers/stop.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -61,7 +62,10 @@ export async function* readLayerPaused(
   let cancelGuard: (() => void) | undefined;
   try {
     if (container.isRunning && !container.isPaused)
-      cancelGuard = await runOnExit(context.runc.resumeCommand(container.record.id), TOOL_ENVIRONMENT);
+      cancelGuard = await runOnExit(
+        runtimeOf(context, container.record).resumeCommand(container.record.id),
+        TOOL_ENVIRONMENT,
+      );
     hasPaused = await succeeds(pauseContainer(context, container), [
       'container-not-running',
       'container-already-paused',

@@ -5,6 +5,7 @@ import type { ContainerCreate } from '../../interface/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
+import { RUNTIME_TRAITS } from '../runtime/differences.ts';
 import { sharedSourcePath } from '../runtime/monitor.ts';
 import { securityPlan } from '../security/plan.ts';
 import { buildConfig, type ContainerPlan } from '../spec/build.ts';
@@ -17,7 +18,7 @@ import { withUserNamespace } from '../user-namespace/config.ts';
 import type { StagedBind, StagePlan } from '../user-namespace/stage.ts';
 import { resolveHostAccess } from './host-access.ts';
 import { isSecretFile } from './mounts.ts';
-import type { ContainerRecord } from './record.ts';
+import { type ContainerRecord, runtimeNameOf } from './record.ts';
 
 /**
  * Returns the steps that write a bundle's `config.json`, `hosts`, `hostname` and `resolv.conf`.
@@ -31,7 +32,7 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
   return [...(await networkFileSteps(context, record)), { kind: 'file', path, text: encodeOci(config), mode: 0o600 }];
 }
 
-/** Returns runc's config. For a container with a user namespace, it also returns the stage that the config refers to. */
+/** Returns the runtime's config. For a container with a user namespace, it also returns the stage that the config refers to. */
 export async function runtimeConfig(
   context: EngineContext,
   record: ContainerRecord,
@@ -77,11 +78,14 @@ export async function runtimeConfig(
     return source === plan.initPath ? 'unmapped' : 'idmapped';
   };
   const mayChangeLimits = host.capabilities.has('CAP_SYS_RESOURCE');
+  const traits = RUNTIME_TRAITS[runtimeNameOf(record)];
   return withUserNamespace(config, {
     id: record.id,
     mayChangeLimits,
     bundle,
     layerCount: image.layers.length,
+    forbidsClones: traits.clonesBinds,
+    hasOwnNullDevice: traits.chownsNullDevice,
     ownersOf,
   });
 }

@@ -8,6 +8,7 @@ import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { Container } from './container.ts';
 import { effectiveNetworkMode, inspectedPorts, toApiNetworks } from './networks.ts';
 import type { ContainerRecord } from './record.ts';
+import { runtimeNameOf } from './record.ts';
 import { isRestarting, restartPolicyName } from './restart-policy.ts';
 
 /** Returns the container's `State` in the Engine API format. */
@@ -165,7 +166,7 @@ function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     UTSMode: '',
     UsernsMode: usernsMode(record),
     ShmSize: 67_108_864,
-    Runtime: 'runc',
+    Runtime: runtimeNameOf(record),
     Isolation: '',
     CpuShares: 0,
     Memory: 0,

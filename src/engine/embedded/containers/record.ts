@@ -6,6 +6,7 @@ import type { OciHooks } from '../../interface/engine.ts';
 import type { EndpointRequest, JoinedNetwork, Sandbox } from '../../interface/networking.ts';
 import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import type { LogSettings } from '../logs/settings.ts';
+import type { RuntimeName } from '../runtime/differences.ts';
 import type { ResolvedUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 
@@ -43,6 +44,8 @@ export interface ContainerRecord {
   readonly optOutTargets?: readonly string[];
   /** The one of these for which the container has given up its user namespace. */
   readonly unmappedTarget?: string;
+  /** The runtime of the current or last run. Read it with `runtimeNameOf`. */
+  readonly runtime?: RuntimeName;
   /** The hooks of the container's CDI devices. */
   readonly hooks?: OciHooks;
   /** The addresses that the container's hostname resolves to. */
@@ -76,6 +79,11 @@ export interface ContainerRecord {
 /** Returns how many user and group IDs a container's user namespace has. Version 0.5 mapped fewer, and did not record that. */
 export function mappedIdCount({ idCount }: ContainerRecord): number {
   return idCount ?? 2 ** 30;
+}
+
+/** Version 0.6 had only runc, and did not record that. */
+export function runtimeNameOf({ runtime }: ContainerRecord): RuntimeName {
+  return runtime ?? 'runc';
 }
 
 export function isTaskContainer(record: ContainerRecord): boolean {

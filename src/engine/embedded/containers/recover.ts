@@ -12,6 +12,7 @@ import { Container } from './container.ts';
 import { recordExit, wasOomKilled } from './exit.ts';
 import type { ContainerRecord } from './record.ts';
 import { decideRecovery, type ObservedState } from './recovery.ts';
+import { runtimeOf } from './runtime-choice.ts';
 import { cleanUpRun, monitorPid, startLogRotation } from './start.ts';
 import { discard, unfreeze } from './stop.ts';
 
@@ -29,7 +30,7 @@ async function observe(context: EngineContext, container: Container): Promise<Ob
   const isMonitorAlive =
     isSameBoot && state.kind === 'running' && state.monitor !== undefined && (await isAlive(state.monitor));
   const monitor = isSameBoot && state.kind === 'starting' ? await findLiveMonitor(context, container) : undefined;
-  const runc = monitor === undefined ? undefined : await context.runc.status(id);
+  const runtime = monitor === undefined ? undefined : await runtimeOf(context, container.record).status(id);
   const isWatched = isMonitorAlive || monitor !== undefined;
   const exit = ran ? await (isWatched ? context.exits.read(id) : context.exits.readWithFallback(id)) : undefined;
   return {
@@ -37,7 +38,7 @@ async function observe(context: EngineContext, container: Container): Promise<Ob
     isMonitorAlive,
     exit,
     oomKilled: ran && (await wasOomKilled(context, container)),
-    runc,
+    runtime,
     monitor,
     now: wallTime(context.clock),
     bootedAtMs: context.host.bootedAtMs,
@@ -105,7 +106,7 @@ export async function recover(context: EngineContext): Promise<void> {
   );
   const containerIds = new Set<string>(context.containers.all().map(({ record }) => record.id));
   for (const id of await context.exits.list()) if (!containerIds.has(id)) await context.exits.remove(id);
-  // This includes containers whose exit was recorded but not cleaned up before the daemon stopped.
+  // This includes containers whose exit was recorded but not cleaned up before the daemon stopped, and crun's cache.
   for (const id of await readdir(context.runc.root)) {
     const container = context.containers.get(id);
     if (container?.isRunning || container?.isSaved === false) continue;

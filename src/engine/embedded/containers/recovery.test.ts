@@ -11,7 +11,7 @@ const baseline: ObservedState = {
   isMonitorAlive: false,
   exit: undefined,
   oomKilled: false,
-  runc: undefined,
+  runtime: undefined,
   monitor: undefined,
   now: 5_000_000,
   bootedAtMs: 1_000_000,
@@ -96,13 +96,13 @@ describe('container recovery', () => {
   });
 
   test('adopts a starting container that runs, records one that exited, and resets any other to created', () => {
-    expect(decide(starting, { monitor, runc: { status: 'running', pid: 8 } })).toEqual({
+    expect(decide(starting, { monitor, runtime: { status: 'running', pid: 8 } })).toEqual({
       kind: 'transition',
       clean: false,
       phase: { ...running, startedAt: starting.at },
     });
     // The container has just exited, and its exit code has not been written yet.
-    expect(decide(starting, { monitor, runc: { status: 'stopped', pid: 0 } })).toEqual({
+    expect(decide(starting, { monitor, runtime: { status: 'stopped', pid: 0 } })).toEqual({
       kind: 'transition',
       clean: false,
       phase: { ...running, startedAt: starting.at, pid: 0 },
@@ -110,8 +110,8 @@ describe('container recovery', () => {
     expect(decide(starting, { exit })).toMatchObject({ clean: true, phase: { kind: 'exited', exitCode: 42 } });
     for (const observed of [
       {},
-      { monitor, runc: { status: 'created', pid: 8 } },
-      { isSameBoot: false, monitor, runc: { status: 'running', pid: 8 } },
+      { monitor, runtime: { status: 'created', pid: 8 } },
+      { isSameBoot: false, monitor, runtime: { status: 'running', pid: 8 } },
     ])
       expect(decide(starting, observed)).toEqual({ kind: 'transition', clean: true, phase: { kind: 'created' } });
   });

@@ -18,8 +18,8 @@ export interface ObservedState {
   readonly isMonitorAlive: boolean;
   readonly exit: ExitRecord | undefined;
   readonly oomKilled: boolean;
-  /** The status from runc. It is queried only for containers that were starting. */
-  readonly runc: { readonly status: string; readonly pid: number } | undefined;
+  /** The status from the runtime. It is queried only for containers that were starting. */
+  readonly runtime: { readonly status: string; readonly pid: number } | undefined;
   /** The monitor named in the PID file, if it is alive. */
   readonly monitor: RunningPhase['monitor'];
   readonly now: Instant;
@@ -50,10 +50,14 @@ function recoverStarting(
   const startedAt = phase.at;
   if (observed.exit !== undefined)
     return { kind: 'transition', clean: true, phase: exitedPhase(startedAt, observed.exit, observed.oomKilled) };
-  const { isSameBoot, monitor, runc } = observed;
+  const { isSameBoot, monitor, runtime } = observed;
   // A stopped container did run, and its monitor is about to write the exit code. Treat it as running until then.
-  if (isSameBoot && monitor !== undefined && (runc?.status === 'running' || runc?.status === 'stopped'))
-    return { kind: 'transition', clean: false, phase: { kind: 'running', startedAt, bootId, pid: runc.pid, monitor } };
+  if (isSameBoot && monitor !== undefined && (runtime?.status === 'running' || runtime?.status === 'stopped'))
+    return {
+      kind: 'transition',
+      clean: false,
+      phase: { kind: 'running', startedAt, bootId, pid: runtime.pid, monitor },
+    };
   // The start was never acknowledged, so treat the container as never started.
   return { kind: 'transition', clean: true, phase: { kind: 'created' } };
 }

@@ -9,7 +9,7 @@ import { pathExists } from '../host/path-exists.ts';
 import type { LogFile } from '../logs/files.ts';
 import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
-import { isHelperProcess } from '../runtime/runc.ts';
+import { isHelperProcess } from '../runtime/runtime.ts';
 import { checkSourcePropagation } from '../spec/propagation.ts';
 import { toHostId } from '../user-namespace/stage.ts';
 import { bundleFileSteps, runtimeConfig } from './bundle-files.ts';
@@ -18,6 +18,7 @@ import { hasHostAccess } from './host-access.ts';
 import { foreignSources, requireResponsiveMounts } from './mounts.ts';
 import { type ContainerPhase, type ContainerRecord, isTaskContainer, type RunningPhase } from './record.ts';
 import { isRestarting } from './restart-policy.ts';
+import { chooseRuntime, runtimeOf } from './runtime-choice.ts';
 import { checkMountTargets, ensureDevDirectory, verifyMounts } from './runtime-guards.ts';
 import { prepareSandbox } from './sandbox.ts';
 import { applyTmpfsModes } from './tmpfs-modes.ts';
@@ -28,7 +29,7 @@ const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', '
 /** A start that accesses paths of the host counts toward the limit for at most this long, which is several times a normal start. */
 const START_SLOT_TIMEOUT_MS = 250;
 
-/** Removes everything left over from a run: the monitor, processes, cgroup, runc state and files. It is idempotent. */
+/** Removes everything left over from a run: the monitor, processes, cgroup, runtime state and files. It is idempotent. */
 export async function cleanUpRun(context: EngineContext, container: Container, mayBeStarting: boolean): Promise<void> {
   const { id } = container.record;
   if (mayBeStarting) await context.runc.killHelperProcesses(id);
@@ -74,7 +75,7 @@ export async function startLogRotation(context: EngineContext, container: Contai
   await container.logRotator.start();
 }
 
-/** Derives the exit code and the error of a failed start from runc's message, as dockerd does. */
+/** Derives the exit code and the error of a failed start from the runtime's message, as dockerd does. */
 export function startFailure(
   message: string,
   command: string,
@@ -99,12 +100,12 @@ function phaseAfterFailedStart(
   return { kind: 'created', ...(failure && { exitCode: failure.exitCode, lastError: failure.error }) };
 }
 
-/** runc failed to create or start the container. The message comes from runc. */
-class RuncStartError extends Error {}
+/** The runtime failed to create or start the container, with this message. */
+class RuntimeStartError extends Error {}
 
 async function launchMonitor(context: EngineContext, container: Container): Promise<MonitorOutcome> {
   const { record, bundle } = container;
-  const { host, runc } = context;
+  const runtime = runtimeOf(context, record);
   const stage = record.hasUserNamespace ? (await runtimeConfig(context, record)).stage : undefined;
   return await startMonitor(
     {
@@ -114,9 +115,9 @@ async function launchMonitor(context: EngineContext, container: Container): Prom
       mounts: record.mounts,
       stage,
       exitDirectory: context.exits.path,
-      runcPath: runc.path,
-      runcRoot: runc.root,
-      conmonPath: host.conmonPath,
+      runtime: runtime.program,
+      program: record.args[0] ?? '',
+      conmonPath: context.host.conmonPath,
       tty: record.create.Tty === true,
       stdin: record.create.OpenStdin === true,
       // A terminal stays open when a client detaches, so that the next client can type.
@@ -140,7 +141,7 @@ async function launchOrOptOut(context: EngineContext, container: Container): Pro
     { container: record.id, target: unmappedTarget },
     'mount cannot be idmapped; using no user namespace',
   );
-  const changes = { hasUserNamespace: false, unmappedTarget };
+  const changes = { hasUserNamespace: false, unmappedTarget, runtime: 'runc' } as const;
   // After a crash between these writes, the next start arrives here again.
   await context.files.perform(await bundleFileSteps(context, { ...record, ...changes }));
   await container.amend(changes);
@@ -188,7 +189,11 @@ async function run(
   await ensureDevDirectory(container.bundle, container.record.image.layers);
   const mountPoints = await checkMountTargets(container.bundle, container.record);
   const outcome = await launchOrOptOut(context, container);
-  if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
+  const runtime = runtimeOf(context, container.record);
+  if (outcome.kind === 'failed') {
+    await runtime.discardBadFilters(outcome.message);
+    throw new RuntimeStartError(outcome.message);
+  }
   await verifyMounts(outcome.pid, container.record, mountPoints);
   if (container.record.hasUserNamespace) await chownStandardStreams(outcome.pid, container.record.user);
   await applyTmpfsModes(context, outcome.pid, container.record.mounts);
@@ -200,8 +205,8 @@ async function run(
   const [monitorIdentity, initProcess] = await Promise.all([identify(outcome.monitorPid), identify(outcome.pid)]);
   await linked;
   const startedAt = timestamp(wallTime(context.clock));
-  const { error } = await context.runc.start(container.record.id, outcome.pid);
-  if (error !== undefined) throw new RuncStartError(error);
+  const { error } = await runtime.start(container.record.id, outcome.pid);
+  if (error !== undefined) throw new RuntimeStartError(error);
   return {
     kind: 'running',
     startedAt,
@@ -220,7 +225,7 @@ async function rollBackStart(
   cause: unknown,
 ): Promise<unknown> {
   const { record } = container;
-  const failure = cause instanceof RuncStartError ? startFailure(cause.message, record.args[0] ?? '') : undefined;
+  const failure = cause instanceof RuntimeStartError ? startFailure(cause.message, record.args[0] ?? '') : undefined;
   const error = failure?.error ?? cause;
   await container.stopLogRotation();
   container.hasFailedToStart = true;
@@ -261,7 +266,8 @@ async function startLocked(
   else if (before.kind === 'exited') await removeRunFiles(context, container);
   const { bootId } = context.host;
   const state = { kind: 'starting', bootId, at: timestamp(wallTime(context.clock)) } as const;
-  await container.amend({ state, ...(restartCount !== undefined && { restartCount }) });
+  const runtime = await chooseRuntime(context, record);
+  await container.amend({ state, runtime, ...(restartCount !== undefined && { restartCount }) });
   try {
     const { linked } = await network;
     const phase = await run(context, container, bootId, linked);

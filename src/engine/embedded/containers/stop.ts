@@ -8,6 +8,7 @@ import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 import { toContainerInspect } from './inspect.ts';
 import { isRestarting, restartPolicyName } from './restart-policy.ts';
+import { runtimeOf } from './runtime-choice.ts';
 import { cleanUpRun, startContainer } from './start.ts';
 
 const SIGKILL = 9;
@@ -51,7 +52,7 @@ async function signalInit(context: EngineContext, { record }: Container, signalN
   const { id, state } = record;
   if (state.kind !== 'running') return false;
   const { pid, startTicks } = state;
-  if (startTicks === undefined) return await context.runc.kill(id, signalNumber);
+  if (startTicks === undefined) return await runtimeOf(context, record).kill(id, signalNumber);
   const wasDelivered = await sendSignal({ pid, startTicks }, signalNumber);
   if (wasDelivered && signalNumber === SIGKILL) await context.cgroups.thaw(id);
   return wasDelivered;

@@ -7,6 +7,7 @@ import { isZeroValue, rejectField } from '../spec/unsupported.ts';
 import type { Container } from './container.ts';
 import { isTaskContainer } from './record.ts';
 import { isRestarting, restartPolicyName, validateRestartPolicy } from './restart-policy.ts';
+import { runtimeOf } from './runtime-choice.ts';
 
 const updatableFields: ReadonlySet<string> = new Set<keyof HostConfig>([
   'CpuPeriod',
@@ -46,7 +47,7 @@ export function updateContainer(context: EngineContext, container: Container, up
         reason: `the service restarts its tasks; use ${COMMAND.dockerServiceUpdate} --restart-condition`,
       });
     const { memory, cpu, pids = { limit: -1 } } = resolveResources(HostConfig, context.host);
-    if (container.isRunning) await context.runc.update(record.id, { memory, cpu, pids });
+    if (container.isRunning) await runtimeOf(context, record).update(record.id, { memory, cpu, pids });
     // A new policy does not start a container that has already stopped.
     const isStopped = container.isRunning ? record.isStopped === true : !isRestarting(record);
     await container.amend({ create: { ...record.create, HostConfig }, isStopped });

@@ -1,13 +1,13 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ExecSession, type ExecTarget } from './session.ts';
+import { type ExecTarget, startSession } from './session.ts';
 
 /** The amount of check output to keep, as in Docker. */
 const MAX_OUTPUT_BYTES = 4096;
 
 /** A health check command to run in a container. */
 export interface CheckRequest extends ExecTarget {
-  /** The content of runc's `process.json`. */
+  /** The content of the runtime's `process.json`. */
   readonly processSpec: string;
   readonly timeoutMs: number;
 }
@@ -29,7 +29,8 @@ export async function runCheck({ processSpec, timeoutMs, ...target }: CheckReque
   mkdirSync(target.directory, { mode: 0o700 });
   try {
     writeFileSync(join(target.directory, 'process.json'), processSpec);
-    const stream = new ExecSession({ ...target, tty: false, stdin: false, stdout: true, stderr: true }).stream();
+    const session = await startSession({ ...target, tty: false, stdin: false, stdout: true, stderr: true });
+    const stream = session.stream();
     const killFailure = Promise.withResolvers<never>();
     let hasTimedOut = false;
     timer = setTimeout(() => {

@@ -10,16 +10,17 @@ import { readAccounts } from '../containers/accounts.ts';
 import { workingDirectory } from '../containers/bundle-files.ts';
 import type { Container } from '../containers/container.ts';
 import { mappedIdCount } from '../containers/record.ts';
+import { runtimeOf } from '../containers/runtime-choice.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { resolveProcessPrivileges } from '../security/plan.ts';
+import { resolveOomScore, resolveProcessPrivileges } from '../security/plan.ts';
 import { buildProcess } from '../spec/build.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
 import { encodeOci } from '../spec/oci.ts';
 import { resolveUser } from '../spec/user.ts';
 import { describeUnmappedId } from '../user-namespace/stage.ts';
 import type { CheckResult } from './check.ts';
-import { ExecSession, type ExecTarget, failedStream, START_FAILED_EXIT_CODE } from './session.ts';
+import { type ExecSession, type ExecTarget, failedStream, START_FAILED_EXIT_CODE, startSession } from './session.ts';
 
 /** The maximum number of execs to retain. The oldest finished execs are evicted first. Health checks create many. */
 const MAX_RETAINED_EXECS = 1000;
@@ -32,6 +33,8 @@ interface Exec {
   readonly container: Container;
   readonly create: ExecCreate;
   session?: ExecSession;
+  /** The last size that the client has sent. */
+  size?: readonly [rows: number, columns: number];
   isStarted: boolean;
   outlivesDaemon?: boolean;
   pid: number;
@@ -95,7 +98,7 @@ export class ExecTable {
     }
   }
 
-  /** Starts an exec without a client. Rejects with runc's message if it cannot start. */
+  /** Starts an exec without a client. Rejects with the runtime's message if it cannot start. */
   async startDetached(id: ExecId, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const session = await this.#run(this.#requireStartable(id), true);
@@ -117,7 +120,7 @@ export class ExecTable {
     this.#checks.set(name, cleanedUp.promise);
     events.emit(container.record, `exec_start: ${command.join(' ')}`, { execID: exec.id });
     try {
-      const target = this.#target(container, directory);
+      const target = this.#target(exec, directory);
       const processSpec = await this.#encodeProcessSpec(exec);
       // A request to a closed launcher would start a new one, which nothing would stop.
       if (this.#isClosed) throw embeddedError('container-not-running', { id: container.record.id });
@@ -165,8 +168,10 @@ export class ExecTable {
   async resize(id: ExecId, rows: number, columns: number): Promise<void> {
     const exec = this.#require(id);
     if (exec.exitCode !== null) return;
-    if (exec.session === undefined) throw embeddedError('container-not-running', { id: exec.container.record.id });
-    await exec.session.resize(rows, columns);
+    if (!exec.isStarted) throw embeddedError('container-not-running', { id: exec.container.record.id });
+    // A client does not wait for the start before it sends the size.
+    exec.size = [rows, columns];
+    await exec.session?.resize(rows, columns);
   }
 
   /** Returns the IDs of the container's running execs. */
@@ -186,7 +191,7 @@ export class ExecTable {
     await Promise.all(this.#checks.values());
   }
 
-  /** Kills the process of the exec with this directory name and its `runc exec`, if runc has started it. */
+  /** Kills the process of the exec with this directory name and its runtime, if that has started it. */
   async #killByPidFile(name: string): Promise<void> {
     const pidFile = join(this.#directory, name, 'pid');
     const pid = Number(await readIfExists(pidFile));
@@ -231,37 +236,44 @@ export class ExecTable {
   }
 
   async #run(exec: Exec, isDetached: boolean): Promise<ExecSession> {
-    const { container, create } = exec;
+    const { create } = exec;
     this.#markStarted(exec);
     exec.outlivesDaemon = isDetached && create.Tty !== true;
     const directory = join(this.#directory, directoryName(exec));
-    let target: ExecTarget;
     try {
-      target = this.#target(container, directory);
+      const target = this.#target(exec, directory);
       await mkdir(directory, { mode: 0o700 });
       await writeFile(join(directory, 'process.json'), await this.#encodeProcessSpec(exec));
+      exec.session = await startSession({
+        ...target,
+        tty: create.Tty === true,
+        stdin: create.AttachStdin === true && !isDetached,
+        stdout: create.AttachStdout === true && !isDetached,
+        stderr: create.AttachStderr === true && !isDetached,
+        outlivesDaemon: exec.outlivesDaemon,
+        ...(create.ConsoleSize === undefined ? {} : { size: create.ConsoleSize }),
+      });
     } catch (cause) {
       this.#markExited(exec, START_FAILED_EXIT_CODE);
       await rm(directory, { recursive: true, force: true });
       throw cause;
     }
-    const session = new ExecSession({
-      ...target,
-      tty: create.Tty === true,
-      stdin: create.AttachStdin === true && !isDetached,
-      stdout: create.AttachStdout === true && !isDetached,
-      stderr: create.AttachStderr === true && !isDetached,
-      outlivesDaemon: exec.outlivesDaemon,
-      ...(create.ConsoleSize === undefined ? {} : { size: create.ConsoleSize }),
-    });
-    exec.session = session;
+    const { session } = exec;
     this.#track(exec, session, directory);
+    if (exec.size !== undefined) await session.resize(...exec.size);
+    // `close` has missed a session that was still starting.
+    if (this.#isClosed && !exec.outlivesDaemon) await session.kill();
     return session;
   }
 
-  #target({ record }: Container, directory: string): ExecTarget {
-    const { runc } = this.#context;
-    const target = { directory, runcPath: runc.path, runcRoot: runc.root, containerId: record.id };
+  #target({ container: { record }, create }: Exec, directory: string): ExecTarget {
+    const target = {
+      directory,
+      runtime: runtimeOf(this.#context, record).program,
+      containerId: record.id,
+      program: create.Cmd[0] ?? '',
+      oomScore: resolveOomScore(this.#context.host, record.create),
+    };
     if (!record.hasUserNamespace) return target;
     // Without the PID, the process would run on the host's network.
     if (record.state.kind !== 'running') throw embeddedError('container-not-running', { id: record.id });
@@ -297,13 +309,15 @@ export class ExecTable {
     const ids = [user.uid, user.gid, ...user.additionalGids];
     const reason = record.hasUserNamespace && describeUnmappedId(ids, mappedIdCount(record));
     if (reason) throw embeddedError('container-option-invalid', { reason });
+    const cwd = create.WorkingDir || workingDirectory(record.create, record.image.config);
+    if (!cwd.startsWith('/')) throw embeddedError('exec-failed', { reason: 'Cwd must be an absolute path' });
     const tty = create.Tty === true;
     const defaults = { hostname: record.hostname, tty, home: user.home };
     const process = buildProcess({
       ...resolveProcessPrivileges(this.#context.host, record.create),
       args: create.Cmd,
       env: mergeEnvironment(defaults, record.image.config.Env ?? [], record.create.Env ?? [], create.Env ?? []),
-      cwd: create.WorkingDir || workingDirectory(record.create, record.image.config),
+      cwd,
       tty,
       ...(create.ConsoleSize && { consoleSize: create.ConsoleSize }),
       user,

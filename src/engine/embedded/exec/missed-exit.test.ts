@@ -22,7 +22,8 @@ test.each([false, true])('an exec ends although runc has missed its exit (termin
   const runcPath = join(directory, 'runc');
   await writeFile(runcPath, LATE_RUNC, { mode: 0o755 });
   const streams = { tty, stdin: false, stdout: true, stderr: true };
-  const session = new ExecSession({ directory, runcPath, runcRoot: directory, containerId: 'c1', ...streams });
+  const runtime = { name: 'runc', path: runcPath, root: directory } as const;
+  const session = new ExecSession({ directory, runtime, containerId: 'c1', program: 'true', oomScore: 0, ...streams });
   await session.discardOutput();
   expect(await session.exitCode).toBe(7);
 });

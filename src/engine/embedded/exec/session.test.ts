@@ -15,7 +15,9 @@ async function createSession(script: string, startTimeoutMs: number): Promise<Ex
   const runcPath = join(directory, 'runc');
   await writeFile(runcPath, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   const streams = { tty: false, stdin: false, stdout: true, stderr: true };
-  return new ExecSession({ directory, runcPath, runcRoot: directory, containerId: 'c', startTimeoutMs, ...streams });
+  const runtime = { name: 'runc', path: runcPath, root: directory } as const;
+  const target = { directory, runtime, containerId: 'c', program: 'true', oomScore: 0 };
+  return new ExecSession({ ...target, startTimeoutMs, ...streams });
 }
 
 async function readOutput(session: ExecSession): Promise<string> {

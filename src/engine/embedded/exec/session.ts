@@ -1,24 +1,17 @@
-import { type FSWatcher, watch } from 'node:fs';
-import { Socket } from 'node:net';
+import { type FSWatcher, readFileSync, statSync, watch } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../../../base/index.ts';
-import {
-  type ChildProcess,
-  identify,
-  killNow,
-  type ProcessIdentity,
-  readIfExists,
-  spawn,
-  Terminal,
-  TOOL_ENVIRONMENT,
-} from '../../../os/index.ts';
+import { identify, killNow, type ProcessIdentity, readIfExists } from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
-import { runcMessage } from '../runtime/runc-message.ts';
+import { isPausedMessage, RUNTIME_TRAITS, type RuntimeProgram, type RuntimeTraits } from '../runtime/differences.ts';
 import { INHERITED_NAMESPACES } from '../user-namespace/stage.ts';
-import { watchForBackgroundChildren } from './background-children.ts';
 import { repeatMissedExit } from './missed-exit.ts';
-import { mergeOutput, withCarriageReturns } from './output.ts';
+import { InheritedPipes, RelayedPipes } from './streams/pipes.ts';
+import type { CommandLine, ExecStreams, StreamOptions } from './streams/streams.ts';
+import { ReceivedTerminal, RelayedTerminal } from './streams/terminals.ts';
 
 const SIGNAL_BASE = 128;
 const SIGKILL = 9;
@@ -26,85 +19,88 @@ const SIGKILL = 9;
 export interface ExecTarget {
   /** The private directory of this exec, which contains `process.json`. */
   readonly directory: string;
-  readonly runcPath: string;
-  readonly runcRoot: string;
+  readonly runtime: RuntimeProgram;
   readonly containerId: string;
-  /** The init process of a container with a user namespace. runc does not know about the namespaces that it has inherited. */
+  /** The first word of the command, for errors. */
+  readonly program: string;
+  /** The container's `oom_score_adj`. */
+  readonly oomScore: number;
+  /** The init process of a container with a user namespace. The runtime does not know about the namespaces that it has inherited. */
   readonly inheritFromPid?: number;
 }
 
-export interface SessionOptions extends ExecTarget {
+export interface SessionOptions extends ExecTarget, Omit<StreamOptions, 'command'> {
   readonly tty: boolean;
-  readonly stdin: boolean;
-  readonly stdout: boolean;
-  readonly stderr: boolean;
-  /** Runs runc in its own session, so that signals to the daemon's process group do not reach it. */
-  readonly outlivesDaemon?: boolean;
-  /** The terminal's height and width. */
-  readonly size?: readonly [number, number];
-  /** How long runc may take to start the process before it is killed. Defaults to 30 seconds. */
+  /** How long the runtime may take to start the process before it is killed. Defaults to 30 seconds. */
   readonly startTimeoutMs?: number;
 }
 
-/** A process normally starts within tens of milliseconds. After this long, runc is assumed to be hung. */
+/** A snapshot pauses a container for tens of milliseconds. */
+const PAUSED_RETRY_MS = 50;
+
+/** A process normally starts within tens of milliseconds. After this long, the runtime is assumed to be hung. */
 export const START_TIMEOUT_MS = 30_000;
 
 /** The exit code of a process that failed to start for any reason, as in Docker Engine 20.10. */
 export const START_FAILED_EXIT_CODE = 126;
 
+/** Starts an exec. If a snapshot has paused the container since the exec was created, the process starts when it resumes. */
+export async function startSession(options: SessionOptions): Promise<ExecSession> {
+  const deadline = performance.now() + (options.startTimeoutMs ?? START_TIMEOUT_MS);
+  for (;;) {
+    const session = new ExecSession(options);
+    if (!(await session.isRefusedAsPaused()) || performance.now() > deadline) return session;
+    await session.discardOutput();
+    for (const name of ['log', 'console']) await rm(join(options.directory, name), { force: true });
+    await delay(PAUSED_RETRY_MS);
+  }
+}
+
 /**
- * One exec process in a running container, with the container's seccomp filter, capabilities and groups. Starting it
- * costs 16 ms of CPU.
- *
- * It runs `runc exec` with pipes. For a terminal, runc relays between one of the node and one in the container.
- *
- * If a background child inherits the pipes, the session ends about two seconds after the process, and later output is
- * discarded. If the process cannot start, the output contains only the reason.
+ * One exec process in a running container, with the container's seccomp filter, capabilities and groups. If the process cannot
+ * start, the output contains only the reason.
  */
 export class ExecSession {
-  /** Resolves with the process once it is running. Rejects with runc's message if it cannot start. */
+  /** Resolves with the process once it is running. Rejects with the runtime's message if it cannot start. */
   readonly started: Promise<ProcessIdentity>;
   readonly exitCode: Promise<number>;
   readonly #options: SessionOptions;
-  readonly #child: ChildProcess;
-  readonly #terminal: Terminal | undefined;
+  readonly #traits: RuntimeTraits;
+  readonly #streams: ExecStreams;
   readonly #output: AsyncIterable<OutputFrame>;
   #watcher: FSWatcher | undefined;
   #hasExited = false;
-  readonly #runcExit = new AbortController();
-  /** Aborts when the process has exited and only its background children keep runc running. */
-  readonly #leftInBackground = new AbortController();
+  #runtimeError: string | undefined;
+  readonly #runtimeExit = new AbortController();
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.#terminal = options.tty ? new Terminal() : undefined;
-    this.#child = this.#terminal ? this.#spawnWithTerminal(this.#terminal) : this.#spawnWithPipes();
+    this.#traits = RUNTIME_TRAITS[options.runtime.name];
+    this.#streams = this.#spawn();
     const exited = Promise.withResolvers<number>();
-    this.#child.once('exit', (code, signal) => {
+    const onExit = (exitCode: number) => {
       this.#hasExited = true;
-      this.#runcExit.abort();
-      exited.resolve(code ?? SIGNAL_BASE + (signal === 'SIGKILL' ? SIGKILL : 0));
+      exited.resolve(exitCode);
+    };
+    this.#streams.runtime.once('exit', (code, signal) => {
+      onExit(code ?? SIGNAL_BASE + (signal === 'SIGKILL' ? SIGKILL : 0));
+      this.#runtimeExit.abort();
     });
-    this.#child.once('error', () => exited.resolve(SIGNAL_BASE));
+    this.#streams.runtime.once('error', () => exited.resolve(SIGNAL_BASE));
     this.started = this.#waitForStart(exited.promise);
     this.started.catch(() => undefined); // Callers that need the result await it themselves.
-    // This rejects when the process or runc is gone, and then there is nothing left to do.
-    this.started.then(({ pid }) => repeatMissedExit(pid, this.#runcExit.signal)).catch(() => undefined);
+    // This rejects when the process or the runtime is gone, and then there is nothing left to do.
+    this.started.then(({ pid }) => repeatMissedExit(pid, this.#runtimeExit.signal)).catch(() => undefined);
     this.exitCode = this.#resolveExitCode(exited.promise);
-    const frames = mergeOutput(
-      [
-        { stream: 'stdout' as const, readable: this.#terminal?.output ?? this.#child.stdout },
-        { stream: 'stderr' as const, readable: this.#child.stderr },
-      ].flatMap(({ stream, readable }) => (readable === null ? [] : [{ stream, readable }])),
-      this.#leftInBackground.signal,
-    );
-    if (options.tty) {
-      this.#output = this.#outputOrFailure(withCarriageReturns(frames));
-    } else {
-      this.#output = this.#outputOrFailure(frames);
-      // The wait is aborted when runc exits. If it fails for another reason, the session also lasts until then.
-      this.#endDespiteBackgroundChildren(exited.resolve).catch(() => undefined);
-    }
+    const frames = this.#streams.follow({ started: this.started, runtimeExit: this.#runtimeExit.signal, onExit });
+    this.#output = this.#outputOrFailure(frames);
+  }
+
+  /** Reports whether the process could not start because the container is paused. */
+  async isRefusedAsPaused(): Promise<boolean> {
+    if (this.#traits.canExecWhilePaused) return false;
+    await Promise.allSettled([this.started]);
+    return this.#runtimeError !== undefined && isPausedMessage(this.#runtimeError);
   }
 
   /** Returns the stream for the attached client. */
@@ -115,10 +111,10 @@ export class ExecSession {
       output: { [Symbol.asyncIterator]: () => ({ next: () => frames.next() }) },
       exitCode: this.exitCode,
       write: (bytes) => this.#write(bytes),
-      endInput: () => this.#endInput(),
+      endInput: () => this.#streams.endInput(),
       resize: (rows, columns) => this.resize(rows, columns),
       close: () => {
-        this.#endInput();
+        this.#streams.endInput();
         // The client has left, so nobody is affected by a read error.
         this.discardOutput().catch(() => undefined);
       },
@@ -132,44 +128,26 @@ export class ExecSession {
   }
 
   async resize(rows: number, columns: number): Promise<void> {
-    this.#terminal?.resize(rows, columns);
+    this.#streams.resize(rows, columns);
   }
 
-  /** Kills the process and discards unread output. Killing only `runc exec` would leave the process running. */
+  /** Kills the process and discards unread output. Killing only the runtime would leave the process running. */
   async kill(): Promise<void> {
-    this.#child.stdin?.end();
+    this.#streams.endInput();
     if (!this.#hasExited) await this.#killProcess();
-    this.#terminal?.close();
-    this.#child.stdout?.destroy();
-    this.#child.stderr?.destroy();
-  }
-
-  /** With a terminal, this is not needed, because runc does not wait for other processes that have it open. */
-  async #endDespiteBackgroundChildren(onExit: (exitCode: number) => void): Promise<void> {
-    const child = this.#child;
-    const { pid } = await this.started;
-    const logPath = join(this.#options.directory, 'log');
-    await watchForBackgroundChildren(child, { pid, logPath, signal: this.#runcExit.signal }, (exitCode) => {
-      this.#hasExited = true;
-      this.#leftInBackground.abort();
-      child.stdin?.destroy();
-      // runc keeps draining the pipes for the children, but it must not delay the daemon's exit.
-      child.unref();
-      for (const stream of [child.stdout, child.stderr]) if (stream instanceof Socket) stream.unref();
-      onExit(exitCode);
-    });
+    this.#streams.close();
   }
 
   async #killProcess(): Promise<void> {
-    // Wait for runc to report the PID, because the process would survive if runc were killed first.
+    // Wait for the runtime to report the PID, because the process would survive if the runtime were killed first.
     const identity = await this.started.catch(() => undefined);
     if (identity !== undefined && (await identify(identity.pid))?.startTicks === identity.startTicks)
       killNow(identity.pid);
     // Children that inherited the pipes would otherwise block runc forever.
-    this.#child.kill('SIGKILL');
+    this.#streams.runtime.kill('SIGKILL');
   }
 
-  /** Yields the process output. If the start failed, it replaces runc's output with an error in Docker's wording. */
+  /** Yields the process output. If the start failed, it replaces the runtime's output with an error in Docker's wording. */
   async *#outputOrFailure(frames: AsyncIterable<OutputFrame>): AsyncGenerator<OutputFrame> {
     const failure = await this.started.then(() => undefined, messageOf);
     if (failure === undefined) return yield* frames;
@@ -177,65 +155,42 @@ export class ExecSession {
     yield failureFrame(failure);
   }
 
-  #runcArguments(): string[] {
-    const { directory, runcRoot, containerId } = this.#options;
-    return [
-      ...['--root', runcRoot, '--log', join(directory, 'log'), 'exec', ...(this.#options.tty ? ['--tty'] : [])],
-      // If a snapshot has paused the container since the exec was created, the process starts when it resumes.
-      '--ignore-paused',
+  #spawn(): ExecStreams {
+    const options: StreamOptions = { ...this.#options, command: (global, exec) => this.#command(global, exec) };
+    const { relaysExecStreams } = this.#traits;
+    if (this.#options.tty) return relaysExecStreams ? new RelayedTerminal(options) : new ReceivedTerminal(options);
+    return relaysExecStreams ? new RelayedPipes(options) : new InheritedPipes(options);
+  }
+
+  #command(globalOptions: readonly string[], execOptions: readonly string[]): CommandLine {
+    const { directory, runtime, containerId, inheritFromPid, oomScore } = this.#options;
+    const words = [
+      ...[runtime.path, ...globalOptions, '--root', runtime.root, '--log', join(directory, 'log')],
+      ...['exec', ...execOptions, ...(this.#traits.canExecWhilePaused ? ['--ignore-paused'] : [])],
       ...['--pid-file', join(directory, 'pid'), '--process', join(directory, 'process.json'), containerId],
     ];
-  }
-
-  /** If the PID has been reused, the container has exited, and runc refuses to run anything. */
-  #command(runcArguments: readonly string[]): [file: string, args: readonly string[]] {
-    const { runcPath, inheritFromPid } = this.#options;
-    if (inheritFromPid === undefined) return [runcPath, runcArguments];
-    const namespaces = Object.values(INHERITED_NAMESPACES);
-    return ['nsenter', [`--target=${inheritFromPid}`, ...namespaces, '--', runcPath, ...runcArguments]];
-  }
-
-  #spawnWithPipes(): ChildProcess {
-    const { stdin, stdout, stderr, outlivesDaemon = false } = this.#options;
-    const pipe = (enabled: boolean): 'pipe' | 'ignore' => (enabled ? 'pipe' : 'ignore');
-    const stdio = [pipe(stdin), pipe(stdout), pipe(stderr)];
-    return spawn(...this.#command(['--debug', ...this.#runcArguments()]), {
-      stdio,
-      env: TOOL_ENVIRONMENT,
-      detached: outlivesDaemon,
-    });
-  }
-
-  #spawnWithTerminal(terminal: Terminal): ChildProcess {
-    const [rows, columns] = this.#options.size ?? [0, 0];
-    if (rows > 0 && columns > 0) terminal.resize(rows, columns);
-    return terminal.spawn(...this.#command(this.#runcArguments()), TOOL_ENVIRONMENT);
-  }
-
-  /** Does nothing for a terminal, which has no EOF. */
-  #endInput(): void {
-    this.#child.stdin?.end();
+    // If the PID has been reused, the container has exited, and the runtime refuses to run anything.
+    if (inheritFromPid !== undefined)
+      words.unshift('nsenter', `--target=${inheritFromPid}`, ...Object.values(INHERITED_NAMESPACES), '--');
+    if (!this.#traits.setsExecOomScore && oomScore !== Number(readFileSync('/proc/self/oom_score_adj', 'utf8')))
+      words.unshift('choom', `--adjust=${oomScore}`, '--');
+    const [file = runtime.path, ...args] = words;
+    return [file, args];
   }
 
   async #write(bytes: Uint8Array): Promise<void> {
     if (!this.#options.stdin || this.#hasExited) throw embeddedError('exec-input-closed');
-    if (this.#terminal !== undefined) {
-      return await this.#terminal.write([bytes], this.#runcExit.signal).catch((cause: unknown) => {
-        throw embeddedError('exec-input-closed', { cause });
-      });
-    }
-    const { stdin } = this.#child;
-    if (stdin === null || stdin.destroyed) throw embeddedError('exec-input-closed');
-    await new Promise<void>((resolve, reject) => {
-      stdin.write(bytes, (cause) => (cause ? reject(embeddedError('exec-input-closed', { cause })) : resolve()));
+    await this.#streams.write(bytes, this.#runtimeExit.signal).catch((cause: unknown) => {
+      throw embeddedError('exec-input-closed', { cause });
     });
   }
 
   async #waitForStart(exited: Promise<number>): Promise<ProcessIdentity> {
-    const { directory } = this.#options;
+    const { directory, runtime } = this.#options;
     const changed = Promise.withResolvers<void>();
     this.#watcher = watch(directory, (_event, name) => {
-      if (name === 'pid') changed.resolve();
+      // crun creates the file before it writes the PID.
+      if (name === 'pid' && statSync(join(directory, name), { throwIfNoEntry: false })?.size) changed.resolve();
     });
     this.#watcher.on('error', () => changed.resolve());
     const timeoutMs = this.#options.startTimeoutMs ?? START_TIMEOUT_MS;
@@ -248,27 +203,28 @@ export class ExecSession {
       await Promise.race([changed.promise, exited]);
       const pid = Number(await readIfExists(join(directory, 'pid')));
       if (pid > 0) return (await identify(pid)) ?? { pid, startTicks: '' };
-      if (timedOut) this.#child.kill('SIGKILL');
+      if (timedOut) this.#streams.runtime.kill('SIGKILL');
       await exited;
       const finalPid = Number(await readIfExists(join(directory, 'pid')));
       if (finalPid > 0) return { pid: finalPid, startTicks: '' };
-      const reason = timedOut
-        ? `runc did not start the process within ${timeoutMs / 1000} s`
-        : await this.#readRuncError();
-      throw embeddedError('exec-failed', { reason });
+      this.#runtimeError = timedOut
+        ? `${runtime.name} did not start the process within ${timeoutMs / 1000} s`
+        : await this.#readRuntimeError();
+      throw embeddedError('exec-failed', { reason: this.#runtimeError });
     } finally {
       clearTimeout(timer);
       this.#watcher.close();
     }
   }
 
-  async #readRuncError(): Promise<string> {
-    const log = await readIfExists(join(this.#options.directory, 'log'));
-    if (log === undefined) return 'the container has stopped, or runc could not be run';
-    return runcMessage(log).replace(/^exec failed: /, '');
+  async #readRuntimeError(): Promise<string> {
+    const { directory, runtime, program } = this.#options;
+    const log = await readIfExists(join(directory, 'log'));
+    if (log === undefined) return `the container has stopped, or ${runtime.name} could not be run`;
+    return this.#traits.errorMessage(log, { operation: 'exec', command: program });
   }
 
-  /** runc exits with 255 for all of its own failures, so a failed start is mapped to Docker's exit code. */
+  /** A runtime exits with 255 for all of its own failures, so a failed start is mapped to Docker's exit code. */
   async #resolveExitCode(exited: Promise<number>): Promise<number> {
     const code = await exited;
     return await this.started.then(

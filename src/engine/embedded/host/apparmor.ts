@@ -24,6 +24,7 @@ profile ${RUCHE_PROFILE} flags=(attach_disconnected,mediate_deleted) {
 
   signal (receive) peer=unconfined,
   signal (receive) peer=runc,
+  signal (receive) peer=crun,
   signal (send,receive) peer=${RUCHE_PROFILE},
   ptrace (trace,read,tracedby,readby) peer=${RUCHE_PROFILE},
 

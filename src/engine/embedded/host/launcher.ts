@@ -125,11 +125,11 @@ export class Launcher {
   /** Runs a health check command in a container. Rejects with a retryable `RucheError` if the launcher fails. */
   async check(request: CheckRequest): Promise<CheckResult> {
     const check = { ...request, timeoutMs: Math.min(request.timeoutMs, MAX_CHECK_TIMEOUT_MS) };
-    // A command that times out can be killed only after runc has started it.
+    // A command that times out can be killed only after the runtime has started it.
     const timeoutMs = check.timeoutMs + START_TIMEOUT_MS;
     let hasPassed = false;
     try {
-      const result = await this.#call<CheckResult>('runc exec', timeoutMs, { kind: 'check', check });
+      const result = await this.#call<CheckResult>(`${check.runtime.name} exec`, timeoutMs, { kind: 'check', check });
       hasPassed = result.exitCode === 0;
       return result;
     } finally {

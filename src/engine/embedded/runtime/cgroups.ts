@@ -32,7 +32,7 @@ const FREEZE_POLL_MS = 5;
 const MAX_FREEZE_ATTEMPTS = 1000;
 
 /**
- * Manages the cgroup operations that runc does not handle.
+ * Manages the cgroup operations that the runtimes do not handle.
  *
  * Monitors run in a separate cgroup, so that they do not count against the daemon's limits and are not killed when its
  * service stops. This class also freezes containers and cleans up cgroups after a crash.
@@ -152,7 +152,7 @@ export class Cgroups {
   }
 
   /**
-   * Kills a container's remaining processes and removes its cgroups, in case runc could not. Rejects if some processes
+   * Kills a container's remaining processes and removes its cgroups. Rejects if some processes
    * cannot be killed, because the container is then still running.
    */
   async removeContainer(id: string): Promise<void> {
@@ -163,6 +163,7 @@ export class Cgroups {
     for (let attempts = 0; attempts < MAX_KILL_ATTEMPTS; attempts++) {
       pids = (await Promise.all(directories.map(listProcesses))).flat();
       for (const pid of new Set(pids)) killNow(pid);
+      await this.thaw(id);
       await Promise.all(directories.map(removeGroup));
       if (!(await Promise.all(directories.map(pathExists))).includes(true)) return;
       await delay(KILL_POLL_MS);

@@ -7,7 +7,7 @@ import { lowerDirectories } from '../rootfs/overlay.ts';
 import { isSharedMount } from '../spec/propagation.ts';
 import type { StagePlan } from '../user-namespace/stage.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
-import { runcMessage } from './runc-message.ts';
+import { RUNTIME_TRAITS, type RuntimeProgram } from './differences.ts';
 
 /**
  * Mounts the root file system and then executes the monitor. The mount is in the monitor's own mount namespace, so it
@@ -38,8 +38,9 @@ export interface MonitorOptions {
   /** Set for a container with a user namespace. */
   readonly stage?: StagePlan | undefined;
   readonly exitDirectory: string;
-  readonly runcPath: string;
-  readonly runcRoot: string;
+  readonly runtime: RuntimeProgram;
+  /** The first word of the container's command, for errors. */
+  readonly program: string;
   readonly conmonPath: string;
   readonly tty: boolean;
   readonly stdin: boolean;
@@ -50,20 +51,20 @@ export interface MonitorOptions {
 
 export type MonitorOutcome =
   | { readonly kind: 'created'; readonly pid: number; readonly monitorPid: number }
-  /** runc failed to create the container. `message` is runc's error, or that of a `StageError`. */
+  /** The runtime failed to create the container. `message` is its error, or that of a `StageError`. */
   | { readonly kind: 'failed'; readonly message: string; readonly unmappedTarget?: string | undefined };
 
 function monitorArguments(options: MonitorOptions): string[] {
-  const { id, bundle, log } = options;
+  const { id, bundle, log, runtime } = options;
   return [
     '--api-version=1',
     ...['-c', id, '-u', id, '-n', id],
-    ...['-r', options.runcPath, `--runtime-arg=--root=${options.runcRoot}`],
-    // runc shares its standard error with the container, so its warnings would appear in the container's log. With
+    ...['-r', runtime.path, `--runtime-arg=--root=${runtime.root}`],
+    // The runtime shares its standard error with the container, so its warnings would appear in the container's log. With
     // another destination for them, it still prints a fatal error there.
     '--runtime-arg=--log=/dev/null',
     ...['-b', bundle, '-p', join(bundle, 'pidfile'), '-P', join(bundle, 'conmon.pid')],
-    ...['--exit-dir', options.exitDirectory, '--persist-dir', join(options.runcRoot, id), '--full-attach'],
+    ...['--exit-dir', options.exitDirectory, '--persist-dir', join(runtime.root, id), '--full-attach'],
     ...(log === undefined ? ['-l', 'none'] : ['-l', `k8s-file:${log.path}`, `--log-size-max=${log.maxSizeBytes}`]),
     ...['--log-level', 'error', '--no-new-keyring'],
     ...(options.tty ? ['-t'] : []),
@@ -97,17 +98,24 @@ function monitorCommand(options: MonitorOptions): Pick<SupervisedProgram, 'file'
 }
 
 /** Parses conmon's one-line sync message: `{"data":PID}` or `{"data":-1,"message":…}`. */
-function parseSync(line: string): MonitorOutcome | { readonly kind: 'pid'; readonly pid: number } {
+function parseSync(
+  line: string,
+  options: MonitorOptions,
+): MonitorOutcome | { readonly kind: 'pid'; readonly pid: number } {
   const sync = JSON.parse(line) as { data?: number; message?: string; unmappedTarget?: string }; // Trusted output.
   if (typeof sync.data === 'number' && sync.data > 0) return { kind: 'pid', pid: sync.data };
-  return { kind: 'failed', message: runcMessage(sync.message ?? ''), unmappedTarget: sync.unmappedTarget };
+  return { kind: 'failed', message: errorMessage(sync.message ?? '', options), unmappedTarget: sync.unmappedTarget };
+}
+
+function errorMessage(output: string, { runtime, program }: MonitorOptions): string {
+  return RUNTIME_TRAITS[runtime.name].errorMessage(output, { operation: 'create', command: program });
 }
 
 /**
  * Starts a container's monitor (conmon) in the launcher's cgroups. Resolves when the container is created but not yet
  * started.
  *
- * The monitor calls runc to create the container, writes its output to the log, and waits for it to exit. It then
+ * The monitor calls the runtime to create the container, writes its output to the log, and waits for it to exit. It then
  * writes the exit code to a file that outlives the daemon.
  *
  * Measured on 2 cores with kernel 6.18 and cgroup v1: `runc create` takes 24 ms, a third of which is compiling the
@@ -117,16 +125,13 @@ export async function startMonitor(options: MonitorOptions, launcher: Launcher):
   const errorPath = join(options.bundle, 'monitor.err');
   const monitor = { ...monitorCommand(options), cwd: options.bundle, env: { _OCI_SYNCPIPE: '3' }, errorPath };
   const line = await launcher.supervise(monitor, CREATE_TIMEOUT_MS, 'creating the container and its mounts');
-  const outcome = line === '' ? undefined : parseSync(line);
+  const outcome = line === '' ? undefined : parseSync(line, options);
   if (outcome?.kind === 'pid') {
     const monitorPid = Number(await readFile(join(options.bundle, 'conmon.pid'), 'utf8'));
     assert(monitorPid > 0, 'the monitor did not write its PID', { id: options.id });
     return { kind: 'created', pid: outcome.pid, monitorPid };
   }
   if (outcome?.kind === 'failed' && outcome.message !== '') return outcome;
-  const errorMessage = runcMessage(await readFile(errorPath, 'utf8'));
-  return {
-    kind: 'failed',
-    message: errorMessage === '' ? 'the monitor exited without reporting a result' : errorMessage,
-  };
+  const message = errorMessage(await readFile(errorPath, 'utf8'), options);
+  return { kind: 'failed', message: message === '' ? 'the monitor exited without reporting a result' : message };
 }

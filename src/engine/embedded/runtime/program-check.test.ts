@@ -46,7 +46,14 @@ test('a failed health check changes the fingerprint, and one that passed does no
   ];
   writeFileSync(runcPath, script.join('\n'), { mode: 0o755 });
   const fingerprintAfterCheck = async (exitCode: number) => {
-    const target = { directory: join(directory, 'exec'), runcPath, runcRoot: directory, containerId: `${exitCode}` };
+    const runtime = { name: 'runc', path: runcPath, root: directory } as const;
+    const target = {
+      directory: join(directory, 'exec'),
+      runtime,
+      program: 'true',
+      oomScore: 0,
+      containerId: `${exitCode}`,
+    };
     expect(await launcher.check({ ...target, processSpec: '{}', timeoutMs: 60_000 })).toMatchObject({ exitCode });
     return launcher.fingerprint([runcPath], 60_000);
   };

@@ -5,18 +5,20 @@ import type { HostInfo } from '../host/host-info.ts';
 import type { Launcher } from '../host/launcher.ts';
 import type { Cgroups } from './cgroups.ts';
 import { startMonitor } from './monitor.ts';
-import type { Runc } from './runc.ts';
+import type { Runtime } from './runtime.ts';
 
 /** This is not a valid container ID, so no container can have it. */
 const PROBE_ID = 'start-probe';
 
-/** The root file system is empty. runc looks for the command last, after it has set up everything else. */
+/** The root file system is empty. A runtime looks for the command last, after it has set up everything else. */
 const MISSING_COMMAND = '/start-probe';
 const MISSING_COMMAND_ERROR = `exec: "${MISSING_COMMAND}"`;
 
-interface Runtime {
+interface Engine {
   readonly host: Pick<HostInfo, 'conmonPath'>;
-  readonly runc: Runc;
+  readonly runc: Runtime;
+  readonly crun: Runtime;
+  readonly crunVersion: string | undefined;
   readonly launcher: Launcher;
   readonly cgroups: Cgroups;
 }
@@ -47,15 +49,22 @@ export class StartProbe {
    * Rejects with the runtime's error if the node cannot create containers. It does nothing unless a start has failed.
    * Calls must not overlap.
    */
-  async check(runtime: Runtime): Promise<void> {
+  async check(engine: Engine): Promise<void> {
     if (!this.#isInDoubt) return;
-    const { host, runc, launcher, cgroups } = runtime;
+    const runtimes = engine.crunVersion === undefined ? [engine.runc] : [engine.runc, engine.crun];
+    for (const runtime of runtimes) if (!(await this.#create(engine, runtime))) return;
+    this.#isInDoubt = false;
+  }
+
+  /** Returns false if the attempt says nothing about the runtime. */
+  async #create(engine: Engine, runtime: Runtime): Promise<boolean> {
+    const { host, launcher, cgroups } = engine;
     const bundle = this.#bundle;
     // An earlier daemon may have stopped during a probe.
-    await this.#cleanUp(runtime);
+    await this.#cleanUp(engine);
     try {
-      if (!(await writeBundle(bundle, cgroups.containerPath(PROBE_ID)))) return;
-      const programs = { runcPath: runc.path, runcRoot: runc.root, conmonPath: host.conmonPath };
+      if (!(await writeBundle(bundle, cgroups.containerPath(PROBE_ID)))) return false;
+      const programs = { runtime: runtime.program, conmonPath: host.conmonPath, program: MISSING_COMMAND };
       const streams = { tty: false, stdin: false, keepsStdinOpen: false, log: undefined };
       const outcome = await startMonitor(
         { id: PROBE_ID, bundle, layerCount: 1, mounts: [], exitDirectory: bundle, ...programs, ...streams },
@@ -63,14 +72,14 @@ export class StartProbe {
       );
       if (outcome.kind === 'failed' && !outcome.message.includes(MISSING_COMMAND_ERROR))
         throw osError('engine-tool-failed', { tool: 'creating an empty container', reason: outcome.message });
-      this.#isInDoubt = false;
+      return true;
     } finally {
-      await this.#cleanUp(runtime);
+      await this.#cleanUp(engine);
     }
   }
 
-  /** This does not run runc, whose failure would replace the error of the probe. */
-  async #cleanUp({ runc, cgroups }: Runtime): Promise<void> {
+  /** This does not run the runtime, whose failure would replace the error of the probe. */
+  async #cleanUp({ runc, cgroups }: Engine): Promise<void> {
     await cgroups.removeContainer(PROBE_ID);
     await runc.removeState(PROBE_ID);
     await rm(this.#bundle, { recursive: true, force: true });

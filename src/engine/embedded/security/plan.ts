@@ -40,7 +40,16 @@ export function securityPlan(
       : requested.kind === 'profile'
         ? resolveSeccomp(parseSeccompProfile(requested.text, 'this container'), target)
         : undefined;
-  const oomScoreAdj = Number(config.OomScoreAdj ?? 0);
+  return {
+    ...privileges,
+    ...(seccomp === undefined ? {} : { seccomp }),
+    oomScoreAdj: resolveOomScore(host, create),
+  };
+}
+
+/** Resolves the `oom_score_adj` of a container's processes. */
+export function resolveOomScore(host: HostInfo, create: ContainerCreate): number {
+  const oomScoreAdj = Number(create.HostConfig?.OomScoreAdj ?? 0);
   if (oomScoreAdj < -1000 || oomScoreAdj > 1000)
     throw embeddedError('container-resources-invalid', {
       reason: `Invalid value ${oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
@@ -51,11 +60,7 @@ export function securityPlan(
     throw embeddedError('container-resources-invalid', {
       reason: `oom score adj ${oomScoreAdj} is below ${minScore}, the minimum on this node: raise it, or run the daemon with CAP_SYS_RESOURCE`,
     });
-  return {
-    ...privileges,
-    ...(seccomp === undefined ? {} : { seccomp }),
-    oomScoreAdj: Math.max(oomScoreAdj, minScore),
-  };
+  return Math.max(oomScoreAdj, minScore);
 }
 
 /** A privileged container is unconfined, unless it names a profile. */

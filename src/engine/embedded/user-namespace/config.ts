@@ -18,7 +18,7 @@ import {
 /** Older kernels accept no larger group ID in `ping_group_range`. */
 const MAX_PING_GROUP = 2 ** 31 - 1;
 
-interface Sources extends Pick<StagePlan, 'bundle' | 'layerCount'> {
+interface Sources extends Pick<StagePlan, 'bundle' | 'layerCount' | 'forbidsClones' | 'hasOwnNullDevice'> {
   readonly id: string;
   /** Whether the daemon has `CAP_SYS_RESOURCE`, which it can lack if the node is itself a container. */
   readonly mayChangeLimits: boolean;

@@ -6,11 +6,14 @@ import { messageOf } from '../../../base/index.ts';
 import { taskFilesCapacity } from '../../../model/index.ts';
 import {
   attachMountSync,
+  bindMountSync,
   changeMountSync,
   cloneMountSync,
   createUserNamespace,
   errorCode,
+  forbidClonesSync,
   inNewNamespaces,
+  makeSpecialFileSync,
   mountSync,
   withFileSystemId,
 } from '../../../os/index.ts';
@@ -57,6 +60,8 @@ export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => 
     await using source = await open(bind.source, O_PATH).catch((cause: unknown) => rejectBind(bind, messageOf(cause)));
     const mount = descriptors.adopt(cloneMountSync(source.fd, bind.isRecursive), fs.closeSync);
     configureMount(mount, bind, userNamespace);
+    // If crun cannot clear the flags of a read-only mount, it keeps them only if there is a second one.
+    if (plan.forbidsClones) changeMountSync(mount, { isRecursive: false, forbidsDevices: true });
     mounts.set(bind.path, mount);
   }
   fs.mkdirSync(STAGED_ROOT, { recursive: true });
@@ -69,8 +74,11 @@ export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => 
     for (const bind of copied) mountCopy(bind);
     mountKernelFileSystems();
     mountProc();
+    if (plan.hasOwnNullDevice) replaceNullDevice();
     for (const [name, value] of Object.entries(plan.sysctls)) writeSysctl(name, value);
     mountRoot(plan.layerCount);
+    // The runtime makes the mounts private again in the container's own mount namespace.
+    if (plan.forbidsClones) forbidClonesSync(STAGE);
     return startMonitor();
   });
 }
@@ -147,6 +155,22 @@ function mountKernelFileSystems(): void {
 function mountProc(): void {
   fs.mkdirSync(STAGED_PROC, { mode: 0o700 });
   mountSync('proc', STAGED_PROC, ['nosuid', 'nodev', 'noexec']);
+}
+
+function replaceNullDevice(): void {
+  // The stage itself allows no devices.
+  const directory = join(STAGE, 'dev');
+  fs.mkdirSync(directory);
+  mountSync('tmpfs', directory, ['nosuid', 'noexec'], 'mode=700,size=4096');
+  using descriptors = new DisposableStack();
+  const open = (path: string) => descriptors.adopt(fs.openSync(path, O_PATH), fs.closeSync);
+  makeSpecialFileSync(open(directory), Buffer.from('null'), {
+    kind: 'characterDevice',
+    deviceMajor: 1,
+    deviceMinor: 3,
+  });
+  fs.chmodSync(join(directory, 'null'), 0o666);
+  bindMountSync(open(join(directory, 'null')), '/dev/null');
 }
 
 /** `resolveSysctls` has checked that the name belongs to one of the container's namespaces. */

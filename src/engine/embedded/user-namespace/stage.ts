@@ -45,6 +45,10 @@ export interface StagePlan {
   readonly network: string | undefined;
   readonly sysctls: Readonly<Record<string, string>>;
   readonly binds: readonly StagedBind[];
+  /** Forces the runtime to bind the mounts from inside the user namespace, where it cannot clear their flags. */
+  readonly forbidsClones: boolean;
+  /** Hides the host's /dev/null from the monitor and the runtime behind a device of their own. */
+  readonly hasOwnNullDevice: boolean;
   /** It is absent if the container has to share the quotas of the host's root. */
   readonly quota: NamespaceQuota | undefined;
 }

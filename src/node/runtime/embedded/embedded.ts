@@ -12,6 +12,7 @@ import {
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
+import { LEVEL_0_7 } from '../../../model/index.ts';
 import { type ReclaimSpace, readBoot } from '../../../os/index.ts';
 import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
@@ -28,7 +29,11 @@ import { type EmbeddedNetworking, openNetworking } from './networking.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(
-  context: EngineContext & { readonly pool: VolumePool; readonly reclaimSpace: ReclaimSpace },
+  context: EngineContext & {
+    readonly pool: VolumePool;
+    readonly reclaimSpace: ReclaimSpace;
+    readonly readFeatureLevel: () => Promise<number | undefined>;
+  },
   resolveBindSource: ResolveBindSource,
 ): Promise<HostEngine> {
   const { configuration, clock, random, log } = context;
@@ -65,6 +70,9 @@ export async function openEmbedded(
     log,
     version: engineVersion(context.version),
     labels: configuration.labels,
+    taskRuntime: configuration.taskRuntime,
+    // Until then, the node can return to version 0.6, which could not enter or check a container of crun.
+    mayUseCrun: async () => ((await context.readFeatureLevel()) ?? 0) >= LEVEL_0_7,
     logDefaults: { driver: configuration.logDriver, options: configuration.logOptions },
     logArchive: archive,
     resolveBindSource,

@@ -67,7 +67,7 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     Labels: configuration.labels,
     ExperimentalBuild: false,
     ServerVersion: version,
-    Runtimes: { runc: { path: 'runc' } },
+    Runtimes: Object.fromEntries(engine.components.map(({ Name }) => [Name, { path: Name }])),
     DefaultRuntime: 'runc',
     LiveRestoreEnabled: true,
     Isolation: '',

@@ -1,0 +1,20 @@
+import type { EngineContext } from '../context.ts';
+import { type RuntimeName, suitsCrun } from '../runtime/differences.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { resolveProcessPrivileges } from '../security/plan.ts';
+import { type ContainerRecord, runtimeNameOf } from './record.ts';
+
+/** Returns the runtime of a container's current or last run. */
+export function runtimeOf(context: EngineContext, record: ContainerRecord): Runtime {
+  return context[runtimeNameOf(record)];
+}
+
+/** Chooses the runtime for a container's next run. */
+export async function chooseRuntime(context: EngineContext, record: ContainerRecord): Promise<RuntimeName> {
+  if (context.crunVersion === undefined) return 'runc';
+  const { appArmorProfile, noNewPrivileges } = resolveProcessPrivileges(context.host, record.create);
+  const hasUserNamespace = record.hasUserNamespace === true;
+  const hasAppArmorProfile = appArmorProfile !== undefined;
+  if (!suitsCrun({ hasUserNamespace, hasAppArmorProfile, noNewPrivileges })) return 'runc';
+  return (await context.mayUseCrun()) ? 'crun' : 'runc';
+}
