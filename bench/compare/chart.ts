@@ -2,6 +2,7 @@ import {
   type Cell,
   formatCell,
   formatDates,
+  formatVersions,
   type Results,
   type Summary,
   type SystemId,
@@ -12,7 +13,7 @@ import {
 // All lengths are in pixels.
 const COLUMNS = 3;
 const MARGIN = 20;
-const HEADER_HEIGHT = 36;
+const HEADER_HEIGHT = 54;
 const PANEL_WIDTH = 284;
 const PANEL_TITLE_HEIGHT = 22;
 const PANEL_GAP = 16;
@@ -69,6 +70,7 @@ export function renderChart(results: Results): string {
     `<style>${STYLE}</style>`,
     `<rect class="background" x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="6"/>`,
     text(MARGIN, MARGIN + 12, 'muted', caption),
+    text(MARGIN, MARGIN + 12 + LINE_HEIGHT, 'muted', formatVersions(results)),
     ...panels,
     '</svg>\n',
   ].join('\n');

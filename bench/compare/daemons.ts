@@ -6,6 +6,7 @@ import { succeed } from '../../test/support/command.ts';
 import { installReferenceEngine } from '../../test/support/reference-docker.ts';
 import { Client } from '../lifecycle/client.ts';
 import { HOST_PATH, type Host } from './hosts.ts';
+import type { TaskRuntime } from './runtimes.ts';
 import { IMAGE } from './system.ts';
 
 /** Starts a daemon that serves the Engine API and has the workload's image. Returns the path of its socket. */
@@ -24,19 +25,33 @@ export const startDockerd: StartDaemon = async (host, signal) => {
   return socket;
 };
 
-/** @param program The command that runs Ruche, without arguments. */
-export function rucheDaemon(program: readonly string[], engine: 'embedded' | 'docker'): StartDaemon {
+/**
+ * @param program The command that runs Ruche, without arguments.
+ * @param runtime The runtime of the embedded engine. Without one, Ruche uses a Docker Engine.
+ */
+export function rucheDaemon(program: readonly string[], runtime: TaskRuntime | undefined): StartDaemon {
   return async (host, signal) => {
     const socket = join(host.directory, 'ruche.sock');
     const configuration = join(host.directory, 'ruche.json');
-    const docker = engine === 'docker' && { dockerSocket: await startDockerd(host, signal) };
-    const settings = { group: 'root', engine, socket, stateDirectory: join(host.directory, 'ruche'), ...docker };
+    const engine =
+      runtime === undefined
+        ? { engine: 'docker', dockerSocket: await startDockerd(host, signal) }
+        : { taskRuntime: runtime.name };
+    const settings = { group: 'root', socket, stateDirectory: join(host.directory, 'ruche'), ...engine };
     writeFileSync(configuration, JSON.stringify(settings));
     // The systemd unit sets these variables.
     const variables = Object.entries(ALLOCATOR_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
-    host.start('ruche', ['env', ...variables, ...program, 'daemon', '--config', configuration]);
+    host.start('ruche', [
+      ...(runtime?.prefix ?? []),
+      'env',
+      ...variables,
+      ...program,
+      'daemon',
+      '--config',
+      configuration,
+    ]);
     await waitForApi(host, socket, signal);
-    if (engine === 'embedded') await importImages({ socket }, { [IMAGE]: [] });
+    if (runtime !== undefined) await importImages({ socket }, { [IMAGE]: [] });
     return socket;
   };
 }

@@ -89,6 +89,14 @@ export class Host {
     });
   }
 
+  /** Returns the CPU time that all processes on the host have used, in milliseconds. */
+  cpuMs(): number {
+    const legacy = ifExists(() => readFileSync(join(CGROUP_ROOT, 'cpuacct', this.#namespace, 'cpuacct.usage'), 'utf8'));
+    if (legacy !== undefined) return Number(legacy) / 1e6;
+    const statistics = readFileSync(join(CGROUP_ROOT, this.#namespace, 'cpu.stat'), 'utf8');
+    return Number(/^usage_usec (\d+)$/m.exec(statistics)?.[1]) / 1e3;
+  }
+
   /** Simulates a power failure. The link goes down first, so that peers do not see their connections close. */
   async fail(): Promise<void> {
     await succeed('ip', ['-n', this.#namespace, 'link', 'set', 'eth0', 'down']);

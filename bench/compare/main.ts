@@ -79,7 +79,7 @@ async function measure(options: Options, output: string, signal: AbortSignal): P
   try {
     const systems: { readonly id: SystemId; readonly system: System }[] = [];
     for (const id of options.systems) {
-      const system = await findSystem(id, directory);
+      const system = await findSystem(id, directory, options.runtime);
       if ('reason' in system) missing[id] = system.reason;
       else systems.push({ id, system });
       log(`${systemNames[id]}${'reason' in system ? ` is left out: ${system.reason}` : `: ${system.version}`}`);
@@ -158,7 +158,7 @@ async function copyLogs(testbedDirectory: string, target: string): Promise<void>
 
 function describeOutcome(outcome: Outcome, { sizes }: Options): string {
   if (outcome.status === 'failed') return `FAILED: ${outcome.reason}`;
-  return describeRows(sizes, false)
+  return describeRows(sizes, { hasSwarm: false, hasNomad: false, hasIpvs: false })
     .flatMap(({ metric, unit }) => {
       const value = outcome.values[metric];
       return value === undefined ? [] : `${metric} ${formatValue(value, unit)}`;

@@ -20,6 +20,7 @@ test('selects systems, workloads, rounds and sizes', () => {
 
 test.each([
   ['--systems k8s', '--systems accepts ruche, ruche-docker, swarm, nomad, but not "k8s"'],
+  ['--runtime youki', '--runtime accepts runc or crun'],
   ['--rounds 0', '--rounds must be a positive integer'],
   ['--quick --write', '--write cannot be combined with --quick'],
   ['--render a.json --rounds 2', 'cannot be combined with --rounds'],

@@ -6,6 +6,7 @@ export const USAGE = `Usage: npm run bench -- compare [OPTIONS]
 
   --systems LIST      Run only these systems: ${systemIds.join(', ')}
   --workloads LIST    Run only these workloads: ${workloadIds.join(', ')}
+  --runtime NAME      Start Ruche's tasks with runc or crun (default: as on Debian 13)
   --rounds N          Run everything N times and report the medians (default 1)
   --quick             Use small sizes, to check that the benchmark works
   --busy-replicas N   Set the number of replicas in busy-update (default ${fullSizes.busyReplicas})
@@ -18,6 +19,7 @@ export const USAGE = `Usage: npm run bench -- compare [OPTIONS]
 export interface Options {
   readonly systems: readonly SystemId[];
   readonly workloads: readonly WorkloadId[];
+  readonly runtime: 'runc' | 'crun' | undefined;
   readonly rounds: number;
   readonly sizes: Sizes;
   readonly output: string | undefined;
@@ -33,6 +35,7 @@ export function parseOptions(args: readonly string[]): Options {
     options: {
       systems: { type: 'string' },
       workloads: { type: 'string' },
+      runtime: { type: 'string' },
       rounds: { type: 'string' },
       quick: { type: 'boolean' },
       'busy-replicas': { type: 'string' },
@@ -42,15 +45,18 @@ export function parseOptions(args: readonly string[]): Options {
       write: { type: 'boolean' },
     },
   });
-  const { output, merge, render, quick = false, write = false } = values;
+  const { runtime, output, merge, render, quick = false, write = false } = values;
   const conflict = Object.keys(values).find((name) => !['render', 'output', 'write'].includes(name));
   if (render !== undefined && conflict !== undefined)
     throw new Error(`--render measures nothing, so it cannot be combined with --${conflict}`);
   if (quick && write) throw new Error('--write cannot be combined with --quick, whose sizes are too small to publish');
+  if (runtime !== undefined && runtime !== 'runc' && runtime !== 'crun')
+    throw new Error(`--runtime accepts runc or crun, but not "${runtime}"`);
   const sizes = quick ? quickSizes : fullSizes;
   return {
     systems: parseList('--systems', values.systems, systemIds),
     workloads: parseList('--workloads', values.workloads, workloadIds),
+    runtime,
     rounds: parseCount('--rounds', values.rounds) ?? 1,
     sizes: { ...sizes, busyReplicas: parseCount('--busy-replicas', values['busy-replicas']) ?? sizes.busyReplicas },
     output,

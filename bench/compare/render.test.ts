@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { renderChart } from './chart.ts';
 import { publishResults, readResults } from './output.ts';
 import { formatValue, mergeResults, type Results, type SystemId, type Trial } from './results.ts';
-import { fullSizes, quickSizes } from './rows.ts';
+import { fullSizes, quickSizes, workloadIds } from './rows.ts';
 import { renderTable, replaceSection } from './table.ts';
 
 const common = { workload: 'scale', version: '1.0.0', startedAt: '2026-01-02T03:04:05.000Z' } as const;
@@ -80,6 +80,14 @@ describe('the table', () => {
     expect(text).toContain('Nomad was left out: it is not installed.');
   });
 
+  test.each([
+    [['ruche', 'swarm'], /Nomad/],
+    [['ruche', 'nomad'], /Swarm/],
+  ] as const)('mentions no other system in a run of %j', (systems, other) => {
+    const trials = systems.flatMap((system) => workloadIds.map((workload) => ({ ...ok(system, 1), workload })));
+    expect(renderTable(results(trials, { hasIpvs: false }))).not.toMatch(other);
+  });
+
   test('prints a shared note once, and mentions IPVS only if the kernel does not have it', () => {
     expect(renderTable(results([busy])).match(/<sup>\d<\/sup>|^\d\./gm)).toEqual([
       '<sup>1</sup>',
@@ -110,6 +118,11 @@ describe('the chart', () => {
     expect(barWidths(renderChart(results([ok('ruche', 1), ok('swarm', 2_000), ok('nomad', 4_000)])))).toEqual([
       1, 54, 108,
     ]);
+  });
+
+  test('names the versions with their runtimes', () => {
+    const trial = { ...ok('ruche', 1), version: '1.0.0 with crun 1.21' };
+    expect(renderChart(results([trial]))).toContain('Ruche 1.0.0 with crun 1.21');
   });
 
   test('labels a failure instead of drawing a bar for it', () => {

@@ -66,6 +66,7 @@ export function mergeResults(earlier: Results, later: Results): Results {
 
 /** Returns why a system cannot run a workload, or `undefined` if it can. */
 export function unsupportedReason(workload: WorkloadId, system: SystemId, hasIpvs: boolean): string | undefined {
+  if (workload === 'health-checks' && system === 'nomad') return 'it needs Consul to run a command as a health check';
   if (workload !== 'failed-requests') return undefined;
   if (system === 'nomad') return 'it has no load balancer';
   if (system === 'swarm' && !hasIpvs) return 'its load balancer requires IPVS, which this kernel does not have';
@@ -85,7 +86,8 @@ export interface Summary {
 /** Computes the median of each cell. It omits the systems and workloads that have no trials. */
 export function summarizeResults({ trials, sizes, hasIpvs }: Results): Summary {
   const systems = systemIds.filter((id) => trials.some(({ system }) => system === id));
-  const rows = describeRows(sizes, hasIpvs)
+  const conditions = { hasSwarm: systems.includes('swarm'), hasNomad: systems.includes('nomad'), hasIpvs };
+  const rows = describeRows(sizes, conditions)
     .filter((row) => trials.some(({ workload }) => workload === row.workload))
     .map((row) => {
       const cells = systems.map((system) => summarizeCell(row, system, trials, hasIpvs));
@@ -127,6 +129,15 @@ export function formatValue(value: number, unit: Row['unit']): string {
 
 export function formatCell(cell: Cell, unit: Row['unit']): string {
   return cell.status === 'ok' ? formatValue(cell.value, unit) : cell.status;
+}
+
+/** Names each system that has trials with its version, which includes its container runtime. */
+export function formatVersions(results: Results): string {
+  const versions = summarizeResults(results).systems.map((id) => {
+    const all = new Set(results.trials.filter(({ system }) => system === id).map(({ version }) => version));
+    return `${systemNames[id]} ${[...all].join(' and ')}`;
+  });
+  return `Versions: ${versions.join('; ')}.`;
 }
 
 /** Returns the date of the trials, or their first and last dates if they differ. */

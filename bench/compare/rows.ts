@@ -6,6 +6,7 @@ export const workloadIds = [
   'update',
   'busy-update',
   'stack',
+  'health-checks',
   'leader-failover',
   'node-failure',
   'failed-requests',
@@ -53,6 +54,7 @@ export type MetricId =
   | 'busy-start'
   | 'busy-update'
   | 'stack'
+  | 'health-check'
   | 'leader-failover'
   | 'node-failure'
   | 'failed-requests'
@@ -73,33 +75,71 @@ export interface Row {
   readonly note?: string;
 }
 
-/** Returns all rows. `hasIpvs` indicates whether the kernel supports the load balancer that Swarm uses. */
-export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
+/** What a run has compared. */
+export interface Conditions {
+  readonly hasSwarm: boolean;
+  readonly hasNomad: boolean;
+  /** Whether the kernel supports the load balancer that Swarm uses. */
+  readonly hasIpvs: boolean;
+}
+
+/** Joins the sentences that apply. */
+function joinNote(...sentences: ReadonlyArray<string | false>): string | undefined {
+  return sentences.filter((sentence) => sentence !== false).join(' ') || undefined;
+}
+
+/** Describes how the systems differ in each kind of row. It mentions only those that have run. */
+function describeDifferences({ stackReplicas }: Sizes, { hasSwarm, hasNomad, hasIpvs }: Conditions) {
+  const ipvs =
+    hasSwarm &&
+    !hasIpvs &&
+    'This kernel has no IPVS, so Swarm sets up no load balancing and does less work than usual.';
+  return {
+    update: joinNote(
+      hasNomad &&
+        "Nomad's `min_healthy_time` is 0 instead of 10 seconds in both updates, because the others do not wait.",
+    ),
+    busy: joinNote(
+      'The tasks have an overlay network and a published port.',
+      hasNomad && 'Nomad has no overlay network or load balancer, so it only maps one host port to each task.',
+      'Before Ruche stops a task, it waits until the load balancers have removed it.',
+      hasSwarm && 'Swarm waits a fixed 2 seconds.',
+      ipvs,
+    ),
+    stack: joinNote(
+      `Each service has ${stackReplicas} replicas, and all share one overlay network. The requests are those of \`docker stack deploy\`.`,
+      hasNomad && 'Nomad receives one job with a group for each service instead, and has no overlay network to set up.',
+      ipvs,
+    ),
+    leader: joinNote(
+      "The default election timeout dominates this row. Ruche's is about 2 seconds.",
+      hasSwarm && "Swarm's is 10 seconds.",
+      hasNomad && "Nomad's is 1 second.",
+    ),
+    node: joinNote(
+      "The default heartbeat timeout dominates this row, and it can be tuned. Ruche's is 3 seconds.",
+      hasSwarm && "Swarm's is about 15 seconds.",
+      hasNomad && "Nomad's is 20 to 30 seconds.",
+    ),
+    api: joinNote(
+      'When Ruche creates a service, it also writes an audit record and looks up the image tag in its engine.',
+      hasNomad && 'Nomad registers and lists jobs. Its list contains summaries, while the others return full specs.',
+    ),
+    logs: joinNote(
+      hasNomad &&
+        "Nomad returns one task's log file as it is. The others decode each line and route it through a manager.",
+    ),
+    memory: joinNote(
+      "The figure includes the container engine and each task's helper processes, but not the tasks themselves.",
+      hasNomad && "Nomad's server and client are separate processes.",
+    ),
+  };
+}
+
+/** Returns all rows. */
+export function describeRows(sizes: Sizes, conditions: Conditions): readonly Row[] {
   const { replicas, scaledReplicas, parallelism, busyReplicas, busyParallelism, failedReplicas } = sizes;
-  const update =
-    "Nomad's `min_healthy_time` is 0 instead of 10 seconds in both updates, because the others do not wait.";
-  const ipvs = ' This kernel has no IPVS, so Swarm sets up no load balancing and does less work than usual.';
-  const busy =
-    'The tasks have an overlay network and a published port. Nomad has no overlay network or load balancer, so it ' +
-    'only maps one host port to each task. Swarm waits a fixed 2 seconds before it stops a task, while Ruche waits ' +
-    `until the load balancers have removed it.${hasIpvs ? '' : ipvs}`;
-  const stack =
-    `Each service has ${sizes.stackReplicas} replicas, and all share one overlay network. Ruche and Swarm receive the ` +
-    'write requests of `docker stack deploy`. Nomad receives one job with a group for each service, and has no ' +
-    `overlay network to set up.${hasIpvs ? '' : ipvs}`;
-  const leader =
-    'Each system uses its default election timeout: about 2 seconds in Ruche, 10 seconds in Swarm and 1 second in Nomad.';
-  const node =
-    'The default heartbeat settings dominate this row. The timeout is 3 seconds in Ruche, about 15 seconds in Swarm, ' +
-    'and 20 to 30 seconds in Nomad. Each system can be tuned.';
-  const api =
-    'Nomad registers and lists jobs. Its list contains summaries, while the others return full specs. When Ruche ' +
-    'creates a service, it also writes an audit record and looks up the image tag in its engine.';
-  const logs =
-    "Nomad returns one task's log file as it is. Ruche and Swarm decode each line and route it through a manager.";
-  const memory =
-    "The figure includes the container engine and each task's helper processes, but not the tasks themselves. " +
-    "Nomad's server and client are separate processes.";
+  const { update, busy, stack, leader, node, api, logs, memory } = describeDifferences(sizes, conditions);
   const row = (workload: WorkloadId, metric: MetricId, title: string, note?: string): Row => ({
     workload,
     metric,
@@ -115,6 +155,7 @@ export function describeRows(sizes: Sizes, hasIpvs: boolean): readonly Row[] {
     row('busy-update', 'busy-start', `Busy node: start ${busyReplicas} replicas`, busy),
     row('busy-update', 'busy-update', `Busy node: update ${busyReplicas}, ${busyParallelism} at a time`, busy),
     row('stack', 'stack', `Deploy a stack of ${sizes.stackServices} services`, stack),
+    row('health-checks', 'health-check', 'CPU time of a health check'),
     row('leader-failover', 'leader-failover', 'Leader fails: next write succeeds', leader),
     row('node-failure', 'node-failure', `Worker fails: ${failedReplicas} replacements run`, node),
     row('failed-requests', 'failed-requests', 'Worker fails: requests stop failing', node),

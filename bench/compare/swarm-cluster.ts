@@ -5,6 +5,7 @@ import type { StartDaemon } from './daemons.ts';
 import type { Host } from './hosts.ts';
 import { type Cluster, type ClusterOptions, IMAGE, PUBLISHED_PORT, type Service, type Stack } from './system.ts';
 
+const NANOSECONDS_PER_SECOND = 1e9;
 const NETWORK = 'compare';
 const STACK_LABEL = 'com.docker.stack.namespace';
 
@@ -151,12 +152,13 @@ export class SwarmCluster implements Cluster {
   }
 
   #spec(service: Service, networks: readonly Json[] = service.isPublished ? [{ Target: NETWORK }] : []): Json {
-    const { name, replicas, command, revision, parallelism, isPublished } = service;
+    const { name, replicas, command, revision, parallelism, isPublished, healthCheck } = service;
+    const Healthcheck = healthCheck && { Test: ['CMD', ...healthCheck], Interval: NANOSECONDS_PER_SECOND };
     const Env = [`SERVICE=${name}`, `REVISION=${revision}`];
     return {
       Name: name,
       TaskTemplate: {
-        ContainerSpec: { Image: IMAGE, Command: command, Env, StopSignal: 'SIGKILL' },
+        ContainerSpec: { Image: IMAGE, Command: command, Env, StopSignal: 'SIGKILL', Healthcheck },
         RestartPolicy: { Condition: 'any', Delay: 0 },
         ...(!this.#options.runsTasksOnManagers && { Placement: { Constraints: ['node.role==worker'] } }),
         ...(networks.length > 0 && { Networks: networks }),

@@ -16,6 +16,8 @@ export interface Service {
   readonly parallelism: number;
   /** Publishes container port 80, and attaches the tasks to an overlay network if the system has one. */
   readonly isPublished: boolean;
+  /** A command that runs in each task once a second. */
+  readonly healthCheck?: readonly string[];
 }
 
 /** Services that are deployed together. They share an overlay network if the system has one. */

@@ -5,9 +5,11 @@ import { messageOf, unreachable } from '../../src/base/index.ts';
 import { run, succeed } from '../../test/support/command.ts';
 import { hasMicromamba, installFromConda } from '../../test/support/conda.ts';
 import { installReferenceEngine, requiresReferenceDocker } from '../../test/support/reference-docker.ts';
+import { whyRuncIsUnavailable } from '../../tools/package/runc.ts';
 import { rucheDaemon, startDockerd } from './daemons.ts';
 import { NomadCluster } from './nomad-cluster.ts';
 import type { SystemId } from './results.ts';
+import { describeRuntime, installRuntimes, type TaskRuntime } from './runtimes.ts';
 import { SwarmCluster } from './swarm-cluster.ts';
 import type { System } from './system.ts';
 
@@ -21,20 +23,30 @@ export interface MissingSystem {
  *
  * @param directory A temporary directory that exists until the end of the run.
  */
-export async function findSystem(id: SystemId, directory: string): Promise<System | MissingSystem> {
+export async function findSystem(
+  id: SystemId,
+  directory: string,
+  runtimeName: TaskRuntime['name'] | undefined,
+): Promise<System | MissingSystem> {
   if (id !== 'ruche' && requiresReferenceDocker.skip) return { reason: 'dockerd or mmdebstrap is not installed' };
+  const obstacle = id === 'ruche' ? whyRuncIsUnavailable(process.arch === 'x64' ? 'amd64' : 'arm64') : undefined;
+  if (obstacle !== undefined) return { reason: `the runc of its packages is not available, because ${obstacle}` };
   switch (id) {
     case 'ruche':
     case 'ruche-docker': {
       const { program, version } = await buildRuche(directory);
-      const startDaemon = rucheDaemon(program, id === 'ruche' ? 'embedded' : 'docker');
+      const runtime = id === 'ruche' ? await installRuntimes(directory, runtimeName) : undefined;
+      const startDaemon = rucheDaemon(program, runtime);
       return {
-        version: id === 'ruche' ? version : `${version} with Docker ${await dockerVersion()}`,
+        version: `${version} with ${runtime?.description ?? `Docker ${await dockerVersion()}`}`,
         start: (options) => SwarmCluster.start(options, startDaemon),
       };
     }
     case 'swarm':
-      return { version: await dockerVersion(), start: (options) => SwarmCluster.start(options, startDockerd) };
+      return {
+        version: `${await dockerVersion()} with ${await describeRuntime('runc')}`,
+        start: (options) => SwarmCluster.start(options, startDockerd),
+      };
     case 'nomad': {
       const program = await findNomad();
       if (typeof program !== 'string') return program;

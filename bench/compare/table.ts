@@ -4,6 +4,7 @@ import {
   formatCell,
   formatDates,
   formatValue,
+  formatVersions,
   type Results,
   summarizeResults,
   systemIds,
@@ -43,23 +44,19 @@ export function renderTable(results: Results): string {
 }
 
 function describeRun(results: Results): string[] {
-  const { machine, trials, missing } = results;
-  const { systems, rows } = summarizeResults(results);
+  const { machine, missing } = results;
+  const { rows } = summarizeResults(results);
   const counts = rows.flatMap(({ cells }) =>
     cells.flatMap((cell) => (cell.status === 'ok' ? cell.samples.length : [])),
   );
   const [fewest, most] = [Math.min(...counts), Math.max(...counts)];
   const rounds =
     most > 1 ? `the median of ${fewest === most ? most : `${fewest} to ${most}`} rounds` : 'from a single round';
-  const versions = systems.map((id) => {
-    const all = new Set(trials.filter(({ system }) => system === id).map(({ version }) => version));
-    return `${systemNames[id]} ${[...all].join(' and ')}`;
-  });
   return [
     `Lower is better, and the best result in each row is bold. Each value is ${rounds}.`,
     ...describeSpread(results),
     `Measured on ${formatDates(results)} with ${machine.cpus} CPUs (${machine.cpuModel}), ${machine.memoryGib} GiB of memory and Linux ${machine.kernel}.`,
-    `Versions: ${versions.join('; ')}.`,
+    formatVersions(results),
     ...systemIds.flatMap((id) => {
       const reason = missing[id];
       return reason === undefined ? [] : `${systemNames[id]} was left out: ${formatReason(reason)}`;

@@ -5,7 +5,7 @@ import { timed } from '../runner/bench.ts';
 import { median } from '../runner/statistics.ts';
 import { importLargeImage } from './daemons.ts';
 import { startDialer } from './dialer.ts';
-import type { Host, Testbed } from './hosts.ts';
+import type { Host, HostProcess, Testbed } from './hosts.ts';
 import { timeUntilRequestsSucceed } from './requests.ts';
 import type { MetricId, Sizes, WorkloadId } from './rows.ts';
 import type { Cluster, Service, Stack, System } from './system.ts';
@@ -25,6 +25,11 @@ const FAILOVER_TIMEOUT_MS = 90_000;
 const WRITE_INTERVAL_MS = 50;
 const WRITE_TIMEOUT_MS = 2_000;
 const LOG_READS = 3;
+/** At one check a second, this many tasks do not saturate a CPU. */
+const CHECKED_REPLICAS = 10;
+const CHECKING_MS = 8_000;
+/** Each health check appends one byte to this file in its container. */
+const CHECKS_FILE = '/checks';
 
 const HTTPD = ['httpd', '-f'];
 
@@ -77,6 +82,13 @@ export const workloads: Readonly<Record<WorkloadId, (context: WorkloadContext) =
       service({ name: `part-${index + 1}`, replicas: stackReplicas }),
     );
     return { stack: await node.deploy({ name: 'shop', services }) };
+  },
+
+  async 'health-checks'(context) {
+    const node = await startSingleNode(context);
+    const web = service({ replicas: CHECKED_REPLICAS, healthCheck: ['sh', '-c', `echo >> ${CHECKS_FILE}`] });
+    await node.create(web);
+    return { 'health-check': await node.measureCpuPerCheck(web) };
   },
 
   async 'leader-failover'({ system, testbed, signal }) {
@@ -260,11 +272,26 @@ class TaskHost {
   }
 
   /** Counts the main processes of the containers that run a service's revision. */
-  countProcesses({ name, revision }: Service): number {
+  countProcesses(spec: Service): number {
+    return this.#processesOf(spec).length;
+  }
+
+  #processesOf({ name, revision }: Service): HostProcess[] {
     return this.#host.processes().filter(({ read }) => {
       const environment = read('environ').split('\0');
       return environment.includes(`SERVICE=${name}`) && environment.includes(`REVISION=${revision}`);
-    }).length;
+    });
+  }
+
+  /** Returns the CPU time of the whole host while health checks run, divided by their number. */
+  async measureCpuPerCheck(spec: Service): Promise<number> {
+    const tasks = this.#processesOf(spec).filter(({ commandLine }) => commandLine[0] === HTTPD[0]);
+    const countChecks = () => tasks.reduce((sum, { read }) => sum + read(`root${CHECKS_FILE}`).length, 0);
+    const before = { checks: countChecks(), cpuMs: this.#host.cpuMs() };
+    await delay(CHECKING_MS, undefined, { signal: this.#signal });
+    const checks = countChecks() - before.checks;
+    if (checks < spec.replicas) throw new Error(`only ${checks} health checks have run`);
+    return (this.#host.cpuMs() - before.cpuMs) / checks;
   }
 
   /** Returns the proportional set size (PSS) of all processes on the host except the tasks, in bytes. */
