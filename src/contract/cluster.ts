@@ -219,6 +219,7 @@ const problem = named(
     ),
     Message: text(),
     Hint: optional(text('What happens next, or what to do.')),
+    Remedies: remediesSchema,
     Current: flag('False if the tasks failed recently, but are no longer missing.'),
     Count: integer('The number of replicas that have this problem.'),
     Task: optional(Type.Object({ ID: text(), Name: text(), Node: optional(text()), Since: time() })),
@@ -275,6 +276,7 @@ const risk = named('Risk', {
   ServiceID: optional(text()),
   Message: text(),
   Fix: text(),
+  Remedies: remediesSchema,
 });
 export type Risk = Type.Static<typeof risk>;
 
@@ -529,6 +531,7 @@ export const statusSchema = named('ClusterStatus', {
     Type.Object({
       Cause: text('The likely cause of the worst problem.'),
       Remedy: optional(text('What to do first. It is absent if the cause includes that, or if there is no advice.')),
+      Remedies: remediesSchema,
     }),
   ),
   FeatureLevel: integer("The cluster's feature level."),

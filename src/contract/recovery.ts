@@ -3,6 +3,7 @@ import * as Type from 'typebox';
 import { COMMAND } from '../model/index.ts';
 import { emptySchema, flag, integer, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
+import { remediesSchema } from './remedies.ts';
 import { repositoryRequestSchema, strict } from './volumes.ts';
 import { warningProperties } from './warnings.ts';
 
@@ -91,7 +92,14 @@ const unstableServices = list(
 const progressSchema = named('RecoveryProgress', {
   IsWorking: flag('It is false when all data is back, or when the rest needs a decision.'),
   Volumes: list(
-    Type.Object({ ID: text(), Name: text(), Stack: Type.Optional(text()), IsBlocked: flag(), Message: text() }),
+    Type.Object({
+      ID: text(),
+      Name: text(),
+      Stack: Type.Optional(text()),
+      IsBlocked: flag(),
+      Message: text(),
+      Remedies: remediesSchema,
+    }),
     'The volumes that are still missing.',
   ),
   Services: unstableServices,

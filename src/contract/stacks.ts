@@ -16,6 +16,7 @@ import {
 import { flag, integer, list, named, oneOf, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { standbySummarySchema } from './protection.ts';
+import { remediesSchema } from './remedies.ts';
 import { warningProperties } from './warnings.ts';
 
 const optional = Type.Optional;
@@ -34,6 +35,7 @@ const revisionInfo = named('RevisionInfo', {
     named('DeploymentFailure', { Service: optional(text()), Message: text(), TaskID: optional(text()) }),
   ),
   Notes: list(text()),
+  Remedies: remediesSchema,
 });
 export type RevisionInfo = Type.Static<typeof revisionInfo>;
 

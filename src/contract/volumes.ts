@@ -4,6 +4,7 @@ import { copyStates, MAX_OPERATION_VOLUMES, OPERATION_PHASES, SNAPSHOT_REASONS }
 import { binary, emptySchema, flag, integer, list, text, time } from './fields.ts';
 import type { Operations } from './operation.ts';
 import { standbyStatusSchema } from './protection.ts';
+import { remediesSchema } from './remedies.ts';
 import { warningProperties } from './warnings.ts';
 
 const MAX_SECRET_CHARACTERS = 16_384;
@@ -428,7 +429,7 @@ const volumeResetRequestSchema = Type.Object(
 export type VolumeResetRequest = Type.Static<typeof volumeResetRequestSchema>;
 
 const discardPlanSchema = Type.Object(
-  { Steps: Type.Array(text('What happens, as a sentence.')), Fingerprint: Type.String() },
+  { Steps: Type.Array(text('What happens, as a sentence.')), Remedies: remediesSchema, Fingerprint: Type.String() },
   { title: 'DiscardPlan' },
 );
 export type DiscardPlan = Type.Static<typeof discardPlanSchema>;

@@ -325,10 +325,10 @@ export const controlError = defineErrors({
   'stack-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'operation-in-progress': {
     kind: 'conflict',
-    message: ({ kind, hasStack, isCancelable }: { kind: string; hasStack: boolean; isCancelable: boolean }) => {
-      if (!hasStack) return `a ${kind} is still in progress: wait for it, and try again`;
-      const alternative = isCancelable ? `, or end it with "${COMMAND.stackCancel}"` : '';
-      return `a ${kind} is still in progress: wait for it with "${COMMAND.stackWait}"${alternative}`;
+    message: ({ kind, Stack, isCancelable }: { kind: string; Stack: string | undefined; isCancelable: boolean }) => {
+      if (Stack === undefined) return `a ${kind} is still in progress: wait for it, and try again`;
+      const alternative = isCancelable ? advise`, or end it with "${{ Kind: 'cancel-deployment', Stack }}"` : '';
+      return advise`a ${kind} is still in progress: wait for it with "${{ Kind: 'follow-deployment', Stack }}"${alternative}`;
     },
   },
   'stack-busy': {

@@ -302,6 +302,7 @@ export {
 } from './services/update/index.ts';
 export {
   acceptSwarmNetwork,
+  canRestart,
   checkSubnetsAndVxlanIdsFree,
   findNetworkExact,
   ingressNetwork,

@@ -146,7 +146,7 @@ export {
   checkInitRequest,
   initialSwarmSpec,
 } from './cluster/validate.ts';
-export { advise, type Explanation, orRun } from './commands/advise.ts';
+export { advise, type Explanation, joinAdvice, orRun, remediesOf, toMessage } from './commands/advise.ts';
 export { cancellationOfDeployment, cancellationOfOperation } from './commands/cancellations.ts';
 export { COMMAND, commandLine } from './commands/names.ts';
 export { type Remedy, remedySchema } from './commands/remedy.ts';
@@ -1157,6 +1157,7 @@ export {
   newestCopy,
   replacingBranch,
   restoreCommand,
+  restoreOf,
   writtenBefore,
 } from './volume/copy-choice.ts';
 export {

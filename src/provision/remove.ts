@@ -198,7 +198,7 @@ async function requireNoData(cluster: DaemonAddress, node: Node, moving: readonl
   if (replicas.length > 0 && node.Status.State === 'down')
     throw machineError(
       name,
-      `it has the data of services, and it is down; if its machine has joined again, see ${quoteCommand({ Kind: 'show-status' })}; otherwise, continue from its standbys and backups with "${COMMAND.nodeReplace}", or use --force to leave the data behind`,
+      `it has the data of services, and it is down; if its machine has joined again, see ${quoteCommand({ Kind: 'show-status' })}; otherwise, continue from its standbys and backups with ${quoteCommand({ Kind: 'replace-node', NodeID: node.ID, Name: name })}, or use --force to leave the data behind`,
     );
   if (replicas.length > 0)
     throw machineError(

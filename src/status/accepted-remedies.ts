@@ -2,11 +2,16 @@
 import { RucheError } from '../base/index.ts';
 import { parseReplica, type Remedy } from '../contract/index.ts';
 import {
+  canRestart,
+  canRollBack,
   checkReset,
+  findRepository,
   hostnameOfData,
   isLeftBehind,
+  manualRun,
   operationCreation,
   planManualFailover,
+  planMove,
   recordRemoval,
   requireNoOperation,
 } from '../control/index.ts';
@@ -18,15 +23,18 @@ import type { View } from '../store/index.ts';
  * so a node can still object.
  */
 export function acceptedRemedies(view: View, remedies: readonly Remedy[]): Remedy[] {
-  return remedies.filter((remedy) => {
-    try {
-      return plan(view, remedy);
-    } catch (error) {
-      // The planner's reason is of no use here, because the user has not asked for the command.
-      if (error instanceof RucheError) return false;
-      throw error;
-    }
-  });
+  return remedies.filter((remedy) => isAccepted(view, remedy));
+}
+
+/** Like `acceptedRemedies`, for a message that mentions a remedy only if it would work. */
+export function isAccepted(view: View, remedy: Remedy): boolean {
+  try {
+    return plan(view, remedy);
+  } catch (error) {
+    // The planner's reason is of no use here, because the user has not asked for the command.
+    if (error instanceof RucheError) return false;
+    throw error;
+  }
 }
 
 /** Returns false or throws if the command would be refused. */
@@ -57,6 +65,22 @@ function plan(view: View, remedy: Remedy): boolean {
       for (const { NodeID, Name } of view.find('volumeRecord', 'stack', remedy.Stack))
         requireNoOperation(view, NodeID, Name);
       return (view.get('stack', stackId(remedy.Stack))?.Deployment.Phase ?? 'ended') === 'ended';
+    case 'roll-back-stack': {
+      const stack = view.get('stack', stackId(remedy.Stack));
+      if (stack?.Deployment.Phase !== 'ended') return false;
+      const { Revision } = remedy;
+      return Revision === undefined
+        ? canRollBack(view, stack)
+        : stack.History.some((record) => record.Number === Revision);
+    }
+    case 'restart':
+      return view.byName('service', remedy.Service).some((service) => canRestart(view, service));
+    case 'run-job':
+      return view.byName('service', remedy.Service).some((service) => manualRun(view, service, view.storeTime));
+    case 'move-data':
+      return canMove(view, remedy.Replica, findNode(view, remedy.Node));
+    case 'back-up':
+      return findRepository(view) !== undefined;
     default:
       return true;
   }
@@ -73,6 +97,15 @@ function planPromotion(view: View, name: string, target: Node | undefined): bool
   if (subject === undefined) return false;
   operationCreation(view, 'trial', planManualFailover(view, { ...subject, target }, view.storeTime), view.storeTime);
   return true;
+}
+
+function canMove(view: View, replica: string, target: Node | undefined): boolean {
+  const { Service, Slot: slot } = parseReplica(replica);
+  const [service] = view.byName('service', Service);
+  if (service === undefined || target === undefined) return false;
+  const move = planMove(view, { service, slot, target });
+  operationCreation(view, 'trial', move, view.storeTime);
+  return move.rejection === undefined;
 }
 
 function recordsOf(view: View, names: readonly string[]): VolumeRecord[] {

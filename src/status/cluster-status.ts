@@ -13,6 +13,7 @@ import {
   type ClusterProblem,
   conditionsOf,
   conditionTraits,
+  type Explanation,
   heartbeatPeriodMs,
   isJob,
   isOutage,
@@ -25,6 +26,7 @@ import {
   type Service,
   type StandbyResponses,
   type Task,
+  toMessage,
   unreachablePeersOf,
   withOwnHealth,
   workerHeartbeatPeriodMs,
@@ -344,8 +346,8 @@ function problemOfRunningService(view: View, service: Service, now: Instant) {
 function warnings(view: View, managers: number, now: Instant): ClusterStatus['Warnings'] {
   const cluster = view.cluster();
   const found: ClusterStatus['Warnings'] = [];
-  const add = (Code: string, ...messages: string[]) =>
-    found.push(...messages.map((Message) => ({ Code, Subject: 'cluster', Message })));
+  const add = (Code: string, ...messages: Explanation[]) =>
+    found.push(...messages.map((message) => ({ Code, Subject: 'cluster', ...toMessage(message) })));
   add('eviction-pause', ...evictionPauseWarnings(cluster, view.list('node'), now));
   if (managers === 2) add('two-managers', 'two managers tolerate no failure: promote a third node');
   if (cluster?.RootRotationInProgress)

@@ -3,7 +3,7 @@ import { cluster, nodeObject, put, write } from '../../test/support/store/fixtur
 import type { NetworkId } from '../model/index.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 
-const warningsFor = (...addresses: readonly string[]) => dataPathWarnings(clusterAt(addresses));
+const warningsFor = (...addresses: readonly string[]) => dataPathWarnings(clusterAt(addresses)).map(String);
 
 function clusterAt(addresses: readonly string[]) {
   const store = cluster({ nodes: addresses.length });
@@ -63,5 +63,7 @@ function plainTrafficWarnings(addresses: readonly string[], Options: Record<stri
     Internal: { Revision: 0 },
   };
   write(store, [{ kind: 'put', table: 'network', object: { ...meta, Spec: { Name: 'app', Options } } }]);
-  return dataPathWarnings(store).filter((text) => text.includes('exchange unencrypted'));
+  return dataPathWarnings(store)
+    .map(String)
+    .filter((text) => text.includes('exchange unencrypted'));
 }

@@ -1,9 +1,10 @@
 import { formatList } from '../base/index.ts';
-import { quoteCommand } from '../contract/index.ts';
 import {
+  advise,
   dataPathAddressOf,
   ENCRYPTION_LABEL,
   ENCRYPTION_UNAVAILABLE_LABEL,
+  type Explanation,
   INGRESS,
   isClusterEncrypted,
   isClusterWide,
@@ -18,7 +19,7 @@ import type { View } from '../store/index.ts';
 const ADVICE = 'make them leave the swarm, and join them again with a suitable --data-path-addr';
 
 /** Warns about the ready nodes that are left out of overlay networks, and about those whose traffic others may read. */
-export function dataPathWarnings(view: View): readonly string[] {
+export function dataPathWarnings(view: View): readonly Explanation[] {
   const ready = [...view.list('node')].filter(({ Status }) => Status.State === 'ready' && Status.Addr !== undefined);
   const { unusable = [], IPv4 = [], IPv6 = [] } = Object.groupBy(ready, addressKind);
   const warnings: string[] = [];
@@ -33,12 +34,12 @@ export function dataPathWarnings(view: View): readonly string[] {
   return [...warnings, ...encryptionWarnings(view, ready)];
 }
 
-function encryptionWarnings(view: View, ready: readonly Node[]): readonly string[] {
+function encryptionWarnings(view: View, ready: readonly Node[]): readonly Explanation[] {
   if (isClusterEncrypted(view.cluster()?.Spec)) {
     const excluded = ready.filter(({ Description }) => Description?.Internal?.TunnelKeys === undefined);
     if (excluded.length === 0) return [];
     return [
-      `the cluster is encrypted, so its networks exclude nodes without WireGuard (${namesOf(excluded)}): run ${quoteCommand({ Kind: 'check-host' })} there`,
+      advise`the cluster is encrypted, so its networks exclude nodes without WireGuard (${namesOf(excluded)}): run "${{ Kind: 'check-host' }}" there`,
     ];
   }
   if (ready.length < 2) return [];
@@ -49,10 +50,10 @@ function encryptionWarnings(view: View, ready: readonly Node[]): readonly string
   if (![...view.list('network')].some((network) => carriesPlainTraffic(view, network))) return [];
   if (exposed.length > 0)
     return [
-      `nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run ${quoteCommand({ Kind: 'enable-encryption' })}`,
+      advise`nodes with public addresses (${namesOf(exposed)}) exchange unencrypted traffic: run "${{ Kind: 'enable-encryption' }}"`,
     ];
   return [
-    `the nodes exchange unencrypted traffic, because WireGuard did not work when the cluster was created: run ${quoteCommand({ Kind: 'enable-encryption' })}, or to accept that, ${quoteCommand({ Kind: 'decline-encryption' })}`,
+    advise`the nodes exchange unencrypted traffic, because WireGuard did not work when the cluster was created: run "${{ Kind: 'enable-encryption' }}", or to accept that, "${{ Kind: 'decline-encryption' }}"`,
   ];
 }
 

@@ -1,16 +1,20 @@
 import { formatList, trueFirst } from '../base/index.ts';
-import { type ClusterStatus, commandOf, type FailoverProgress, quoteCommand } from '../contract/index.ts';
+import type { ClusterStatus, FailoverProgress } from '../contract/index.ts';
 import { describeRejoinedData, findRejoinedNode, isPreview, isUnusedButRequired, outageOf } from '../control/index.ts';
 import {
+  advise,
   type ClusterProblem,
   conditionsOf,
   conditionTraits,
+  type Explanation,
   httpRoutes,
   isOutage,
   isTerminal,
   type Node,
   nameOf,
   type Permissions,
+  type Remedy,
+  remediesOf,
   type ServiceId,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -20,7 +24,11 @@ import { locksAtStart, remediesOfProblem } from './remedies.ts';
 import { serviceProblem } from './status-problems.ts';
 import { formerManagerAddresses } from './stranded-workers.ts';
 
-type Diagnosis = NonNullable<ClusterStatus['Diagnosis']>;
+interface Diagnosis {
+  readonly Cause: string;
+  readonly Remedy?: Explanation;
+}
+
 type Warnings = Readonly<ClusterStatus['Warnings']>;
 type Unconverged = ClusterStatus['Services']['Unconverged'][number];
 
@@ -30,7 +38,14 @@ type Unconverged = ClusterStatus['Services']['Unconverged'][number];
  *
  * @param problems The result of `statusProblems`.
  */
-export function diagnose(
+export function diagnose(...inputs: Parameters<typeof findDiagnosis>): ClusterStatus['Diagnosis'] {
+  const diagnosis = findDiagnosis(...inputs);
+  if (diagnosis === undefined) return undefined;
+  const { Cause, Remedy: advice } = diagnosis;
+  return { Cause, ...(advice !== undefined && { Remedy: String(advice) }), ...remediesOf(advice) };
+}
+
+function findDiagnosis(
   view: View,
   unconverged: readonly Unconverged[],
   problems: readonly ClusterProblem[],
@@ -84,15 +99,14 @@ function diagnoseFailover(view: View, failover: FailoverProgress): Diagnosis {
   return { Cause, Remedy: `wait for the automatic failover: ${describeProgress(failover)}` };
 }
 
-/** Returns the command that promotes a standby of a lost node, if a warning offers it because there is no automatic failover. */
-function findPromotion(view: View, node: Node, warnings: Warnings): string | undefined {
+/** Returns the remedy that promotes a standby of a lost node, if a warning offers it because there is no automatic failover. */
+function findPromotion(view: View, node: Node, warnings: Warnings): Remedy | undefined {
   const keys = new Set(Array.from(view.find('volumeRecord', 'node', node.ID), ({ ID }) => `failover/${ID}`));
   const remedies = warnings.flatMap(({ Key = '', Remedies = [] }) => (keys.has(Key) ? Remedies : []));
-  const promotion = remedies.find(({ Kind }) => Kind === 'switch-to-standby');
-  return promotion && commandOf(promotion);
+  return remedies.find(({ Kind }) => Kind === 'switch-to-standby');
 }
 
-function diagnoseLostNode(view: View, node: Node, permissions: Permissions | undefined, promotion?: string): Diagnosis {
+function diagnoseLostNode(view: View, node: Node, permissions: Permissions | undefined, promotion?: Remedy): Diagnosis {
   const name = nameOf('node', node);
   const Cause = describeLoss(view, node);
   const hasRejoined = findRejoinedNode(view, node) !== undefined;
@@ -102,32 +116,32 @@ function diagnoseLostNode(view: View, node: Node, permissions: Permissions | und
       (record) =>
         isUnusedButRequired(record) || (record.IsRequired && record.Claims.some(({ Slot }) => Slot !== undefined)),
     );
-    if (!hasData) return { Cause, Remedy: `run: ${commandOf({ Kind: 'remove-node', Node: node.ID })}` };
-    const otherwise = `otherwise, run: ${commandOf({ Kind: 'replace-node', NodeID: node.ID })}`;
-    if (!hasRejoined) return { Cause, Remedy: `to keep its data, join ${name} again; ${otherwise}` };
+    if (!hasData) return { Cause, Remedy: advise`run: ${{ Kind: 'remove-node', Node: node.ID }}` };
+    const otherwise = advise`otherwise, run: ${{ Kind: 'replace-node', NodeID: node.ID }}`;
+    if (!hasRejoined) return { Cause, Remedy: advise`to keep its data, join ${name} again; ${otherwise}` };
     const rejoined = describeRejoinedData(
       view,
       records.filter(({ Stack }) => permissions?.views(Stack) ?? true),
     );
-    return { Cause, ...(rejoined && { Remedy: `${rejoined.remedy}; ${otherwise}` }) };
+    return { Cause, ...(rejoined && { Remedy: advise`${rejoined.remedy}; ${otherwise}` }) };
   }
   const formerAddresses = formerManagerAddresses(view, node);
   if (formerAddresses.length > 0)
     return {
       Cause: `node ${name} still calls ${formatList(formerAddresses)}, where there is no manager any more`,
-      Remedy: `run ${quoteCommand({ Kind: 'print-join-command' })}, and then its command on ${name}, which keeps its identity and its data`,
+      Remedy: advise`run "${{ Kind: 'print-join-command' }}", and then its command on ${name}, which keeps its identity and its data`,
     };
   const isLockable = locksAtStart(view, node);
   if (hasLostOnlyDaemon(view, node)) {
-    const command =
-      commandOf({ Kind: 'start-daemon' }) + (isLockable ? ` && ${commandOf({ Kind: 'unlock-manager' })}` : '');
-    const Remedy = `run on ${name}: ${command}`;
-    return { Cause: `the daemon on node ${name} has stopped${isLockable ? ' or is locked' : ''}`, Remedy };
+    const unlock = isLockable ? advise` && ${{ Kind: 'unlock-manager', RunsOn: name }}` : '';
+    const advice = advise`run on ${name}: ${{ Kind: 'start-daemon', RunsOn: name }}${unlock}`;
+    return { Cause: `the daemon on node ${name} has stopped${isLockable ? ' or is locked' : ''}`, Remedy: advice };
   }
-  const fallback = promotion === undefined ? '' : `; if it stays down, continue from its standby with: ${promotion}`;
-  const check = `check the power and the network of ${name}${fallback}`;
-  const unlock = `if ${name} has restarted, it is locked, so run there: ${commandOf({ Kind: 'unlock-manager' })}`;
-  return { Cause, Remedy: isLockable ? `${unlock}; otherwise, ${check}` : check };
+  const fallback =
+    promotion === undefined ? '' : advise`; if it stays down, continue from its standby with: ${promotion}`;
+  const check = advise`check the power and the network of ${name}${fallback}`;
+  const unlock = advise`if ${name} has restarted, it is locked, so run there: ${{ Kind: 'unlock-manager' }}`;
+  return { Cause, Remedy: isLockable ? advise`${unlock}; otherwise, ${check}` : check };
 }
 
 function describeLoss(view: View, node: Node): string {
@@ -145,7 +159,7 @@ function diagnoseProblem(
   permissions: Permissions | undefined,
 ): Diagnosis {
   const [remedy] = remediesOfProblem(view, Key);
-  const withCommand = { Cause, ...(remedy && { Remedy: `run: ${commandOf(remedy)}` }) };
+  const withCommand = { Cause, ...(remedy && { Remedy: advise`run: ${remedy}` }) };
   if (Key === 'outage/ingress') return withCommand;
   const [kind = '', id = ''] = Key.split('/');
   const node = kind === 'node' ? view.get('node', id) : undefined;

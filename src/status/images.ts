@@ -1,5 +1,5 @@
 import { formatList } from '../base/index.ts';
-import { type CatalogImage, type ClusterStatus, quoteCommand } from '../contract/index.ts';
+import type { CatalogImage, ClusterStatus } from '../contract/index.ts';
 import {
   availableManagers,
   currentImages,
@@ -8,7 +8,15 @@ import {
   managersWithCopy,
   neededImages,
 } from '../control/index.ts';
-import { type ClusterProblem, equalCanonical, type ImageUpload, nameOf, type Permissions } from '../model/index.ts';
+import {
+  advise,
+  type ClusterProblem,
+  equalCanonical,
+  type ImageUpload,
+  nameOf,
+  type Permissions,
+  toMessage,
+} from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 type Uses = ReadonlyMap<string, readonly ImageUse[]>;
@@ -139,13 +147,11 @@ function singleCopyWarnings(
   permissions: Permissions | undefined,
 ): Warnings {
   const advice =
-    availableManagers(view).length === 1
-      ? 'add managers, or use a registry'
-      : `see ${quoteCommand({ Kind: 'list-images' })}`;
+    availableManagers(view).length === 1 ? 'add managers, or use a registry' : advise`see "${{ Kind: 'list-images' }}"`;
   const isMerged = permissions?.viewsAllStacks !== false && singles.some(({ Stack }) => Stack !== singles[0]?.Stack);
   const groups = Map.groupBy(singles, ({ Stack }) => (isMerged ? undefined : Stack));
   return Array.from(groups, ([Stack, images]) => ({
-    Message: `${describeSingleCopies(images)}: ${advice}`,
+    ...toMessage(advise`${describeSingleCopies(images)}: ${advice}`),
     ...(Stack && { Stack }),
   }));
 }

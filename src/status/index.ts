@@ -4,7 +4,7 @@
  * - `services/` explains why tasks do not run.
  */
 
-export { acceptedRemedies } from './accepted-remedies.ts';
+export { acceptedRemedies, isAccepted } from './accepted-remedies.ts';
 export { describeObstacle } from './autoscale.ts';
 export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
 export { assessCluster, type StatusOptions, type StatusSource } from './cluster-status.ts';

@@ -66,6 +66,7 @@ test('a worker that has missed the new address of its only manager gets the comm
   expect(site.assess().Diagnosis).toEqual({
     Cause: expect.stringContaining('still calls 192.0.2.1:2377'),
     Remedy: expect.stringContaining('ruche join-token worker'),
+    Remedies: expect.arrayContaining([{ Kind: 'print-join-command' }]),
   });
 });
 

@@ -1,5 +1,5 @@
 import { formatBytes, formatTimestamp, unreachable } from '../base/index.ts';
-import { type ClusterStatus, commandOf, type RecoveryProgress } from '../contract/index.ts';
+import type { ClusterStatus, RecoveryProgress } from '../contract/index.ts';
 import {
   activeOperations,
   canRebuild,
@@ -9,12 +9,16 @@ import {
   missingVolumes,
 } from '../control/index.ts';
 import {
+  advise,
   CLUSTER_RESTORE_ID,
   type ClusterProblem,
   describeVolumes,
+  type Explanation,
   nameOf,
   type Permissions,
+  type Remedy,
   syncedStandbyOf,
+  toMessage,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { referenceTo } from './remedies.ts';
@@ -27,7 +31,7 @@ export function describeRecoveries(view: View): Omit<RecoveryProgress, 'Services
       Name: missing.volume.Name,
       ...(recovery.Stack !== undefined && { Stack: recovery.Stack }),
       IsBlocked: missing.state === 'blocked',
-      Message: `${describeVolumes([missing.volume.Name])} ${describeProgress(missing)}`,
+      ...toMessage(advise`${describeVolumes([missing.volume.Name])} ${describeProgress(missing)}`),
     })),
   );
   // A recovery that misses nothing is about to release its tasks.
@@ -38,10 +42,10 @@ export function describeRecoveries(view: View): Omit<RecoveryProgress, 'Services
   return { IsWorking: isRestoring || isFailingOver, Volumes: recoveries.flat() };
 }
 
-function describeProgress(missing: MissingVolume): string {
+function describeProgress(missing: MissingVolume): Explanation {
   switch (missing.state) {
     case 'blocked':
-      return `is not restored: ${missing.reason}`;
+      return advise`is not restored: ${missing.reason}`;
     case 'queued':
     case 'ready':
       return 'is waiting for its restore';
@@ -86,10 +90,10 @@ export function recoveryNotes(
     const records = [...view.find('volumeRecord', 'node', node.ID)];
     // A standby has newer data than a backup, and `failoverFindings` has the advice for it.
     const withoutCopy = records.filter((record) => syncedStandbyOf(record) === undefined);
-    const replacement = commandOf({ Kind: 'replace-node', ...referenceTo(view, node) });
+    const replacement: Remedy = { Kind: 'replace-node', ...referenceTo(view, node) };
     const rejoined = describeRejoinedData(view, withoutCopy);
     if (rejoined !== undefined) {
-      notes.push({ Message: `${rejoined.advice}; otherwise, run: ${replacement}` });
+      notes.push(toMessage(advise`${rejoined.advice}; otherwise, run: ${replacement}`));
       continue;
     }
     const isReplicated = records.length > 0 && records.every((record) => canRebuild(view, record));
@@ -97,9 +101,7 @@ export function recoveryNotes(
     if (!isReplicated && !hasBackup) continue;
     const name = nameOf('node', node);
     const remedy = isReplicated ? 'rebuild its replicas' : 'continue from its backups';
-    notes.push({
-      Message: `${name} is down and has data; if it will not return, ${remedy} with: ${replacement}`,
-    });
+    notes.push(toMessage(advise`${name} is down and has data; if it will not return, ${remedy} with: ${replacement}`));
   }
   return notes;
 }

@@ -73,7 +73,7 @@ test('the status and the explanation name the tasks that started before their no
   write(store, [put('node', { ...repaired, Description })]);
   expect(explainUserNamespace(store, service, tasks)).toMatch(/^off on edge, because the node did not support them/);
   for (const permissions of [undefined, new Permissions([{ Role: 'operator', Stack: 'shop' }])])
-    expect(runtimeWarnings(store, permissions)).toEqual([{ Message: expect.stringContaining('ruche restart') }]);
+    expect(runtimeWarnings(store, permissions)).toMatchObject([{ Message: expect.stringContaining('ruche restart') }]);
 });
 
 test('the explanation names the tasks from before a switch', () => {

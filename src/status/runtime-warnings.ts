@@ -1,17 +1,22 @@
 import { formatList } from '../base/index.ts';
-import { commandOf, quoteCommand } from '../contract/index.ts';
+import type { ClusterStatus } from '../contract/index.ts';
 import { visibleView } from '../control/index.ts';
 import {
+  advise,
   describeCaveat,
+  type Explanation,
   findHostUserOption,
   hasUserNamespace,
+  joinAdvice,
   type Node,
   nameOf,
   type Permissions,
   predatesUserNamespaces,
+  type Remedy,
   runcWarning,
   type Service,
   type Task,
+  toMessage,
   type User,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
@@ -21,13 +26,15 @@ const REPORTED_GAPS = [
   {
     field: 'UnmappedServices',
     cause: 'a mount is on a file system that cannot be idmapped, such as NFS',
-    advise: () => 'to accept that, set "userns_mode: host"',
+    advice: () => 'to accept that, set "userns_mode: host"',
   },
   {
     field: 'ServicesAwaitingUserNamespace',
     cause: 'the node did not support them when the tasks started',
-    advise: (names: readonly string[]) =>
-      `to replace the tasks, run: ${names.map((Service) => commandOf({ Kind: 'restart', Service })).join(' && ')}`,
+    advice: (names: readonly string[]) => {
+      const restarts = names.map((Service): Remedy => ({ Kind: 'restart', Service }));
+      return advise`to replace the tasks, run: ${joinAdvice(restarts, ' && ')}`;
+    },
   },
 ] as const;
 
@@ -35,16 +42,16 @@ const REPORTED_GAPS = [
  * Tells administrators where the runtime does not isolate stacks or operators. Other users learn only which of their own
  * tasks lack the user namespaces that they should have. Scans all users, nodes and services.
  */
-export function runtimeWarnings(view: View, permissions: Permissions | undefined): Array<{ Message: string }> {
+export function runtimeWarnings(view: View, permissions: Permissions | undefined): ClusterStatus['Warnings'] {
   const ready = [...view.list('node')].filter(({ Status }) => Status.State === 'ready');
   const messages =
     permissions?.isAdmin === false
       ? stackWarnings(visibleView(view, permissions), ready)
       : clusterWarnings(view, ready);
-  return messages.map((Message) => ({ Message }));
+  return messages.map(toMessage);
 }
 
-function stackWarnings(visible: View, ready: readonly Node[]): string[] {
+function stackWarnings(visible: View, ready: readonly Node[]): Explanation[] {
   const runsUnprotectedTask = (node: Node) =>
     node.Description?.Internal?.UserNamespaceObstacle !== undefined &&
     [...visible.tasksOfNode(node.ID)].some((task) => isLiveWithUserNamespace(visible, task));
@@ -60,14 +67,14 @@ function asksForUserNamespace(view: View, { ServiceID, Internal }: Task): boolea
   return view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec?.UserNamespace === 'private';
 }
 
-function clusterWarnings(view: View, ready: readonly Node[]): string[] {
+function clusterWarnings(view: View, ready: readonly Node[]): Explanation[] {
   const hasOperators = [...view.list('user')].some(mayBeOperator);
   const withOldRunc = ready.filter(({ Description }) => hasOperators && runcWarning(Description?.Internal?.Runc));
   const unfiltered = ready.filter(({ Description }) => Description?.Internal?.BridgeUnfiltered);
-  const messages: string[] = [];
+  const messages: Explanation[] = [];
   if (withOldRunc.length > 0)
     messages.push(
-      `operators may become root on ${formatNames(withOldRunc)}, whose runc has known container escapes: run ${quoteCommand({ Kind: 'check-host' })} there to see what to install`,
+      advise`operators may become root on ${formatNames(withOldRunc)}, whose runc has known container escapes: run "${{ Kind: 'check-host' }}" there to see what to install`,
     );
   if (unfiltered.length > 0)
     messages.push(
@@ -107,13 +114,15 @@ function olderServiceWarnings(view: View): string[] {
   ];
 }
 
-function serviceWarnings(view: View, nodes: readonly Node[]): string[] {
-  return REPORTED_GAPS.flatMap(({ field, cause, advise }) => {
+function serviceWarnings(view: View, nodes: readonly Node[]): Explanation[] {
+  return REPORTED_GAPS.flatMap(({ field, cause, advice }) => {
     const ids = new Set(nodes.flatMap(({ Description }) => Description?.Internal?.[field] ?? []));
     const services = [...ids].flatMap((id) => view.get('service', id) ?? []);
     const names = services.filter(({ Spec }) => hasUserNamespace(Spec)).map((service) => nameOf('service', service));
     if (names.length === 0) return [];
-    return [`tasks of ${formatList(names.sort())} run without user namespaces, because ${cause}: ${advise(names)}`];
+    return [
+      advise`tasks of ${formatList(names.sort())} run without user namespaces, because ${cause}: ${advice(names)}`,
+    ];
   });
 }
 

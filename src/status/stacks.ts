@@ -1,7 +1,7 @@
 import { formatList, type Instant } from '../base/index.ts';
-import { commandOf, quoteCommand, type Remedy } from '../contract/index.ts';
+import type { Remedy } from '../contract/index.ts';
 import { canRollBack, latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
-import type { ClusterProblem, Permissions } from '../model/index.ts';
+import { advise, type ClusterProblem, orRun, type Permissions, toMessage } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 const SHORTENED_HISTORY_WARNING_MS = 24 * 60 * 60_000;
@@ -20,9 +20,7 @@ export function stackProblems(
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
     const history: Remedy = { Kind: 'list-revisions', Stack: Name };
     const rollbacks: Remedy[] = canRollBack(view, stack) ? [{ Kind: 'roll-back-stack', Stack: Name }] : [];
-    const advice = [`see ${quoteCommand(history)}, and deploy it again`, ...rollbacks.map(commandOf)].join(
-      ', or run: ',
-    );
+    const advice = advise`see "${history}", and deploy it again${orRun(rollbacks[0])}`;
     return {
       Key: `stack/${Name}`,
       Message: `revision ${revision} of stack ${Name} failed, and ${outcome}: ${advice}`,
@@ -36,14 +34,16 @@ export function stackProblems(
 export function variableWarnings(
   view: View,
   permissions: Permissions | undefined,
-): Array<{ Message: string; Stack: string }> {
+): Array<{ Message: string; Stack: string; Remedies?: Remedy[] }> {
   return Array.from(view.list('stackVariables')).flatMap(({ Spec: { Stack } }) => {
     if (permissions?.views(Stack) === false || servicesOfStack(view, Stack).size === 0) return [];
     const pending = variableStatuses(view, Stack).filter(({ State }) => State === 'changed' || State === 'removed');
     if (pending.length === 0) return [];
     const names = formatList(pending.map(({ Name }) => Name));
     return {
-      Message: `stack ${Stack} has changes of variables that are not deployed (${names}): apply them with ${quoteCommand({ Kind: 'deploy' })}, or review them with ${quoteCommand({ Kind: 'list-variables', Stack })}`,
+      ...toMessage(
+        advise`stack ${Stack} has changes of variables that are not deployed (${names}): apply them with "${{ Kind: 'deploy' }}", or review them with "${{ Kind: 'list-variables', Stack }}"`,
+      ),
       Stack,
     };
   });

@@ -1,6 +1,8 @@
 import { type ClusterStatus, commandOf, type NodeSummary } from '../contract/index.ts';
 import { isPreview, type ObservedProblem } from '../control/index.ts';
+import type { Remedy } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { isAccepted } from './accepted-remedies.ts';
 
 /** Tasks normally take a while to pull their image and start, and a rolling update is missing some of them throughout. */
 const STARTING_HOLD_MS = 5 * 60_000;
@@ -27,12 +29,18 @@ export function statusProblems(view: View, status: Omit<ClusterStatus, 'ClusterI
     }),
     ...paused.map(({ ID, Name, Stack, Rollout }) => ({
       Key: `rollout/${ID}`,
-      Message: `service ${Name}: ${Rollout?.Message}; when the cause has gone, continue with: ${commandOf({ Kind: 'restart', Service: Name })}`,
+      Message: `service ${Name}: ${Rollout?.Message}${describeResumption(view, Name)}`,
       ...(Stack && { Stack }),
     })),
     ...Services.Unconverged.map(serviceProblem),
   ];
   return problems.filter(({ Stack }) => !isPreview(view, Stack));
+}
+
+/** A restart is refused while it would spread the failed update to the old tasks. */
+function describeResumption(view: View, Service: string): string {
+  const restart: Remedy = { Kind: 'restart', Service };
+  return isAccepted(view, restart) ? `; when the cause has gone, continue with: ${commandOf(restart)}` : '';
 }
 
 /** A node has at most one problem, so that a node that gets worse or recovers in steps is reported once. */

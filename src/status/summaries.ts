@@ -139,7 +139,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
         State: UpdateStatus.State,
         StartedAt: UpdateStatus.StartedAt,
         ...(UpdateStatus.CompletedAt && { CompletedAt: UpdateStatus.CompletedAt }),
-        Message: UpdateStatus.Message,
+        Message: describeUpdate(UpdateStatus),
         ...(Obstacle && { Obstacle }),
         ...(Canary && { Canary: Canary.IsWaiting ? 'waiting' : 'starting' }),
         ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
@@ -218,4 +218,9 @@ export function summarizeTask(view: View, task: Task): TaskSummary {
     ...(ExitCode !== undefined && { ExitCode }),
     ...(NanoCPUs + MemoryBytes > 0 && { Reserved: { NanoCPUs, MemoryBytes } }),
   };
+}
+
+/** The stored message is that of Docker's API, which names the failed task by its ID. */
+function describeUpdate({ Message, Reason }: NonNullable<Service['UpdateStatus']>): string {
+  return Reason?.FailedTask === undefined ? Message : Message.replace(`task ${Reason.FailedTask}`, 'a task');
 }

@@ -20,7 +20,7 @@ function warningsAt(FeatureLevel: number, inputs: readonly NodeInput[], Labels =
   const initial = clusterObject({ Labels });
   const nodes = inputs.map((input, index) => put('node', nodeObject(input, index + 1)));
   write(store, [put('cluster', { ...initial, Internal: { ...initial.Internal, FeatureLevel } }), ...nodes]);
-  return upgradeWarnings(store);
+  return upgradeWarnings(store).map(String);
 }
 
 test('reports nothing if all members run one version', () => {

@@ -6,10 +6,11 @@
 import { formatBytes } from '../../base/index.ts';
 import { contentOf, latestRecord, previewsOf, stackOf } from '../../control/index.ts';
 import {
-  commandOf,
+  advise,
   DEFAULT_PREVIEW_MEMORY_BYTES,
   DEFAULT_PREVIEW_NETWORKS,
   desiredReplicas,
+  type Explanation,
   isJob,
   maxConcurrent,
   type NetworkSpec,
@@ -17,6 +18,7 @@ import {
   type PreviewSettings,
   parentStackOf,
   previewMemoryLimit,
+  type Remedy,
   type ServiceSpec,
   type StoredStack,
 } from '../../model/index.ts';
@@ -51,7 +53,7 @@ export function checkMemoryBudget({ view, preview: { parent }, settings, service
   if (bytes <= budget || bytes <= memoryOf([...live, ...pending])) return;
   const Memory = `${Math.ceil(bytes / 1024 ** 3)}g`;
   throw denied(
-    `the previews of ${parent} could use ${formatBytes(bytes)} of memory together, but their budget is ${formatBytes(budget)}; set lower memory limits, ${advice(parent, { Memory })}`,
+    advise`the previews of ${parent} could use ${formatBytes(bytes)} of memory together, but their budget is ${formatBytes(budget)}; set lower memory limits, ${advice(parent, { Memory })}`,
   );
 }
 
@@ -90,11 +92,11 @@ export function checkNetworkBudget({ view, preview: { parent }, settings, networ
   const budget = settings.MaxNetworks ?? DEFAULT_PREVIEW_NETWORKS;
   if (count <= budget) return;
   throw denied(
-    `the previews of ${parent} would have ${count} networks together, but their budget is ${budget}; use fewer networks, ${advice(parent, { MaxNetworks: count })}`,
+    advise`the previews of ${parent} would have ${count} networks together, but their budget is ${budget}; use fewer networks, ${advice(parent, { MaxNetworks: count })}`,
   );
 }
 
-function advice(parent: string, budget: { Memory: string } | { MaxNetworks: number }): string {
-  const command = commandOf({ Kind: 'enable-previews', Stack: parent, ...budget });
-  return `remove a preview, or ask an administrator to run: ${command}`;
+function advice(parent: string, budget: { Memory: string } | { MaxNetworks: number }): Explanation {
+  const remedy: Remedy = { Kind: 'enable-previews', Stack: parent, ...budget };
+  return advise`remove a preview, or ask an administrator to run: ${remedy}`;
 }

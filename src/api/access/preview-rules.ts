@@ -7,7 +7,7 @@
 import { formatList, formatMs, plural } from '../../base/index.ts';
 import { admitPreview, isPreview, servicesOfStack, stackOf } from '../../control/index.ts';
 import {
-  commandOf,
+  advise,
   desiredReplicas,
   findExcludedObjectLabels,
   findExcludedOptions,
@@ -23,6 +23,7 @@ import {
   type PreviewName,
   type PreviewSettings,
   parsePreviewStack,
+  type Remedy,
   type SecretSpec,
   type Service,
   type ServiceSpec,
@@ -157,9 +158,9 @@ function checkPrivileges(request: PreviewRequest): void {
 
   // The option replaces the stored privileges, so the command repeats them.
   const Allow = [...(request.settings.Allow ?? []), ...missing];
-  const command = commandOf({ Kind: 'enable-previews', Stack: request.preview.parent, Allow });
+  const remedy: Remedy = { Kind: 'enable-previews', Stack: request.preview.parent, Allow };
   throw denied(
-    `previews of ${request.preview.parent} do not have ${formatList([...missing])}, which ${formatList([...subjects])} would need; change the project, or if every preview may have that, an administrator can run: ${command}`,
+    advise`previews of ${request.preview.parent} do not have ${formatList([...missing])}, which ${formatList([...subjects])} would need; change the project, or if every preview may have that, an administrator can run: ${remedy}`,
   );
 }
 
@@ -191,9 +192,9 @@ function checkReplicas(request: PreviewRequest): void {
     const replicas = Math.max(desiredReplicas(spec), maxConcurrent(spec));
     const limit = maxPreviewReplicas(request.settings, spec);
     if (replicas <= limit) continue;
-    const command = commandOf({ Kind: 'enable-previews', Stack: request.preview.parent, MaxReplicas: replicas });
+    const remedy: Remedy = { Kind: 'enable-previews', Stack: request.preview.parent, MaxReplicas: replicas };
     throw denied(
-      `service ${spec.Name} can have ${plural(limit, 'replica')} in a preview, and not ${replicas}; an administrator can run: ${command}`,
+      advise`service ${spec.Name} can have ${plural(limit, 'replica')} in a preview, and not ${replicas}; an administrator can run: ${remedy}`,
     );
   }
 }

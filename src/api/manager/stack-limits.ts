@@ -7,12 +7,13 @@
 import { formatMs } from '../../base/index.ts';
 import { addressUsage, findRouteSecret, networksOfService, type RotationScope, stackOf } from '../../control/index.ts';
 import {
+  advise,
   autoscalePolicy,
   type BasicAuthUser,
-  commandOf,
   dataMounts,
   desiredReplicas,
   drainPolicy,
+  type Explanation,
   encodeJson,
   httpRoutes,
   isJob,
@@ -42,8 +43,8 @@ const VOLUMES_PER_TASK = 8;
 /** A fifth of `MAX_PROXY_LOAD_MS`. */
 const MAX_STACK_LOAD_MS = 2_000;
 
-const advice = (label: string) =>
-  `an administrator can raise the limit with: ${commandOf({ Kind: 'set-cluster-label', Label: label, Value: 'VALUE' })}`;
+const advice = (label: string, needed: string | number): Explanation =>
+  advise`an administrator can raise the limit with: ${{ Kind: 'set-cluster-label', Label: label, Value: String(needed) }}`;
 
 /** Like `checkStackLimits`, for a write that creates or replaces one service. */
 export function checkServiceLimits(view: View, { Spec, Internal }: Service): void {
@@ -80,7 +81,7 @@ function checkTotals(view: View, before: readonly ServiceSpec[], after: readonly
       ? ` (a task of ${large.Name} counts as ${weightOf(large)} for its size, networks or volumes)`
       : '';
     throw denied(
-      `the stack could have ${tasks} tasks${note}, but the limit is ${maxTasks}; ${advice('ruche.limits.stack-tasks')}`,
+      advise`the stack could have ${tasks} tasks${note}, but the limit is ${maxTasks}; ${advice('ruche.limits.stack-tasks', tasks)}`,
     );
   }
 
@@ -91,7 +92,7 @@ function checkTotals(view: View, before: readonly ServiceSpec[], after: readonly
     const maxAddresses = Math.floor((capacity * percent) / 100);
     if (count > maxAddresses && count > (addressesBefore.get(network) ?? 0))
       throw denied(
-        `the stack could use ${count} addresses of the shared network ${network.Spec.Name}, but the limit is ${maxAddresses} (${percent}%); ${advice('ruche.limits.stack-addresses')}`,
+        advise`the stack could use ${count} addresses of the shared network ${network.Spec.Name}, but the limit is ${maxAddresses} (${percent}%); ${advice('ruche.limits.stack-addresses', Math.min(100, Math.ceil((100 * count) / capacity)))}`,
       );
   }
 
@@ -112,14 +113,14 @@ function checkSettings(view: View, earlier: ServiceSpec | undefined, spec: Servi
   const maxPids = labelValue(settings, 'ruche.limits.task-pids');
   if (pidsOf(spec) > Math.max(maxPids, pidsOf(earlier ?? {})))
     throw denied(
-      `the pids limit of service ${spec.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids')}`,
+      advise`the pids limit of service ${spec.Name} must be from 1 to ${maxPids}; ${advice('ruche.limits.task-pids', Number.isFinite(pidsOf(spec)) ? pidsOf(spec) : 2 * maxPids)}`,
     );
 
   const limitMs = labelValue(settings, 'ruche.limits.stop-time');
   for (const [setting, delayOf] of Object.entries(stopDelays))
     if (delayOf(spec) > Math.max(limitMs, delayOf(earlier ?? {})))
       throw denied(
-        `${setting} of service ${spec.Name} must be at most ${formatMs(limitMs)}; ${advice('ruche.limits.stop-time')}`,
+        advise`${setting} of service ${spec.Name} must be at most ${formatMs(limitMs)}; ${advice('ruche.limits.stop-time', `${Math.ceil(delayOf(spec) / 1_000)}s`)}`,
       );
 }
 

@@ -1,7 +1,7 @@
 /** Local snapshots do not move with their volume, so the removal of a node ends their history. */
 import { formatList } from '../../base/index.ts';
 import type { DaemonAddress } from '../../client/index.ts';
-import { type BackupSnapshot, COMMAND, commandOf, type Node, nameOf } from '../../model/index.ts';
+import { type BackupSnapshot, commandOf, type Node, nameOf } from '../../model/index.ts';
 import { formatUtcTime, printNote } from '../output.ts';
 import { confirm } from '../prompt.ts';
 import { listLocalSnapshots } from './snapshots.ts';
@@ -36,10 +36,9 @@ export function describeSnapshotLoss(node: string, snapshots: readonly BackupSna
   // Another node becomes the standby, and gets a new copy.
   const history = snapshots.filter(({ Local }) => Local?.TrashedAt === undefined && !Local?.IsStandbyCopy);
   const [oldest] = history;
-  const advice = `to keep one, first run: ${COMMAND.volumeExport} VOLUME FILE --snapshot ID`;
   return [
-    oldest &&
-      `the snapshots of ${volumesOf(history)} on ${node}, back to ${formatUtcTime(oldest.Time)}, are lost with it; ${advice}`,
+    oldest?.Volume &&
+      `the snapshots of ${volumesOf(history)} on ${node}, back to ${formatUtcTime(oldest.Time)}, are lost with it; to keep the oldest, first run: ${commandOf({ Kind: 'export-snapshot', Volume: oldest.Volume, SnapshotID: oldest.ID })}`,
     trash.length > 0 &&
       `the trash on ${node} is lost with it, and has data of ${volumesOf(trash)}; to list it, run: ${commandOf({ Kind: 'list-trash' })}`,
   ].filter((warning) => typeof warning === 'string');

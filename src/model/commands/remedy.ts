@@ -184,7 +184,12 @@ export const remedySchema = Type.Union(
       Volume: text(),
     }),
     Type.Object({ Kind: oneOf('search-snapshots'), Name: optional(text('That of a volume or a service.')) }),
-    Type.Object({ Kind: oneOf('restore-snapshots'), SnapshotIDs: list(text()) }),
+    Type.Object({
+      Kind: oneOf('restore-snapshots'),
+      SnapshotIDs: list(text()),
+      Node: optional(nodeName),
+      Volume: optional(text('The volume that gets the data, if it is not the one that the snapshot is of.')),
+    }),
     Type.Object({ Kind: oneOf('save-dump'), Service: text(), SnapshotID: text() }),
     Type.Object({
       Kind: oneOf('import-volume'),

@@ -168,7 +168,13 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'remove-volume': ({ Volume }) => line('ruche volume rm', Volume),
   'reset-volume': ({ Volume, Node }) => line('ruche volume reset', Volume, ...option('--node', Node)),
   'restore-on-node': ({ Volume }) => line('ruche volume restore', Volume, '--snapshot', 'ID', '--node', 'NODE'),
-  'restore-snapshots': ({ SnapshotIDs }) => line('ruche volume restore', ...repeated('--snapshot', SnapshotIDs)),
+  'restore-snapshots': ({ SnapshotIDs, Node, Volume }) =>
+    line(
+      'ruche volume restore',
+      ...repeated('--snapshot', SnapshotIDs),
+      ...option('--node', Node),
+      ...option('--as', Volume),
+    ),
   'restore-volume': ({ Volume }) => line('ruche restore', Volume, '--from-trash'),
   'save-dump': ({ Service, SnapshotID }) =>
     line('ruche volume restore', Service, '--snapshot', SnapshotID, '--output', 'FILE'),

@@ -1,5 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
+import type { Remedy } from '../commands/remedy.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
@@ -77,6 +78,8 @@ export interface RevisionRecord {
   readonly Failure?: DeploymentFailure;
   /** What else the user should know about the result, as full sentences. */
   readonly Notes?: readonly string[];
+  /** What the notes recommend. Clients get only those that would still be accepted. */
+  readonly Remedies?: readonly Remedy[];
 }
 
 export interface ServiceProgress {

@@ -11,6 +11,7 @@
  */
 import { formatTimestamp } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
+import type { Remedy } from '../commands/remedy.ts';
 import { commandOf } from '../commands/render.ts';
 import type { Timestamp } from '../meta.ts';
 import { describeCopyOrigin, isSetAside } from '../wording/index.ts';
@@ -110,10 +111,12 @@ export function describeUnverified({ Hostname }: BackupSnapshot): string {
   return `the cluster has no record that ${Hostname} ever got this data, so use it only if you trust that node`;
 }
 
-/** Returns the command that restores some copies in one operation. */
-export function restoreCommand(ids: readonly string[]): string {
-  return commandOf({ Kind: 'restore-snapshots', SnapshotIDs: ids.map((id) => id.slice(0, 8)) });
+/** Returns the remedy that restores some copies in one operation. */
+export function restoreOf(ids: readonly string[]): Remedy & { Kind: 'restore-snapshots' } {
+  return { Kind: 'restore-snapshots', SnapshotIDs: ids.map((id) => id.slice(0, 8)) };
 }
+
+export const restoreCommand = (ids: readonly string[]): string => commandOf(restoreOf(ids));
 
 /** Lists the last copy of each generation, with the command that restores it. Each line starts with a line break. */
 export function listCandidates(copies: readonly BackupSnapshot[]): string {

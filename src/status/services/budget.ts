@@ -1,9 +1,11 @@
-import { type Problem, quoteCommand, type ServiceSummary } from '../../contract/index.ts';
+import type { Problem, ServiceSummary } from '../../contract/index.ts';
 import { AvailabilityBudget, drainObstacle, isOnDrained, updateObstacle } from '../../control/index.ts';
-import { nameOf, type Service } from '../../model/index.ts';
+import { advise, nameOf, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 type BudgetStatus = NonNullable<ServiceSummary['Budget']>;
+
+import { hintFields } from './hints.ts';
 
 /** Returns `undefined` for a service without an availability budget. */
 export function summarizeBudget(view: View, service: Service): BudgetStatus | undefined {
@@ -29,11 +31,11 @@ export function summarizeBudget(view: View, service: Service): BudgetStatus | un
 
 /** Returns a problem for each operation that waits for the service's availability budget. */
 export function budgetProblems({ Name, Budget }: ServiceSummary): Problem[] {
-  const Hint = `It continues when the members are ready. To accept an outage instead, run ${quoteCommand({ Kind: 'force-rollout', Service: Name })}.`;
+  const hint = advise`It continues when the members are ready. To accept an outage instead, run "${{ Kind: 'force-rollout', Service: Name }}".`;
   return (Budget?.Blocked ?? []).map(({ Message }) => ({
     Reason: 'budget',
     Message,
-    Hint,
+    ...hintFields(hint),
     Current: true,
     Count: 0,
   }));

@@ -1,16 +1,20 @@
 import { formatList, unreachable } from '../../base/index.ts';
-import { type Problem, quoteCommand } from '../../contract/index.ts';
+import type { Problem } from '../../contract/index.ts';
 import { isDirty, isKnownToRun } from '../../control/replicas/tasks/index.ts';
 import {
+  advise,
+  type Explanation,
   imageReferenceOf,
   labelValue,
   nameOf,
   pinDigest,
+  type Remedy,
   type Service,
   type ServiceImage,
   type Task,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { hintFields } from './hints.ts';
 
 const MAX_LISTED_IMAGES = 5;
 
@@ -38,14 +42,14 @@ export function describeImage({ Spec }: Service, image: ServiceImage): string {
 export function imageProblems(view: View, service: Service): Problem[] {
   const { Image, ImageWatchError } = service.Internal;
   const reference = imageReferenceOf(service.Spec);
-  const force = quoteCommand({ Kind: 'resolve-image', Service: nameOf('service', service) });
+  const force: Remedy = { Kind: 'resolve-image', Service: nameOf('service', service) };
   const problems: Problem[] = [];
-  const add = (Message: string, Hint: string, Count: number) =>
-    problems.push({ Reason: 'image', Message, Hint, Current: true, Count });
+  const add = (Message: string, hint: Explanation, Count: number) =>
+    problems.push({ Reason: 'image', Message, ...hintFields(hint), Current: true, Count });
   if (Image?.State === 'pinned' && Image.Warning !== undefined)
-    add(Image.Warning, `To resolve the tag again, run ${force}.`, 0);
+    add(Image.Warning, advise`To resolve the tag again, run "${force}".`, 0);
   if (Image?.State === 'unresolved') {
-    const cause = `No manager could resolve the tag (${Image.Reason}), so each node did. Fix that, and run ${force}.`;
+    const cause = advise`No manager could resolve the tag (${Image.Reason}), so each node did. Fix that, and run "${force}".`;
     const tasks = [...view.tasksOfService(service.ID)].filter(
       (task) => isKnownToRun(view, task) && !isDirty(view, service, task),
     );

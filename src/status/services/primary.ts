@@ -1,13 +1,14 @@
 import { formatList } from '../../base/index.ts';
-import { type Problem, quoteCommand } from '../../contract/index.ts';
+import type { Problem } from '../../contract/index.ts';
 import {
   claimsPrimary,
   describeMissingPrimary,
   isKnownToRun,
   needsPrimary,
 } from '../../control/replicas/tasks/index.ts';
-import { nameOf, type Service } from '../../model/index.ts';
+import { advise, nameOf, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { hintFields } from './hints.ts';
 
 /** Returns a problem if a service has no primary, or if several tasks claim that role. */
 export function primaryProblems(view: View, service: Service): Problem[] {
@@ -17,8 +18,8 @@ export function primaryProblems(view: View, service: Service): Problem[] {
   if (running.length === 0) return [];
   const missing = describeMissingPrimary(view, service);
   if (missing !== undefined) {
-    const Hint = `The application elects its primary. Check ruche.probe.primary, and run ${quoteCommand({ Kind: 'read-logs', Service: nameOf('service', service) })}.`;
-    return [{ Reason: 'probe', Message: missing, Hint, Current: true, Count: 0 }];
+    const hint = advise`The application elects its primary. Check ruche.probe.primary, and run "${{ Kind: 'read-logs', Service: nameOf('service', service) }}".`;
+    return [{ Reason: 'probe', Message: missing, ...hintFields(hint), Current: true, Count: 0 }];
   }
   const claimants = running.filter((task) => claimsPrimary(view, task));
   if (claimants.length < 2) return [];

@@ -1,13 +1,15 @@
 import { formatMs, type Instant, trueFirst } from '../../base/index.ts';
-import { type Problem, quoteCommand } from '../../contract/index.ts';
+import type { Problem } from '../../contract/index.ts';
 import { affinityViolations, conditionsAgainst, isSoleWriter, isTiedToData } from '../../control/index.ts';
 import { crashesAmong } from '../../control/replicas/state/index.ts';
 import { findUnfencedTasks, isKnownToRun, isLive, newestOf } from '../../control/replicas/tasks/index.ts';
 import {
+  advise,
   clockOffsetMs,
   closedPortProblem,
   describeConditions,
   describeReadOnlyFiles,
+  type Explanation,
   errorReasonOf,
   fixConditions,
   hasTasks,
@@ -30,7 +32,9 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { isAccepted } from '../accepted-remedies.ts';
 import { describeFailoverWait } from '../failovers.ts';
+import { hintFields } from './hints.ts';
 import { serviceStatus } from './task-counts.ts';
 
 /** A failure is reported for this long, even if its replacement runs. This reveals tasks that crash repeatedly. */
@@ -39,7 +43,7 @@ export const RECENT_FAILURE_MS = 5 * 60_000;
 /** A starting task that is not ready after this long has a problem. Until then, it is merely starting. */
 const SLOW_START_MS = 30_000;
 
-type Cause = Pick<Problem, 'Reason' | 'Message' | 'Hint'>;
+type Cause = Pick<Problem, 'Reason' | 'Message'> & { readonly Hint?: Explanation };
 
 interface Finding {
   readonly task: Task;
@@ -163,18 +167,20 @@ function examineEnded(view: View, slot: readonly Task[], now: Instant): Finding 
   const task = newestOf(slot);
   const cause = task && causeOf(view, task, now);
   if (task === undefined || cause === undefined || (cause.Reason === 'stopped' && task.Slot === 0)) return undefined;
-  const hint = `The restart policy allows no further attempt.${describeRetry(view.get('service', task.ServiceID))}`;
+  const hint = advise`The restart policy allows no further attempt.${describeRetry(view, task)}`;
   return { task, cause: withHint(cause, hint), isCurrent: true };
 }
 
-function describeRetry(service: Service | undefined): string {
+function describeRetry(view: View, task: Task): Explanation {
+  const service = view.get('service', task.ServiceID);
   if (service === undefined) return '';
   const Kind = service.Internal.Cron === undefined ? 'restart' : 'run-job';
-  return ` To retry, run ${quoteCommand({ Kind, Service: nameOf('service', service) })}.`;
+  const retry: Remedy = { Kind, Service: nameOf('service', service) };
+  return isAccepted(view, retry) ? advise` To retry, run "${retry}".` : '';
 }
 
-function withHint(cause: Cause, hint: string): Cause {
-  return { ...cause, Hint: cause.Hint === undefined ? hint : `${cause.Hint} ${hint}` };
+function withHint(cause: Cause, hint: Explanation): Cause {
+  return { ...cause, Hint: cause.Hint === undefined ? hint : advise`${cause.Hint} ${hint}` };
 }
 
 function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
@@ -207,7 +213,7 @@ function causeOfNodeLoss(view: View, task: Task): Cause {
   if (isSoleWriter(view, service))
     return withHint(
       cause,
-      `The task may still write to its network volume, so it waits for that node. If the machine is off, run ${quoteCommand({ Kind: 'remove-node', Node: nameOf('node', node), IsForced: true })}.`,
+      advise`The task may still write to its network volume, so it waits for that node. If the machine is off, run "${{ Kind: 'remove-node', Node: nameOf('node', node), IsForced: true }}".`,
     );
   if (!isTiedToData(view, service)) return cause;
   return withHint(cause, 'The task waits for that node, which has its data, even if other nodes have capacity.');
@@ -284,7 +290,7 @@ function describeFencingWait(view: View, task: Task, now: Instant): Cause | unde
       return {
         Reason: 'node',
         Message: `the previous task may still run on ${name}, where nothing stops it`,
-        Hint: `Start the daemon on ${name}. Or make sure that the machine is off, and run ${quoteCommand({ Kind: 'remove-node', Node: name, IsForced: true })}.`,
+        Hint: advise`Start the daemon on ${name}. Or make sure that the machine is off, and run "${{ Kind: 'remove-node', Node: name, IsForced: true }}".`,
       };
     if (now < stoppedBy)
       return {
@@ -317,13 +323,13 @@ function causeOfError(view: View, task: Task, Message: string): Cause {
 }
 
 /** A pin proves that the name was right when the service was deployed. */
-function imageHint(view: View, task: Task): string {
+function imageHint(view: View, task: Task): Explanation {
   const pin = pinOf(view.template(task.ServiceID, task.Internal.SpecVersion)?.Image);
-  const login = `A private image needs ${quoteCommand(registryLogin(view.get('service', task.ServiceID)?.Spec ?? {}))} or --with-registry-auth.`;
-  if (pin === undefined) return `Check the image name. ${login}`;
+  const login = advise`A private image needs "${registryLogin(view.get('service', task.ServiceID)?.Spec ?? {})}" or --with-registry-auth.`;
+  if (pin === undefined) return advise`Check the image name. ${login}`;
   if (pin.Source === 'cluster')
-    return `The image was built or loaded in the cluster, and this node cannot get it. Check its copies with ${quoteCommand({ Kind: 'list-images' })}.`;
-  return `The registry may have deleted the pinned digest. To use the tag's current one, run ${quoteCommand({ Kind: 'deploy-newest-images' })}, or force an update of the service. ${login}`;
+    return advise`The image was built or loaded in the cluster, and this node cannot get it. Check its copies with "${{ Kind: 'list-images' }}".`;
+  return advise`The registry may have deleted the pinned digest. To use the tag's current one, run "${{ Kind: 'deploy-newest-images' }}", or force an update of the service. ${login}`;
 }
 
 /** Operators can store a login only for their stack. A preview uses that of its parent. */
@@ -351,5 +357,6 @@ function toProblem(view: View, { task, cause, isCurrent }: Finding, Count: numbe
   const service = view.template(ServiceID, Internal.SpecVersion)?.ServiceName ?? ServiceID;
   const Name = `${service}.${Slot === 0 && Internal.HasSlot !== true ? Node : Slot}`;
   const Task = { ID, Name, ...(Node && { Node }), Since: timestamp(Internal.AppliedAt + clockOffsetMs(view)) };
-  return { ...cause, Current: isCurrent, Count, Task };
+  const { Reason, Message, Hint } = cause;
+  return { Reason, Message, ...hintFields(Hint), Current: isCurrent, Count, Task };
 }

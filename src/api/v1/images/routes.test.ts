@@ -158,7 +158,9 @@ test('the status has one line for the images with one copy, or one for each stac
     write(store, recordCopy(store, id, 'm1' as NodeId, { kind: 'stored', image }, 0)?.changes ?? []);
     return id;
   });
-  expect(imageWarnings(store).warnings).toEqual([{ Message: expect.stringContaining('have only one copy, on m1') }]);
+  expect(imageWarnings(store).warnings).toMatchObject([
+    { Message: expect.stringContaining('have only one copy, on m1') },
+  ]);
   const failure = { kind: 'failed', reason: 'the disk is full' } as const;
   for (const id of ids) write(store, recordCopy(store, id, 'm2' as NodeId, failure, 0)?.changes ?? []);
   expect(imageWarnings(store).problems).toMatchObject([

@@ -32,7 +32,7 @@ import {
   taskStartPeriodMs,
   userNamespaceHint,
 } from '../../../model/index.ts';
-import { singleServerWarnings, urlStatuses, userNamespaceCaveats } from '../../../status/index.ts';
+import { acceptedRemedies, singleServerWarnings, urlStatuses, userNamespaceCaveats } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { ingressEnvironment } from '../ingress/operations.ts';
 import { compareFields } from './fields.ts';
@@ -51,7 +51,7 @@ function summarizeStack(view: View, Name: string): StackSummary {
     Name,
     Services: servicesOfStack(view, Name).size,
     ...(stack?.Current !== undefined && { Current: stack.Current }),
-    ...(stack && { Latest: describeRecord(latestRecord(stack)) }),
+    ...(stack && { Latest: describeRecord(view, stack, latestRecord(stack)) }),
     ...(stack?.Previews && { Previews: stack.Previews }),
     ...(stack?.Preview && {
       Preview: {
@@ -68,7 +68,7 @@ export function describeStack(view: View, stack: StoredStack): StackInfo {
   return {
     ...summarizeStack(view, Spec.Name),
     Modified: Current !== undefined && !matchesRevision(view, Spec.Name, contentOf(view, stack, Current)),
-    History: History.map(describeRecord),
+    History: History.map((record) => describeRecord(view, stack, record)),
     Volumes: [...stackVolumeLocations(view, Spec.Name)],
   };
 }
@@ -76,7 +76,7 @@ export function describeStack(view: View, stack: StoredStack): StackInfo {
 /** Copies an allowlist of fields, because the content of a revision has registry credentials. */
 export function describeRevision(view: View, stack: StoredStack, record: RevisionRecord): Revision {
   return {
-    Revision: describeRecord(record),
+    Revision: describeRecord(view, stack, record),
     Services: contentOf(view, stack, record.Number).Services.map(({ Spec, Pin, DependsOn }) => ({
       Spec: presentServiceSpec(Spec),
       ...(Pin && { ImageDigest: pinDigest(Pin) }),
@@ -125,7 +125,7 @@ export function describeSteps(view: View, stack: StoredStack, record: RevisionRe
   const { VolumeSteps: steps, VolumeRemoval: removal } = deployment ?? {};
   return {
     Index: stack.Internal.Revision,
-    Revision: describeRecord(record),
+    Revision: describeRecord(view, stack, record),
     Services: (deployment?.Services ?? []).map((entry) =>
       withPendingVerdict(describeProgress(view, entry), deployment),
     ),
@@ -194,8 +194,11 @@ function describeWarnings(
   return Warnings.length === 0 ? {} : { Warnings };
 }
 
-function describeRecord({ Notes = [], Snapshots: _internal, ...record }: RevisionRecord): RevisionInfo {
-  return { ...record, Notes: [...Notes] };
+/** The remedies of an earlier revision are outdated, because they would also undo the releases since. */
+function describeRecord(view: View, stack: StoredStack, record: RevisionRecord): RevisionInfo {
+  const { Notes = [], Remedies: stored = [], Snapshots: _internal, ...fields } = record;
+  const Remedies = record === latestRecord(stack) ? acceptedRemedies(view, stored) : [];
+  return { ...fields, Notes: [...Notes], ...(Remedies.length > 0 && { Remedies }) };
 }
 
 type ServiceStatus = DeploymentStatus['Services'][number];

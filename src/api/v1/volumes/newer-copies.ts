@@ -2,16 +2,17 @@
 import { formatTimestamp } from '../../../base/index.ts';
 import { findOriginal, isDataUnreachable, isLeftBehind, type Warning, warning } from '../../../control/index.ts';
 import {
+  advise,
   type BackupSnapshot,
-  commandOf,
   compareCopies,
   copyHolderOf,
   describeCopyOrigin,
   describeUnverified,
+  type Explanation,
   isSetAside,
   nameOf,
   newestCopy,
-  restoreCommand,
+  restoreOf,
   type VolumeOperation,
   type VolumeRecord,
   writtenBefore,
@@ -76,20 +77,20 @@ function isNewer(copy: BackupSnapshot, successor: BackupSnapshot | undefined, re
   return Date.parse(writtenBefore(copy, record)) > Date.parse(successor.Time);
 }
 
-function describeClaim(copy: BackupSnapshot): string {
+function describeClaim(copy: BackupSnapshot): Explanation {
   const { Volume = '', Hostname } = copy;
-  return `${Hostname} reports a newer copy of volume ${Volume}, but ${describeUnverified(copy)}; to list it, run: ${commandOf({ Kind: 'search-snapshots', Name: Volume })}`;
+  return advise`${Hostname} reports a newer copy of volume ${Volume}, but ${describeUnverified(copy)}; to list it, run: ${{ Kind: 'search-snapshots', Name: Volume }}`;
 }
 
 /** @param promotable The record of the copy, if a failover can use that copy. */
-function describeCopy(snapshot: BackupSnapshot, promotable: VolumeRecord | undefined): string {
+function describeCopy(snapshot: BackupSnapshot, promotable: VolumeRecord | undefined): Explanation {
   const { ID, Volume, Hostname, Time } = snapshot;
   const copy = isSetAside(snapshot)
     ? `a copy of volume ${Volume} in its trash that may be newer (${describeCopyOrigin(snapshot)})`
     : `a newer copy of volume ${Volume}, from ${formatTimestamp(Time)}`;
   if (promotable === undefined)
-    return `${Hostname} has ${copy}; to use it instead, run: ${restoreCommand([ID])} --node ${Hostname}`;
-  return `the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ${commandOf({ Kind: 'switch-to-standby', Replica: Volume ?? '', Node: Hostname })}`;
+    return advise`${Hostname} has ${copy}; to use it instead, run: ${{ ...restoreOf([ID]), Node: Hostname }}`;
+  return advise`the standby ${Hostname} has ${copy}, which otherwise goes to the trash; to use it instead, run: ${{ Kind: 'switch-to-standby', Replica: Volume ?? '', Node: Hostname }}`;
 }
 
 /** Returns the records that a restore or an import gives up. A snapshot can be of an earlier record than the current one. */

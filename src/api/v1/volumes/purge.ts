@@ -2,7 +2,14 @@
 import { formatList, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRemovalRequest } from '../../../contract/index.ts';
 import { findRepository, isDataUnreachable, trashPurge } from '../../../control/index.ts';
-import { type BackupSnapshot, commandOf, type Node, nameOf, type VolumeRecord } from '../../../model/index.ts';
+import {
+  advise,
+  type BackupSnapshot,
+  type Explanation,
+  type Node,
+  nameOf,
+  type VolumeRecord,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -104,12 +111,14 @@ function describePurge(
   name: string,
   trashed: readonly BackupSnapshot[],
   silent: readonly string[],
-): string[] {
+): Explanation[] {
   const hostnames = [...new Set(trashed.map(({ Hostname }) => Hostname))].sort();
-  const steps = [`Delete what the trash has of volume ${name} on ${formatList(hostnames)}. This cannot be undone.`];
+  const steps: Explanation[] = [
+    `Delete what the trash has of volume ${name} on ${formatList(hostnames)}. This cannot be undone.`,
+  ];
   if (silent.length > 0) steps.push(`Any copies on ${formatList(silent)} stay, because they cannot be reached now.`);
   if (findRepository(view) !== undefined)
-    steps.push(`Any backups stay. To list them, run: ${commandOf({ Kind: 'search-snapshots', Name: name })}`);
+    steps.push(advise`Any backups stay. To list them, run: ${{ Kind: 'search-snapshots', Name: name }}`);
 
   const records = trashed.flatMap(({ VolumeIDs: [id = ''] = [] }) => view.get('volumeRecord', id) ?? []);
   if (records.some((record) => isDataUnreachable(view, record)))

@@ -23,17 +23,19 @@ import {
   volumeReset,
 } from '../../../control/index.ts';
 import {
-  commandOf,
+  advise,
   copyHolderOf,
   describeVolumes,
+  type Explanation,
   expectedVolumeOf,
   type Node,
   nameOf,
   type Permissions,
+  type Remedy,
   unmarkedNodesOf,
   type VolumeRecord,
 } from '../../../model/index.ts';
-import { lastBackupOf } from '../../../status/index.ts';
+import { isAccepted, lastBackupOf } from '../../../status/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { authorizeVolumeAccess } from '../../access/backup-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -144,18 +146,18 @@ async function removeVolume(ports: ApiPorts, exchange: Exchange, request: Volume
 }
 
 /** A node that is down keeps its outdated volume, because only the record makes it set that aside. */
-function describeOldCopies(view: View, record: VolumeRecord | undefined): string[] {
+function describeOldCopies(view: View, record: VolumeRecord | undefined): Explanation[] {
   const nodes = unmarkedNodesOf(record ?? {}).flatMap((id) => view.get('node', id) ?? []);
   return nodes.map((node) => {
     const hostname = nameOf('node', node);
-    return `Warning: ${hostname} keeps an outdated copy. When it is back, run: ${commandOf({ Kind: 'remove-copy', Volumes: [record?.Name ?? ''], Node: hostname })}`;
+    return advise`Warning: ${hostname} keeps an outdated copy. When it is back, run: ${{ Kind: 'remove-copy', Volumes: [record?.Name ?? ''], Node: hostname }}`;
   });
 }
 
 /** Only the daemon's own directories can go to the trash. */
-function describeRemoval(what: string, { Name, IsShared, Driver = 'local' }: ListedVolume): string {
+function describeRemoval(what: string, { Name, IsShared, Driver = 'local' }: ListedVolume): Explanation {
   if (IsShared || Driver !== 'local') return `Remove ${what}. Its driver decides what happens to the data.`;
-  return `Move ${what} to the trash, which keeps it for seven days, unless the disk runs low. To free the space at once, then run: ${commandOf({ Kind: 'purge-volumes', Volumes: [Name] })}`;
+  return advise`Move ${what} to the trash, which keeps it for seven days, unless the disk runs low. To free the space at once, then run: ${{ Kind: 'purge-volumes', Volumes: [Name] }}`;
 }
 
 async function describeNewerCopies(
@@ -230,21 +232,21 @@ async function hasKeptVolume(
   return check !== undefined && check.problem === undefined;
 }
 
-function describeHandover(view: View, record: VolumeRecord, target: Node): string[] {
+function describeHandover(view: View, record: VolumeRecord, target: Node): Explanation[] {
   const hostname = nameOf('node', target);
   const step = `Continue with ${describeVolumes([record.Name])} on ${hostname}, which has joined again as a new node, and reports that it still has the data. It keeps its backups and snapshots.`;
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder === undefined) return [step];
   const standby = nameOf('node', holder);
-  const command = commandOf({ Kind: 'switch-to-standby', Replica: record.Name, Node: standby });
+  const remedy: Remedy = { Kind: 'switch-to-standby', Replica: record.Name, Node: standby };
   return [
     step,
-    `Warning: the copy on the standby ${standby} goes to the trash. If the disk of ${hostname} was restored from an image, that copy is newer; to use it instead, run: ${command}`,
+    advise`Warning: the copy on the standby ${standby} goes to the trash. If the disk of ${hostname} was restored from an image, that copy is newer; to use it instead, run: ${remedy}`,
   ];
 }
 
 /** A reset ends the assignment of the standby. For lost data, `describeNewerCopies` says what that node has. */
-function describeStandbyLoss(view: View, record: VolumeRecord, target: Node | undefined): string[] {
+function describeStandbyLoss(view: View, record: VolumeRecord, target: Node | undefined): Explanation[] {
   if (nodesWithNewerData(view, record).some(({ ID }) => ID === target?.ID)) return [];
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder === undefined || isDataUnreachable(view, record)) return [];
@@ -252,8 +254,9 @@ function describeStandbyLoss(view: View, record: VolumeRecord, target: Node | un
   const loss = `Warning: the copy on the standby ${host} goes to the trash.`;
   const [service] = servicesOfRecord(view, record);
   if (service === undefined) return [loss];
-  const move = commandOf({ Kind: 'move-data', Replica: nameOf('service', service), Node: host });
-  return [`${loss} To continue there with the data, run "${move}" instead.`];
+  const move: Remedy = { Kind: 'move-data', Replica: nameOf('service', service), Node: host };
+  if (!isAccepted(view, move)) return [loss];
+  return [advise`${loss} To continue there with the data, run "${move}" instead.`];
 }
 
 /** Unless the request names a node, it means the copy that has a problem, or else the one that is in use. */

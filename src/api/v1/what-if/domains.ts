@@ -2,6 +2,7 @@ import { compareText } from '../../../base/index.ts';
 import { commandOf, type DnsZoneStatus, type DomainForecast, type Risk } from '../../../contract/index.ts';
 import type { Prediction } from '../../../control/index.ts';
 import {
+  advise,
   COMMAND,
   candidateNodes,
   isIngressNode,
@@ -11,6 +12,7 @@ import {
   nameOf,
   proxySettings,
   quoteCommand,
+  remediesOf,
   type Service,
   servedRoutes,
 } from '../../../model/index.ts';
@@ -21,7 +23,8 @@ type Verdict = Omit<DomainForecast, 'Host'>;
 
 const severity: Readonly<Record<Verdict['Outcome'], number>> = { reachable: 0, depends: 1, unreachable: 2 };
 
-const INGRESS_FIX = `Run a working proxy on several nodes. See ${quoteCommand({ Kind: 'inspect-ingress' })}.`;
+const INGRESS_ADVICE = advise`Run a working proxy on several nodes. See "${{ Kind: 'inspect-ingress' }}".`;
+const INGRESS_FIX = { Fix: INGRESS_ADVICE.text, ...remediesOf(INGRESS_ADVICE) };
 
 const ZONE_FIX = `Delegate the zone to three name servers. See "${COMMAND.ingressEnable} --dns-servers".`;
 
@@ -66,7 +69,7 @@ export class DomainAnalysis {
     const { Outcome, Reason } = this.#ingressVerdict(lost);
     if (this.#routes.length === 0 || this.#entries.length === 0) return [];
     if (Outcome === 'unreachable')
-      return [{ Kind: 'ingress', Critical: true, Message: `no domain is reachable: ${Reason}`, Fix: INGRESS_FIX }];
+      return [{ Kind: 'ingress', Critical: true, Message: `no domain is reachable: ${Reason}`, ...INGRESS_FIX }];
     const zone = this.#zone;
     // A zone that does not work yet is a problem of the status, and not of this failure.
     if (zone === undefined || zoneVerdict(zone, []).Outcome === 'unreachable') return [];

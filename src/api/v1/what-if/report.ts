@@ -11,10 +11,12 @@ import {
 } from '../../../control/index.ts';
 import { needsPrimary } from '../../../control/replicas/tasks/index.ts';
 import {
+  advise,
   COMMAND,
   couldUseStandby,
   describeVolumes,
   desiredReplicas,
+  type Explanation,
   hasStandby,
   imageReferenceOf,
   isExclusive,
@@ -22,8 +24,8 @@ import {
   type NodeId,
   nameOf,
   type Permissions,
-  quoteCommand,
   type Remedy,
+  remediesOf,
   restartPolicy,
   type Service,
 } from '../../../model/index.ts';
@@ -122,23 +124,27 @@ function blockedDrains(view: View, drain: readonly NodeId[], { services }: Predi
   });
 }
 
-function adviseOnManagers(view: View): string {
+function fixFields(fix: Explanation): Pick<Risk, 'Fix' | 'Remedies'> {
+  return { Fix: String(fix), ...remediesOf(fix) };
+}
+
+function adviseOnManagers(view: View): Explanation {
   const workers = [...view.list('node')].filter(
     ({ Internal, Status }) => Internal.Role !== 'manager' && Status.State === 'ready',
   );
   const [Node] = workers.map((node) => nameOf('node', node)).sort();
   const remedy: Remedy = Node === undefined ? { Kind: 'add-node' } : { Kind: 'promote-node', Node };
-  return `Run three managers. To add one, run ${quoteCommand(remedy)}.`;
+  return advise`Run three managers. To add one, run "${remedy}".`;
 }
 
 function quorumRisks(view: View, { managers, remaining, holds }: Prediction['quorum']): Risk[] {
   if (holds) return [];
-  const Fix =
+  const fix =
     managers < 3
       ? adviseOnManagers(view)
       : 'Repair any unreachable manager, and place the managers so that a majority survives this failure.';
   const Message = `the managers lose their quorum (${remaining} of ${managers} remain), so no task is replaced`;
-  return [{ Kind: 'quorum', Critical: true, Message, Fix }];
+  return [{ Kind: 'quorum', Critical: true, Message, ...fixFields(fix) }];
 }
 
 /** A service survives a failover, but not without a loss. */
@@ -157,8 +163,8 @@ function failoverRisks({ service, replicas }: ServiceOutcome, relocations: reado
 function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, relocations: readonly Relocation[]): Risk[] {
   const { service, before, after, replicas } = outcome;
   const name = nameOf('service', service);
-  const risk = (Kind: Risk['Kind'], Message: string, Fix: string): Risk[] => [
-    { Kind, Critical: Kind !== 'unplaced', ServiceID: service.ID, Message, Fix },
+  const risk = (Kind: Risk['Kind'], Message: string, fix: Explanation): Risk[] => [
+    { Kind, Critical: Kind !== 'unplaced', ServiceID: service.ID, Message, ...fixFields(fix) },
   ];
   const pending = replicas.filter(({ kind }) => kind === 'pending');
   const withData = replicas.filter(({ lostData }) => lostData !== undefined);
@@ -195,10 +201,10 @@ function serviceRisks(outcome: ServiceOutcome, hasQuorum: boolean, relocations: 
   return risks;
 }
 
-function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]): string {
+function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]): Explanation {
   const obstacle = relocations.find((relocation) => relocation.obstacle !== undefined)?.obstacle;
   if (obstacle !== undefined) return `Its standby would not take over by itself: ${obstacle}.`;
-  if (hasStandby(service.Spec)) return `Its standby is not ready. See ${quoteCommand({ Kind: 'show-status' })}.`;
+  if (hasStandby(service.Spec)) return advise`Its standby is not ready. See "${{ Kind: 'show-status' }}".`;
   const hasPostgresMount = service.Spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Target }) =>
     Target?.startsWith('/var/lib/postgresql'),
   );
@@ -207,14 +213,14 @@ function dataFix({ service }: ServiceOutcome, relocations: readonly Relocation[]
     ? standbyAdvice(service)
     : 'Replicate the data in the application, or put the volume on shared storage. Keep a backup on another machine.';
   if (!isPostgres || needsPrimary(service)) return general;
-  return `${general} To lose no write, use "${COMMAND.recipeAdd} postgres" instead.`;
+  return advise`${general} To lose no write, use "${COMMAND.recipeAdd} postgres" instead.`;
 }
 
 /** In a stack, a label on one service would leave the data of the others out. */
-function standbyAdvice(service: Service): string {
+function standbyAdvice(service: Service): Explanation {
   return stackOf(service) === undefined
     ? 'Keep a copy on another node with the service label ruche.volume.standby=10s.'
-    : `To keep a copy on another node, add "x-ruche: {standby: 10s}" to the Compose file, and run ${quoteCommand({ Kind: 'deploy' })}.`;
+    : advise`To keep a copy on another node, add "x-ruche: {standby: 10s}" to the Compose file, and run "${{ Kind: 'deploy' }}".`;
 }
 
 const CAPACITY_FIX = 'Add a node that can run the service, or relax its reservations and placement rules.';

@@ -2,17 +2,19 @@
 
 import { formatList, type Instant, RucheError } from '../../../base/index.ts';
 import {
+  advise,
   type BackupSnapshot,
   COMMAND,
-  commandOf,
+  type Explanation,
   errorReasonOf,
   isHostPath,
   isJob,
+  joinAdvice,
   type LostVolume,
   type Node,
   nameOf,
-  quoteCommand,
   type Recovery,
+  type Remedy,
   type Service,
   type Task,
   type VolumeOperation,
@@ -45,11 +47,11 @@ export type VolumeProgress =
   | { readonly state: 'ready'; readonly plan: OperationPlan }
   /** It waits for another restore. */
   | { readonly state: 'queued' }
-  | { readonly state: 'blocked'; readonly reason: string };
+  | { readonly state: 'blocked'; readonly reason: Explanation };
 
 export type MissingVolume = VolumeProgress & { readonly volume: LostVolume };
 
-const blocked = (reason: string): VolumeProgress => ({ state: 'blocked', reason });
+const blocked = (reason: Explanation): VolumeProgress => ({ state: 'blocked', reason });
 
 /** Returns the volumes that are neither back nor given up. It makes no difference whether the recovery or a user has restored one. */
 export function missingVolumes(view: View, recovery: Recovery): MissingVolume[] {
@@ -83,17 +85,17 @@ function nextAttempt(view: View, recovery: Recovery, volume: LostVolume, record:
   const { Name, Snapshot, Attempt } = volume;
   if (Snapshot === undefined)
     return blocked(
-      `it has no backup; to start without its data, run: ${commandOf({ Kind: 'accept-volume', Volume: Name })}`,
+      advise`it has no backup; to start without its data, run: ${{ Kind: 'accept-volume', Volume: Name }}`,
     );
   const failed = Attempt && findOperation(view, Attempt.RestoreID);
   if ((Attempt?.Count ?? 0) >= MAX_ATTEMPTS)
     return blocked(
-      `${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from ${quoteCommand({ Kind: 'search-snapshots', Name })}, and run: ${commandOf({ Kind: 'restore-on-node', Volume: Name })}`,
+      advise`${failed?.Status.Error ?? 'its restore has failed'}; to try again, take an ID from "${{ Kind: 'search-snapshots', Name }}", and run: ${{ Kind: 'restore-on-node', Volume: Name }}`,
     );
 
   if (Snapshot.Kind === 'dump' && (isOfGlobalService(record) || isHostPath(Name)))
     return blocked(
-      `Ruche loads a dump only into a volume of a replicated service; save it with ${quoteCommand({ Kind: 'save-dump', Service: Snapshot.Service ?? '', SnapshotID: Snapshot.ID.slice(0, 8) })}, and load it yourself after: ${commandOf({ Kind: 'accept-volume', Volume: Name })}`,
+      advise`Ruche loads a dump only into a volume of a replicated service; save it with "${{ Kind: 'save-dump', Service: Snapshot.Service ?? '', SnapshotID: Snapshot.ID.slice(0, 8) }}", and load it yourself after: ${{ Kind: 'accept-volume', Volume: Name }}`,
     );
   const obstacle = Snapshot.Kind === 'dump' ? obstacleToDump(view, recovery, record, Snapshot) : undefined;
   if (obstacle !== undefined) return blocked(obstacle);
@@ -120,7 +122,7 @@ function chooseTarget(
   recovery: Recovery,
   record: VolumeRecord,
   failed: VolumeOperation | undefined,
-): { readonly node: Node } | { readonly reason: string } {
+): { readonly node: Node } | { readonly reason: Explanation } {
   // The data of one replica must be on one node.
   const siblings = siblingsOf(view, recovery, record);
   const required = siblings.find(({ NodeID }) => NodeID !== record.NodeID && view.get('node', NodeID))?.NodeID;
@@ -134,7 +136,7 @@ function chooseTarget(
   return {
     reason:
       reason ??
-      `it needs an active node without another volume of that name; add one with: ${commandOf({ Kind: 'add-node' })}`,
+      advise`it needs an active node without another volume of that name; add one with: ${{ Kind: 'add-node' }}`,
   };
 }
 
@@ -169,7 +171,7 @@ function obstacleToDump(
   { Volumes }: Recovery,
   record: VolumeRecord,
   dump: BackupSnapshot,
-): string | undefined {
+): Explanation | undefined {
   const loader = record.Claims.find(({ ServiceID }) => ServiceID === dump.ServiceID) ?? record.Claims[0];
   const mounted = loader === undefined ? [] : recordsOfSlot(view, slotOfClaim(record, loader));
   const lost = mounted.filter(({ ID, NodeID }) => ID !== record.ID && NodeID === record.NodeID);
@@ -178,8 +180,9 @@ function obstacleToDump(
   const isAmbiguous = Volumes.some(
     ({ RecordID, Snapshot }) => Snapshot?.ID === dump.ID && lost.some(({ ID }) => ID === RecordID),
   );
+  const resets = [record, ...lost].map(({ Name }): Remedy => ({ Kind: 'accept-volume', Volume: Name }));
   return isAmbiguous
-    ? `the dump of ${dump.Service} may belong in this volume or in ${names}; for those that it does not cover, supply the data with "${COMMAND.volumeImport} --node", or give it up with: ${COMMAND.volumeReset} VOLUME`
+    ? advise`the dump of ${dump.Service} may belong in this volume or in ${names}; for those that it does not cover, supply the data with "${COMMAND.volumeImport} --node", or give it up with: ${joinAdvice(resets, ', or: ')}`
     : `its dump is loaded when the data in ${names} is back`;
 }
 

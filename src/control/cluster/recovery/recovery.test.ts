@@ -79,7 +79,7 @@ class RecoveryWorld extends StackWorld {
 
   get reasons(): string[] {
     const missing = [...this.view.list('recovery')].flatMap((recovery) => missingVolumes(this.view, recovery));
-    return missing.map((volume) => (volume.state === 'blocked' ? volume.reason : volume.state));
+    return missing.map((volume) => (volume.state === 'blocked' ? String(volume.reason) : volume.state));
   }
 
   commit(transaction: Transaction | undefined): void {

@@ -27,5 +27,5 @@ export {
 } from './service.ts';
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';
-export { serviceRestart } from './service-restart.ts';
+export { canRestart, serviceRestart } from './service-restart.ts';
 export { withUserNamespace } from './user-namespace.ts';

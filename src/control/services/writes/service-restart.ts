@@ -38,6 +38,11 @@ export function serviceRestart(view: View, service: Service, context: WriteConte
   return serviceUpdate(view, service, request, context);
 }
 
+/** Reports whether `ruche restart` would accept a service now. It asks the user before it repeats a job. */
+export function canRestart(view: View, service: Service): boolean {
+  return findObstacle(view, service, true) === undefined;
+}
+
 function findObstacle(view: View, service: Service, repeats: boolean): Explanation | undefined {
   const { Spec, Internal } = service;
   const name = nameOf('service', service);

@@ -2,7 +2,6 @@ import { backupsOf, describeSnapshot, localSnapshotsOf, recordsOf } from '../../
 import {
   advise,
   type BackupSnapshot,
-  commandOf,
   copiesWithId,
   isDatedInFuture,
   isLocalSnapshotId,
@@ -22,7 +21,7 @@ export async function chooseById(
   const backups = ids.every(isLocalSnapshotId) ? undefined : await catalog.backups();
   if (backups?.length === 0)
     throw invalid(
-      `there is no snapshot in the backup repository, or the cluster has no backup repository; an administrator can set one with: ${commandOf({ Kind: 'set-repository' })}`,
+      advise`there is no snapshot in the backup repository, or the cluster has no backup repository; an administrator can set one with: ${{ Kind: 'set-repository' }}`,
     );
   const saved = backupsOf(name, backups ?? [], catalog.records);
   const chosen = ids.flatMap((id) => selectSnapshots(isLocalSnapshotId(id) ? local : saved, id, name, catalog));

@@ -8,7 +8,7 @@ import {
   recordsOf,
   type VolumeRecordInfo,
 } from '../../../../contract/index.ts';
-import { advise, type BackupSnapshot, commandOf, isInHistory } from '../../../../model/index.ts';
+import { advise, type BackupSnapshot, isInHistory, type Remedy } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import { selectSnapshots } from './by-id.ts';
 import { availableBackups, ofFormerVolumes, rejectFormerVolumes, type SnapshotCatalog } from './catalog.ts';
@@ -20,16 +20,16 @@ const CLOSE_ENOUGH_MS = 10 * 60_000;
 /** `--at` does not choose a state that is older than the requested time by more than this. */
 export const MAX_STATE_AGE_MS = 3_600_000;
 
-/** Throws if a node with one of the volumes has not listed its snapshots. `advice` is the command that lists the others. */
+/** Throws if a node with one of the volumes has not listed its snapshots. `listing` lists the others. */
 export function requireAllNodes(
   records: readonly VolumeRecordInfo[],
   missing: ReadonlyArray<{ readonly NodeID: string }>,
-  advice: string,
+  listing: Remedy,
 ): void {
   const silent = records.find((record) => missing.some(({ NodeID }) => NodeID === record.NodeID));
   if (silent !== undefined)
     throw invalid(
-      `${silent.Hostname} may have the best snapshot, so wait for it, or choose another by its ID: ${advice}`,
+      advise`${silent.Hostname} may have the best snapshot, so wait for it, or choose another by its ID: ${listing}`,
     );
 }
 
@@ -48,7 +48,7 @@ export async function chooseByTime(catalog: SnapshotCatalog, name: string, at: s
   const { Snapshots, Missing } = await catalog.local();
   const records = recordsOf(name, catalog.records);
   const matching = localSnapshotsOf(name, Snapshots, records);
-  const advice = commandOf({ Kind: 'search-snapshots', Name: name });
+  const advice: Remedy = { Kind: 'search-snapshots', Name: name };
   requireAllNodes(records, Missing, advice);
   const live = recordsLiveAt(records, at);
   const isOfLiveData = (snapshot: BackupSnapshot) => !hasOtherData(snapshot, live);
@@ -65,7 +65,7 @@ export async function chooseByTime(catalog: SnapshotCatalog, name: string, at: s
   if (local.length > 0) return local;
   rejectFormerVolumes(name, former);
   throw invalid(
-    `there is no snapshot of the data that ${name} had at ${formatTimestamp(at)}; to list them, run: ${advice}`,
+    advise`there is no snapshot of the data that ${name} had at ${formatTimestamp(at)}; to list them, run: ${advice}`,
   );
 }
 
@@ -120,6 +120,6 @@ export function requireRecent(snapshots: readonly BackupSnapshot[], at: string):
     ? `use --at ${formatTimestamp(exact)}`
     : 'name it with --snapshot, and restore each service on its own';
   throw invalid(
-    `the best state of ${stale.Volume ?? stale.Service} is ${describeSnapshot(stale)}, which is ${formatMs(ageOf(stale))} older than requested; to accept that, ${advice}`,
+    advise`the best state of ${stale.Volume ?? stale.Service} is ${describeSnapshot(stale)}, which is ${formatMs(ageOf(stale))} older than requested; to accept that, ${advice}`,
   );
 }

@@ -1,7 +1,14 @@
 /** What a choice of snapshots is made from. */
 import { messageOf } from '../../../../base/index.ts';
 import { describeSnapshot, type VolumeRecordInfo } from '../../../../contract/index.ts';
-import { type BackupSnapshot, restoreCommand, type Service } from '../../../../model/index.ts';
+import {
+  advise,
+  type BackupSnapshot,
+  joinAdvice,
+  type Remedy,
+  restoreOf,
+  type Service,
+} from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import type { listLocalSnapshots } from '../local-snapshots.ts';
 
@@ -54,8 +61,9 @@ export function ofFormerVolumes(
 export function rejectFormerVolumes(service: string, { backups, volumes }: FormerBackups): void {
   const newest = backups.at(-1);
   if (newest === undefined) return;
-  const target = volumes.length === 1 ? volumes[0] : 'VOLUME';
+  const restores = volumes.map((Volume): Remedy => ({ ...restoreOf([newest.ID]), Volume }));
+  const advice = advise`; to put it into a volume that ${service} uses now, run: ${joinAdvice(restores, ', or: ')}`;
   throw invalid(
-    `${describeSnapshot(newest)} has the data of volume ${newest.Volume}, which ${service} no longer uses; to put it into a volume that ${service} uses now, run: ${restoreCommand([newest.ID])} --as ${target}`,
+    advise`${describeSnapshot(newest)} has the data of volume ${newest.Volume}, which ${service} no longer uses${restores.length > 0 ? advice : ''}`,
   );
 }

@@ -1,7 +1,7 @@
 import { formatList, RucheError } from '../../../../base/index.ts';
 import { findStackData } from '../../../../contract/index.ts';
 import { visibleView } from '../../../../control/index.ts';
-import { clockOffsetMs, commandOf, parseInstant } from '../../../../model/index.ts';
+import { advise, clockOffsetMs, parseInstant } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import type { Exchange } from '../../../http/exchange.ts';
 import { json } from '../../../http/response.ts';
@@ -54,7 +54,7 @@ export async function chooseSnapshots(catalog: SnapshotCatalog, { stack, name, a
     if (name !== undefined) return { steps: [await chooseByTime(catalog, name, at)], warnings: [] };
     if (stack === undefined) throw invalid('--at needs the name of a volume or a service');
     throw invalid(
-      `the stack ${stack} has no data that you can access; if it was removed, run: ${commandOf({ Kind: 'restore-stack', Stack: stack })}`,
+      advise`the stack ${stack} has no data that you can access; if it was removed, run: ${{ Kind: 'restore-stack', Stack: stack }}`,
     );
   };
   const { steps, warnings } = data === undefined ? await ofName() : await chooseStackState(catalog, data, at);

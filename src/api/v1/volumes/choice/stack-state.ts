@@ -32,7 +32,7 @@ export async function chooseStackState(
   at: string,
 ): Promise<StackState> {
   const { Snapshots, Missing } = await catalog.local();
-  requireAllNodes(records, Missing, commandOf({ Kind: 'search-snapshots' }));
+  requireAllNodes(records, Missing, { Kind: 'search-snapshots' });
   const obstacles = new Map<string, string>(
     shared.flatMap((record) =>
       usersOf(record).map((service) => [service, `another stack writes to ${record.Name} too`] as const),

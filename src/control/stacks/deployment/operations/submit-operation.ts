@@ -70,7 +70,7 @@ export function submitOperation(view: View, request: OperationRequest, inputs: O
   const ofMembers = request.members.flatMap(({ service }) => stackOfSpec(service.Spec) ?? []);
   const Stacks = [...new Set([...ofMembers, ...(request.stacks ?? [])])].sort();
   const stackLocks = Stacks.map((name) => lockStack(view, name, request));
-  const endings = endFailingRestarts(view, findRivals(view, request, Stacks), now);
+  const endings = endFailingRestarts(view, findRivals(view, request, Stacks), Stacks, now);
 
   const members = subject.Kind === 'restore' ? [] : [...request.members, ...neighborsOf(view, request.members)];
   const changes = members.map(changeOf);

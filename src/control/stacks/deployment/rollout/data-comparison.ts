@@ -67,5 +67,5 @@ export function dataComparisonJob(
 /** Drops a rollback that has not written any service yet, and the notes that describe it. */
 function withoutRollback(stack: StoredStack): StoredStack {
   const { Rollback: _rollback, ...Deployment } = stack.Deployment;
-  return withLatestRecord({ ...stack, Deployment }, { State: 'deploying', Notes: [] });
+  return withLatestRecord({ ...stack, Deployment }, { State: 'deploying', Notes: [], Remedies: [] });
 }

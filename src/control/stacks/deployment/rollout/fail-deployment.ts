@@ -1,7 +1,7 @@
 /** Decides what follows when a deployment fails or is canceled: a rollback, or a stop with a note that explains why. */
 
 import { formatList, type Instant } from '../../../../base/index.ts';
-import { quoteCommand, type Remedy } from '../../../../contract/index.ts';
+import type { Remedy } from '../../../../contract/index.ts';
 import {
   advise,
   cancellationOfOperation,
@@ -11,14 +11,17 @@ import {
   describeReadOnlyFiles,
   describeVolumes,
   desiredReplicas,
+  type Explanation,
   hasFeatureLevel,
   isJob,
   isScheduled,
+  joinAdvice,
   LEVEL_0_7,
   type OperationSpec,
   orRun,
   type PreReleaseSnapshot,
   type RevisionContent,
+  remediesOf,
   type Service,
   type ServiceProgress,
   type StoredStack,
@@ -92,7 +95,7 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   if (unprotected.length > 0) {
     const names = formatList(unprotected.map(({ name }) => name));
     const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data.`;
-    return stopDeployment(explained, failure, `${note} ${describeManualRollback(stack)}`);
+    return stopDeployment(explained, failure, advise`${note} ${describeManualRollback(stack)}`);
   }
 
   // Nodes of version 0.6 cannot compare a volume with its snapshot.
@@ -150,26 +153,30 @@ function rollbackOf(stack: StoredStack): Extract<Remedy, { Kind: 'roll-back-stac
   return { Kind: 'roll-back-stack', Stack: stack.Spec.Name, ...(Revision !== undefined && { Revision }) };
 }
 
-function describeLeftovers(stack: StoredStack): string[] {
+function describeLeftovers(stack: StoredStack): Explanation[] {
   const { Leftovers } = stack.Deployment;
   if (Leftovers === undefined) return [];
   return [
-    `Only the changes of this release are undone. An earlier failed release has changed ${formatList(Leftovers)}. To undo that too, run ${quoteCommand(rollbackOf(stack))}.`,
+    advise`Only the changes of this release are undone. An earlier failed release has changed ${formatList(Leftovers)}. To undo that too, run "${rollbackOf(stack)}".`,
   ];
 }
 
 /** Says why a release stays, although it has snapshots from just before its new tasks started. */
-export function describeChangedData(stack: StoredStack, data: DataRollback, verb: string): string {
+export function describeChangedData(stack: StoredStack, data: DataRollback, verb: string): Explanation {
   const volumes = describeVolumes(data.Remaining.flatMap(volumesOfSnapshot));
   const reason = `the release ${verb} ${volumes}, and restoring only that could leave it inconsistent with the data of other services`;
-  return `The stack was not rolled back, because ${reason}. ${describeManualRollback(stack)}`;
+  return advise`The stack was not rolled back, because ${reason}. ${describeManualRollback(stack)}`;
 }
 
 /**
  * Says which data an automatic rollback leaves as the failed release has left it. Only a person can decide to restore
  * that, because unchanged services may have written to it too.
  */
-function describeRemainingData(stack: StoredStack, restore: DataRollback | undefined, mayHaveRun: boolean): string[] {
+function describeRemainingData(
+  stack: StoredStack,
+  restore: DataRollback | undefined,
+  mayHaveRun: boolean,
+): Explanation[] {
   const restored = new Set(restore?.Remaining.flatMap(volumesOfSnapshot));
   const { Snapshots = [] } = latestRecord(stack);
   const left = Snapshots.flatMap(volumesOfSnapshot).filter((volume) => !restored.has(volume));
@@ -186,20 +193,20 @@ function describeRemainingData(stack: StoredStack, restore: DataRollback | undef
 }
 
 /** Names the one command that returns all volumes with snapshots to the start of the release, if that is possible. */
-export function describeDataRollback(stack: StoredStack): string | undefined {
+export function describeDataRollback(stack: StoredStack): Explanation | undefined {
   const { Snapshots = [] } = latestRecord(stack);
   const taken = Snapshots.filter((snapshot) => snapshot.State === 'taken');
   if (taken.length === 0 || taken.length < Snapshots.length) return undefined;
   const volumes = describeVolumes(taken.flatMap(volumesOfSnapshot));
-  const command = quoteCommand({ ...rollbackOf(stack), WithData: true });
-  return `If the release has damaged data, run ${command}. That discards all writes to ${volumes} since the release started.`;
+  const rollback: Remedy = { ...rollbackOf(stack), WithData: true };
+  return advise`If the release has damaged data, run "${rollback}". That discards all writes to ${volumes} since the release started.`;
 }
 
 /** Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. */
-export function describeManualRollback(stack: StoredStack): string {
-  const advice = `Deploy a fix, or roll back anyway with ${quoteCommand(rollbackOf(stack))}.`;
+export function describeManualRollback(stack: StoredStack): Explanation {
+  const advice = advise`Deploy a fix, or roll back anyway with "${rollbackOf(stack)}".`;
   const withData = describeDataRollback(stack);
-  return withData === undefined ? advice : `${advice} ${withData}`;
+  return withData === undefined ? advice : advise`${advice} ${withData}`;
 }
 
 /** Warns, in the plan, of the services that would not be rolled back automatically if the release failed. */
@@ -247,7 +254,7 @@ function automaticDataRollback(view: View, { Spec, Deployment }: StoredStack): D
  *
  * @param note Tells the user why the stack is not rolled back.
  */
-export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, note: string): StoredStack {
+export function stopDeployment(stack: StoredStack, failure: DeploymentFailure, note: Explanation): StoredStack {
   if (latestRecord(stack).State !== 'rolling-back')
     return withResult(withNote(withLatestRecord(stack, { Failure: failure }), note), 'failed');
   return withResult(withNote(stack, `The rollback failed: ${describeFailure(failure)}.`), 'rollback-failed');
@@ -292,11 +299,14 @@ export function describeJobs(names: readonly string[]): string {
   return `A rollback does not run jobs, so it does not undo the work of ${formatList(names)}. A deployment of the older version runs them.`;
 }
 
-export function withNote(stack: StoredStack, note: string): StoredStack {
-  const { Notes = [] } = latestRecord(stack);
-  if (Notes.includes(note)) return stack;
+export function withNote(stack: StoredStack, note: Explanation): StoredStack {
+  const { Notes = [], Remedies = [] } = latestRecord(stack);
+  if (Notes.includes(String(note))) return stack;
   // If the revision has too many notes, the new one replaces the last, because it explains the result.
-  return withLatestRecord(stack, { Notes: [...Notes.slice(0, MAX_NOTES - 1), note] });
+  return withLatestRecord(stack, {
+    Notes: [...Notes.slice(0, MAX_NOTES - 1), String(note)],
+    ...remediesOf(joinAdvice([...Remedies, note], '')),
+  });
 }
 
 export function withResult(stack: StoredStack, Result: DeploymentState): StoredStack {

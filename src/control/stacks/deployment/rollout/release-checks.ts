@@ -4,8 +4,9 @@
  */
 
 import { formatList, type Instant } from '../../../../base/index.ts';
-import { quoteCommand } from '../../../../contract/index.ts';
 import {
+  advise,
+  type Explanation,
   equalCanonical,
   type ReleaseCheck,
   type Service,
@@ -85,19 +86,19 @@ export function applyVerdict(
   return { next: stopDeployment(explained, failure, explainNextSteps(stack, name)), hasPassed: false };
 }
 
-function explainNextSteps(stack: StoredStack, failing: string): string {
+function explainNextSteps(stack: StoredStack, failing: string): Explanation {
   const { Origin, RollbackTo, CopyOf } = latestRecord(stack);
   if (Origin !== 'rollback') {
     const reason = explainNoRollback(stack.Deployment.Services, failing);
-    return RollbackTo === undefined ? reason : `${reason} ${describeManualRollback(stack)}`;
+    return RollbackTo === undefined ? reason : advise`${reason} ${describeManualRollback(stack)}`;
   }
   const { Current, Spec } = stack;
   // After a failed release, the last good revision is the one that this rollback has just restored.
   const advice =
     Current === undefined || Current === CopyOf
       ? 'Deploy a fix.'
-      : `Deploy a fix, or return to revision ${Current} with ${quoteCommand({ Kind: 'roll-back-stack', Stack: Spec.Name, Revision: Current })}.`;
-  return `A manual rollback is not undone, so the services stay as they are. The older release may be unable to read data that the newer one has changed. ${advice}`;
+      : advise`Deploy a fix, or return to revision ${Current} with "${{ Kind: 'roll-back-stack', Stack: Spec.Name, Revision: Current }}".`;
+  return advise`A manual rollback is not undone, so the services stay as they are. The older release may be unable to read data that the newer one has changed. ${advice}`;
 }
 
 /** Says why a release stays in place. If the failing service is unchanged, this also names the likely culprits. */

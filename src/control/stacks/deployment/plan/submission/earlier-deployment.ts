@@ -54,7 +54,7 @@ export function lockAgainstOperations(view: View, stack: string, now: number): T
   if (!hasFeatureLevel(view, LEVEL_0_7)) return allOf([]);
   const rivals = operationsInProgress(view).filter(({ Operation }) => Operation.Stacks.includes(stack));
   const next = { kind: 'absent', table: 'operation', id: stackOperationId(nextOperationNumber(view)) } as const;
-  return allOf([{ preconditions: [next], changes: [] }, ...endFailingRestarts(view, rivals, now)]);
+  return allOf([{ preconditions: [next], changes: [] }, ...endFailingRestarts(view, rivals, [stack], now)]);
 }
 
 /**
@@ -63,13 +63,22 @@ export function lockAgainstOperations(view: View, stack: string, now: number): T
  *
  * @throws {RucheError} `operation-in-progress`
  */
-export function endFailingRestarts(view: View, rivals: readonly StackOperation[], now: number): Transaction[] {
+export function endFailingRestarts(
+  view: View,
+  rivals: readonly StackOperation[],
+  stacks: readonly string[],
+  now: number,
+): Transaction[] {
   return rivals.map((rival) => {
     const { Kind: kind, Stacks } = rival.Operation;
     const ended = kind === 'restart' ? endFailingDeployment(view, rival, now) : undefined;
     if (ended !== undefined) return putDeployment(ended);
     const isCancelable = cancellationOfDeployment(rival) !== undefined;
     // The caller may not be allowed to see the other stacks of the operation.
-    throw controlError('operation-in-progress', { kind, hasStack: Stacks.length > 0, isCancelable });
+    throw controlError('operation-in-progress', {
+      kind,
+      Stack: Stacks.find((name) => stacks.includes(name)),
+      isCancelable,
+    });
   });
 }
