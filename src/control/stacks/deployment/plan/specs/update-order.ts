@@ -1,6 +1,7 @@
 /** Decides whether the old and the new task of a service may run at once. See docs/reference/updates.md. */
 import {
   allowsOverlap,
+  autoscalePolicy,
   type DatabaseName,
   desiredReplicas,
   hasFeatureLevel,
@@ -92,11 +93,11 @@ export function withDefaultStrategy(proposed: ProposedRevision, { sent }: Deploy
     const { Spec } = service;
     const live = liveServices.get(nameOfSpec(Spec));
     if (!requests.get(nameOfSpec(Spec))?.HasDefaultParallelism || matches(live, service)) return service;
-    const gainsTime = serviceModeKind(Spec) === 'global' || desiredReplicas(Spec) > 2;
-    // The label stays when an autoscaler has removed replicas, so that an unchanged file remains unchanged.
-    if (!gainsTime && live?.Spec.Labels?.[STRATEGY_LABEL] === undefined) return service;
-    const labeled = { ...Spec, Labels: { [STRATEGY_LABEL]: 'one-then-all', ...Spec.Labels } };
-    return mayReplaceTogether(labeled) ? { ...service, Spec: labeled } : service;
+    const gainsTime = serviceModeKind(Spec) === 'global' || (autoscalePolicy(Spec)?.max ?? desiredReplicas(Spec)) > 2;
+    const labeled = { ...service, Spec: { ...Spec, Labels: { [STRATEGY_LABEL]: 'one-then-all', ...Spec.Labels } } };
+    // After a user has removed replicas by hand, an unchanged file must remain unchanged.
+    const needsLabel = gainsTime || matches(live, labeled);
+    return needsLabel && mayReplaceTogether(labeled.Spec) ? labeled : service;
   });
   return { ...proposed, content: { ...content, Services } };
 }
