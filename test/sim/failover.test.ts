@@ -254,7 +254,14 @@ describe('a primary that returns with an older disk', () => {
 describe.each(['powerLoss', 'partition'] as const)('a failover after a %s that the cluster forgets', (loss) => {
   test('starts no task until a user has chosen the data', async () => {
     const choice: ScenarioEvent = { atMs: READY_MS + 110_000, command: 'volume reset bank_ledger1 --to worker2' };
-    await expectFailovers(afterSetUp([...forgottenFailover(loss), choice]), { automatic: 1 });
+    const plan = afterSetUp([...forgottenFailover(loss), choice]);
+    // The first sync after the set-up can need a full stream, and nothing fails over until that has ended.
+    await searchSeeds('the standby takes over', async (seed) => {
+      const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed) });
+      expect(failure).toBeUndefined();
+      expect(counts.get('branch ruche volume reset succeeded')).toBe(1);
+      return counts.get('branch automatic failover') === 1;
+    });
   });
 
   test('does not start a task that was assigned before the leader has noticed', async () => {
