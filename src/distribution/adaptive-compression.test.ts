@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { zstdCompressSync } from 'node:zlib';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { inChunks } from '../../test/support/images/archive.ts';
@@ -46,4 +47,17 @@ test.each([
   await expect(Array.fromAsync(decodeChunks(singleChunk(message)))).rejects.toMatchObject({
     code: 'message-malformed',
   });
+});
+
+test('delivers chunks of any size and content, each from its own message', async () => {
+  const sizes = fc.oneof(fc.integer({ min: 1, max: MIB / 2 }), fc.constant(MIB / 2));
+  const property = fc.asyncProperty(fc.array(fc.tuple(sizes, fc.nat(MIB)), { maxLength: 8 }), async (parts) => {
+    const chunks = parts.map(([size, offset]) => layer.subarray(offset, offset + size));
+    async function* source() {
+      yield* chunks;
+    }
+    const received = await Array.fromAsync(decodeChunks(encodeChunks(source(), new ManualClock(0))));
+    expect(received.map((chunk, index) => chunks[index]?.equals(chunk))).toEqual(chunks.map(() => true));
+  });
+  await fc.assert(property, { seed: 1, numRuns: 20 });
 });

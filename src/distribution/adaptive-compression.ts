@@ -2,10 +2,9 @@
  * Compresses a stream of chunks for as long as its link is slow. Each message is one chunk after a byte that names its encoding, so the
  * sender can change its choice at any point, and the receiver can bound the memory for each message.
  */
-import { promisify } from 'node:util';
-import { constants, zstdCompress, zstdDecompress } from 'node:zlib';
 import { type Clock, messageOf } from '../base/index.ts';
 import { rpcError } from '../rpc/index.ts';
+import { FrameCompressor, FrameDecompressor } from './zstd-frames.ts';
 
 const ENCODING = { plain: 0, zstd: 1 } as const;
 /** The most content in one message. */
@@ -15,17 +14,16 @@ const UNMEASURED_BYTES = 4 * 1024 * 1024;
 /** 100 MB/s, or nearly a gigabit. One core compresses about three times as fast, so a faster link would gain little. */
 const FAST_LINK_BYTES_PER_MS = 100_000;
 
-const compress = promisify(zstdCompress);
-const decompress = promisify(zstdDecompress);
-
 /** Yields the messages for some bytes. The time until the consumer requests the next message counts as a wait for the link. */
 export async function* encodeChunks(chunks: AsyncIterable<Buffer>, clock: Pick<Clock, 'now'>): AsyncGenerator<Buffer> {
+  using compressor = new FrameCompressor();
   let sentBytes = 0;
   let waitedMs = 0;
   for await (const chunk of chunks)
     for (let offset = 0; offset < chunk.length; offset += MAX_CHUNK_BYTES) {
       const isFastLink = sentBytes >= UNMEASURED_BYTES && sentBytes > waitedMs * FAST_LINK_BYTES_PER_MS;
-      const message = await encode(chunk.subarray(offset, offset + MAX_CHUNK_BYTES), !isFastLink);
+      const plain = chunk.subarray(offset, offset + MAX_CHUNK_BYTES);
+      const message = encode(plain, isFastLink ? plain : await compressor.compress(plain));
       const startedAt = clock.now();
       yield message;
       waitedMs += clock.now() - startedAt;
@@ -33,9 +31,7 @@ export async function* encodeChunks(chunks: AsyncIterable<Buffer>, clock: Pick<C
     }
 }
 
-async function encode(chunk: Buffer, shouldCompress: boolean): Promise<Buffer> {
-  const options = { chunkSize: MAX_CHUNK_BYTES, params: { [constants.ZSTD_c_compressionLevel]: 1 } };
-  const compressed = shouldCompress ? await compress(chunk, options) : chunk;
+function encode(chunk: Buffer, compressed: Buffer): Buffer {
   if (compressed.length < chunk.length) return Buffer.concat([Buffer.of(ENCODING.zstd), compressed]);
   return Buffer.concat([Buffer.of(ENCODING.plain), chunk]);
 }
@@ -47,12 +43,12 @@ async function encode(chunk: Buffer, shouldCompress: boolean): Promise<Buffer> {
  */
 export async function* decodeChunks(messages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const malformed = (problem: string) => rpcError('message-malformed', { at: 'a chunk of the image', problem });
-  const options = { chunkSize: MAX_CHUNK_BYTES, maxOutputLength: MAX_CHUNK_BYTES };
+  using decompressor = new FrameDecompressor(MAX_CHUNK_BYTES);
   for await (const message of messages) {
     const [encoding, content] = [message[0], message.subarray(1)];
     if (encoding === ENCODING.plain) yield content;
     else if (encoding === ENCODING.zstd)
-      yield await decompress(content, options).catch((error: unknown) => {
+      yield await decompressor.decompress(content).catch((error: unknown) => {
         throw malformed(`can't be decompressed: ${messageOf(error)}`);
       });
     else throw malformed('has an unknown encoding');
