@@ -360,7 +360,7 @@ test('the status and the next plan name a mounted file that a task has written t
 });
 
 test('a failed deployment names the way out of any operation that is not permitted', async () => {
-  const keys = { command: 'chmod 666 /dev/null', restart: 'always' };
+  const keys = { command: 'chmod 666 /dev/zero', restart: 'always' };
   await expect(deployBuilt('denied', '', keys)).rejects.toThrow(/Operation not permitted.*userns_mode: host/s);
 });
 

@@ -32,6 +32,8 @@ import {
 } from './stage.ts';
 
 const STAGED_PROC = join(STAGE, 'proc');
+const STAGED_SYSFS = join(STAGE, 'sysfs');
+const STAGED_MQUEUE = join(STAGE, 'mqueue');
 
 /** The container's own settings are at fault, so another attempt would fail too. */
 export class StageError extends Error {
@@ -78,7 +80,8 @@ export async function startOnStage<Result>(plan: StagePlan, startMonitor: () => 
     for (const [name, value] of Object.entries(plan.sysctls)) writeSysctl(name, value);
     mountRoot(plan.layerCount);
     // The runtime makes the mounts private again in the container's own mount namespace.
-    if (plan.forbidsClones) forbidClonesSync(STAGE);
+    if (plan.forbidsClones)
+      for (const path of [STAGED_SYSFS, STAGED_MQUEUE, ...plan.binds.map((bind) => bind.path)]) forbidClonesSync(path);
     return startMonitor();
   });
 }
@@ -140,12 +143,11 @@ function mountCopy(bind: StagedBind): void {
 
 /** Only the owner of the network and IPC namespaces may mount these. */
 function mountKernelFileSystems(): void {
-  const [sysfs, mqueue] = [join(STAGE, 'sysfs'), join(STAGE, 'mqueue')];
-  fs.mkdirSync(sysfs);
-  mountSync('sysfs', sysfs, ['ro', 'nosuid', 'nodev', 'noexec']);
-  fs.mkdirSync(mqueue);
-  mountSync('mqueue', mqueue, ['nosuid', 'nodev', 'noexec']);
-  fs.chownSync(mqueue, toHostId(0), toHostId(0));
+  fs.mkdirSync(STAGED_SYSFS);
+  mountSync('sysfs', STAGED_SYSFS, ['ro', 'nosuid', 'nodev', 'noexec']);
+  fs.mkdirSync(STAGED_MQUEUE);
+  mountSync('mqueue', STAGED_MQUEUE, ['nosuid', 'nodev', 'noexec']);
+  fs.chownSync(STAGED_MQUEUE, toHostId(0), toHostId(0));
 }
 
 /**
