@@ -1,6 +1,8 @@
 // With a volume on /dev, runc would take the volume's `null` for /dev/null, and open the file that it links to for the container.
 import { chown, readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { isHardenedRunc } from '../../../src/model/index.ts';
+import { parseRuncVersion } from '../../../src/os/index.ts';
 import { succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
@@ -37,8 +39,10 @@ const FORGED_LAYERS = [
   ],
 ];
 
-/** A daemon without root cannot read the layers of its Docker Engine, so it exports the container. */
-describe.each(['embedded', 'docker', 'docker without root'] as const)(
+/** A daemon without root cannot read the layers of its Docker Engine, so it exports the container, unless runc defends itself. */
+const exportsContainers = !isHardenedRunc(parseRuncVersion(await succeed('runc', ['--version'])) ?? '');
+
+describe.each(['embedded', 'docker', ...(exportsContainers ? (['docker without root'] as const) : [])] as const)(
   'mount targets on %s',
   requiresDockerd,
   (engine) => {
