@@ -51,8 +51,9 @@ import { SessionLoop } from './session/session-loop.ts';
 import { StatusOutbox } from './session/status-outbox.ts';
 import { decodeState } from './state/format.ts';
 import { StateSaver } from './state/saver.ts';
+import { type StandIn, type StandInRequest, startStandIn } from './task/stand-in.ts';
 import type { StartProgress } from './task/start-progress.ts';
-import { StepRunner, type TaskImage } from './task/step-runner.ts';
+import { StepRunner, type StepRunnerOptions, type TaskImage } from './task/step-runner.ts';
 import { TaskCommands } from './task/task-commands.ts';
 import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
@@ -126,6 +127,8 @@ export interface Agent {
   longestStopGraceMs(): number;
   /** Gets the image of a task that the node will be assigned. */
   pullAhead(image: TaskImage, signal: AbortSignal): Promise<void>;
+  /** Starts a container like that of a task, which the agent then leaves alone. */
+  startStandIn(request: StandInRequest, signal: AbortSignal): Promise<StandIn>;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
   /** Probes a running task once. Resolves with a reason if that is impossible. It never rejects. */
@@ -179,6 +182,7 @@ class NodeAgent implements Agent {
   readonly #saver: StateSaver;
   readonly #taskManager: TaskManager;
   readonly #engineWatcher: EngineWatcher;
+  readonly #runnerOptions: StepRunnerOptions;
   readonly #runner: StepRunner;
   readonly #images: ImagePuller;
   readonly #probes: TaskProbes;
@@ -214,7 +218,7 @@ class NodeAgent implements Agent {
       reclaimSpaceAfter: options.reclaimSpaceAfter,
     });
     const payloads = new PayloadCache();
-    this.#runner = new StepRunner({
+    this.#runnerOptions = {
       defaultPidsLimit: options.defaultPidsLimit,
       files,
       payloads,
@@ -230,7 +234,8 @@ class NodeAgent implements Agent {
       anonymousVolumes: options.anonymousVolumes,
       checkVolume: options.checkVolume,
       hostPathExists: options.hostPathExists,
-    });
+    };
+    this.#runner = new StepRunner(this.#runnerOptions);
     // If the engine does not respond, the result of the probe counts.
     const isPaused = (id: ContainerId) =>
       withTimeout(clock, { timeoutMs: PAUSE_CHECK_TIMEOUT_MS, what: 'inspecting the container' }, (signal) =>
@@ -366,6 +371,10 @@ class NodeAgent implements Agent {
 
   pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {
     return this.#runner.pullAhead(image, signal);
+  }
+
+  startStandIn(request: StandInRequest, signal: AbortSignal): Promise<StandIn> {
+    return startStandIn(this.#runnerOptions, request, signal);
   }
 
   async examine(query: TaskQuery, timeoutMs: number): Promise<TaskExamination | string> {

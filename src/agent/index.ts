@@ -13,6 +13,7 @@
  */
 export { type Agent, type AgentOptions, createAgent, type FinishedTask } from './agent.ts';
 export type { AnonymousVolumes, RemovedContainer } from './container/anonymous-volumes.ts';
+export { readinessCommand } from './container/database-check.ts';
 export { withServiceDiscovery } from './container/dns-config.ts';
 export { bindSources } from './container/host-config.ts';
 export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';
@@ -41,5 +42,6 @@ export type { SessionClusterInfo } from './session/session.ts';
 export { SessionLoop } from './session/session-loop.ts';
 export { StatusOutbox } from './session/status-outbox.ts';
 export { fileStateStorage } from './state/storage.ts';
+export type { StandIn, StandInRequest } from './task/stand-in.ts';
 export { DRAIN_TIMEOUT_MS } from './task/state-machine.ts';
 export type { TaskImage } from './task/step-runner.ts';

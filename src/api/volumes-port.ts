@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream';
 import type { AnonymousData, RepositoryAccess } from '../control/index.ts';
 import type {
   BackupSnapshot,
+  DatabaseServer,
   ExpectedVolume,
   FileComparison,
   FileComparisonRequest,
@@ -46,6 +47,14 @@ export interface VolumesPort {
     paths: readonly string[],
     signal: AbortSignal,
   ): Promise<ReadonlyArray<{ Name: string; IsEmpty: boolean }>>;
+  /** Returns the data directories of databases in a volume or a host path, and the servers that have written them. */
+  findDatabases(
+    nodeId: NodeId,
+    request: { readonly volume: VolumeReference; readonly subpath: string; readonly paths: readonly string[] },
+    signal: AbortSignal,
+  ): Promise<ReadonlyArray<{ readonly path: string; readonly server: DatabaseServer }>>;
+  /** Reports whether a file of a volume has changed since a time of day, in milliseconds since the epoch. */
+  hasChangedSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean>;
   /** Returns the highest hard limit that a node allows, for each ulimit that has a known one. */
   ulimitCeilings(nodeId: NodeId, signal: AbortSignal): Promise<Readonly<Record<string, number>>>;
   /** Has a node give the anonymous volume of a container a name. Returns whether there is such a volume. */

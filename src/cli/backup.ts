@@ -66,8 +66,8 @@ async function backUpNow(
   if (service !== undefined && output !== undefined)
     throw usageError(`--output saves only the cluster state; to copy a volume to a file, use: ${COMMAND.volumeExport}`);
   if (service !== undefined) return await backUp(service, flags);
-  if (flags.files || flags.acceptSize || flags.detach || flags.cancel || flags.json)
-    throw usageError('--files, --accept-size, --detach, --cancel and --json need the name of a service');
+  if (flags.files || flags.dump || flags.acceptSize || flags.detach || flags.cancel || flags.json)
+    throw usageError('--files, --dump, --accept-size, --detach, --cancel and --json need the name of a service');
   await (output === undefined ? backUpEverything(flags) : writeStateFile(output, flags));
 }
 

@@ -31,6 +31,7 @@ interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags, OutputF
   readonly offline?: true;
   readonly pull?: PullPolicy;
   readonly builder?: string;
+  readonly upgradeData?: string[];
   readonly ingress: boolean;
   readonly withData?: true;
   readonly cache?: boolean;
@@ -86,6 +87,11 @@ export function registerDeploy(program: Command): void {
       ).choices(conflictResolutions),
     )
     .option('--allow-empty-volumes', 'Create the missing volumes even if a node that may have them does not respond')
+    .option(
+      '--upgrade-data <service>',
+      'Move the data of PostgreSQL to the major version of its new image (repeatable)',
+      collect,
+    )
     .option('--no-snapshot', `Take no snapshots first, so that "${COMMAND.rollback} --data" cannot undo this release`)
     .option(
       '--remove-untracked <path>',
@@ -164,6 +170,7 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
     ...(flags.allowEmptyVolumes && { AllowsEmptyVolumes: true }),
     ...snapshotChoice(flags),
     ...(flags.withData && { WithData: true }),
+    ...(flags.upgradeData && { UpgradedData: flags.upgradeData.map((service) => fullNameOf(service, stack)) }),
     ...(flags.trust && { TrustedUsers: flags.trust }),
     ...(flags.fileConflicts && { FileConflicts: flags.fileConflicts }),
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
@@ -207,6 +214,15 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
   // The names of the images on the user's Docker stand for the stack itself.
   if (preview === undefined) await built.nameImages?.();
   else await printExpiry(daemon, stack.name, flags);
+}
+
+/** Returns the name of a service in the cluster, given that name or its key in the file. */
+function fullNameOf(
+  service: string,
+  stack: { readonly name: string; readonly services: ReadonlyArray<{ readonly key: string }> },
+): string {
+  const isKey = stack.services.some(({ key }) => key === service);
+  return isKey || !service.startsWith(`${stack.name}_`) ? `${stack.name}_${service}` : service;
 }
 
 function checkFlags(services: readonly string[], flags: DeployFlags): void {

@@ -48,6 +48,9 @@ const dataRestoreRequestSchema = Type.Object(
     }),
     Node: optional(text('The node to restore to. By default, the data stays on its node.')),
     Stack: optional(text('Restores the data into this stack, instead of the original one.')),
+    AcceptsDataLoss: optional(
+      flag('Loads a dump although the volume that its service has left may have later writes.'),
+    ),
     Confirmed: optional(flag('Required if a step has `NeedsConfirmation`.')),
     DryRun: optional(flag('With `true`, nothing changes.')),
   },

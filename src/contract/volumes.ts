@@ -129,11 +129,14 @@ const verificationRequestSchema = Type.Object(
 const backupRequestSchema = Type.Object(
   {
     CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })),
+    WithDump: Type.Optional(
+      Type.Boolean({ description: 'true to act as if the service had the label ruche.backup.dump' }),
+    ),
     AcceptsSize: Type.Optional(
       Type.Boolean({ description: 'true to accept that the last backup was smaller than expected' }),
     ),
   },
-  strict('VolumeBackupRequest', 'CopiesFiles and AcceptsSize'),
+  strict('VolumeBackupRequest', 'CopiesFiles, WithDump and AcceptsSize'),
 );
 
 const backupStatusSchema = Type.Object(
@@ -177,7 +180,8 @@ const snapshotsSchema = Type.Array(
   Type.Object(
     {
       ID: Type.String(),
-      Time: time('When its backup started. The snapshots of one backup have the same time.'),
+      Time: time('When its backup started, or the command of a dump. The archives of one backup have the same time.'),
+      FilesTime: Type.Optional(time('For a dump, the time of the archives that the same backup has saved.')),
       Kind: choice(
         ['files', 'dump', 'cluster', 'image'],
         "A volume's archive, a command's output, the cluster state or an image.",
@@ -270,10 +274,15 @@ const restoreRequestSchema = Type.Object(
         description: 'the volumes that a dump replaces, if its replica has several',
       }),
     ),
+    AcceptsDataLoss: Type.Optional(
+      Type.Boolean({
+        description: 'true to load a dump although the volume that its service has left may have later writes',
+      }),
+    ),
     Confirmed: Type.Optional(Type.Boolean({ description: 'true to allow replacing data and stopping tasks' })),
     DryRun: Type.Optional(Type.Boolean({ description: 'true to get only the plan' })),
   },
-  strict('RestoreRequest', 'Snapshots, Node, Name, Stack, Volumes, Confirmed and DryRun'),
+  strict('RestoreRequest', 'Snapshots, Node, Name, Stack, Volumes, AcceptsDataLoss, Confirmed and DryRun'),
 );
 export type RestoreRequest = Type.Static<typeof restoreRequestSchema>;
 
@@ -299,7 +308,7 @@ const operationSchema = Type.Object(
     ID: Type.String(),
     CreatedAt: time('When the operation started.'),
     Kind: choice(
-      ['node', 'standby', 'snapshot', 'local-snapshot', 'dump', 'upload', 'conversion'],
+      ['node', 'standby', 'snapshot', 'local-snapshot', 'dump', 'upload', 'conversion', 'upgrade'],
       'Where the data comes from.',
     ),
     Source: text('The hostname of the node, the short IDs of the snapshots, or "upload".'),

@@ -7,6 +7,7 @@ import {
   failoverLoop,
   operationCreation,
   planDataRollback,
+  planUpgrade,
   volumeStepCreation,
 } from './data/operations/index.ts';
 import { leaseLoop, standbyLoop } from './data/standby/index.ts';
@@ -51,6 +52,8 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
       restoreCreation: (view, { id, stack, snapshot }, now) =>
         operationCreation(view, id, planDataRollback(view, stack, snapshot), now),
       stepCreation: volumeStepCreation,
+      upgradeCreation: (view, { id, stack, upgrade }, now) =>
+        operationCreation(view, id, planUpgrade(view, stack, upgrade), now),
     }),
     routeTransferLoop(),
     previewHostLoop(),

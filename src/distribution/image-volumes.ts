@@ -81,8 +81,8 @@ export class ImageVolumes {
     const config = isDigest(image)
       ? await this.#readCopy(image, signal)
       : await fetchImageConfig(image, { settings, clock, auth: credentials?.RegistryAuth, signal });
-    const { Env, Entrypoint, Cmd, Volumes } = config.run;
-    return { Env, Entrypoint, Cmd, volumes: Object.keys(Volumes ?? {}) };
+    const { Env, Entrypoint, Cmd, Healthcheck, Volumes } = config.run;
+    return { Env, Entrypoint, Cmd, HealthTest: Healthcheck?.Test, volumes: Object.keys(Volumes ?? {}) };
   }
 
   async #readCopy(id: Digest, signal: AbortSignal): Promise<ImageConfig> {

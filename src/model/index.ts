@@ -41,7 +41,7 @@ export {
   userIdOfAudience,
 } from './access/trust.ts';
 export { claimingStack, markVolumeClaims, VOLUME_CLAIM_LABEL } from './access/volume-claims.ts';
-export { areOfOneBackup, describeSpread, matchOlderBackup } from './backup/common-instant.ts';
+export { areOfOneBackup, backupTimeOf, describeSpread, matchOlderBackup } from './backup/common-instant.ts';
 export {
   archivedMounts,
   DUMP_ONLY_LABEL,
@@ -49,9 +49,19 @@ export {
   hasInheritedDump,
   hasUnconfirmedDump,
   isImplausiblySmall,
+  isPlainVolume,
   MIN_COMPARED_VOLUME_BYTES,
   mountsWithoutBackup,
+  replicatesItself,
 } from './backup/coverage.ts';
+export {
+  type DatabaseFunction,
+  DUMP_LABEL,
+  databaseCommand,
+  dumpCommandOf,
+  hasDump,
+  loadCommandOf,
+} from './backup/dump-commands.ts';
 export {
   BACKUP_REPOSITORY_ID,
   type BackupRecord,
@@ -666,15 +676,28 @@ export type {
   RestartPolicy,
 } from './service/container-spec.ts';
 export {
+  checkedDatabaseOf,
+  DATABASE_CHECK_LABEL,
   DATABASE_DIRECTORY_LABEL,
-  type DatabaseName,
+  DATABASE_SERVER_LABEL,
   databaseMountOf,
+  databaseOf,
   filesDataByHostname,
   findDataDirectory,
+  findServer,
   type ImageProcess,
   type ImageSettings,
-  recognizeDatabase,
+  type RecognizedDatabase,
 } from './service/database.ts';
+export {
+  type DatabaseName,
+  type DatabaseServer,
+  findDataObstacle,
+  findSkippedRelease,
+  formatServer,
+  parseServer,
+  serverOfFile,
+} from './service/database-server.ts';
 export {
   canKeepTask,
   haveSameTaskEffects,
@@ -973,6 +996,7 @@ export {
 } from './stack/release-checks.ts';
 export {
   type DataRollback,
+  type DataUpgrade,
   isOfRelease,
   type PreReleaseSnapshot,
   type ReleaseSnapshot,

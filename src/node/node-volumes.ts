@@ -18,6 +18,7 @@ import {
   hasArchivedState,
   isSnapshotRequest,
   isStandbyRequest,
+  isUpgradeRequest,
   type NodeCopies,
   type OpenImage,
   openFileSet,
@@ -39,6 +40,7 @@ import {
   TaskUsers,
   takeGroupSnapshots,
   takeSnapshots,
+  UpgradeHost,
   VolumeHost,
   VolumePool,
   VolumeTransport,
@@ -124,15 +126,32 @@ export async function openNodeVolumes(
   const users = new TaskUsers(node.engine, node.volumes);
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
   const standby = new StandbyHost({ pool, snapshots, host, clock, random, stateDirectory });
+  const upgrades = new UpgradeHost({
+    engines,
+    limits,
+    host,
+    clock,
+    random,
+    log,
+    logs: (...request) => node.engine.logs(...request),
+    listContainers: (...request) => node.engine.listContainers(...request),
+    startStandIn: (...request) => requireSwarm().startStandIn(...request),
+  });
   const taskOperations = { prepare: prepareTask, fetch: fetchForTask };
   const downloadsWith = (signal: AbortSignal): Downloads => ({
     locatePath,
     pull: (image) => requireSwarm().pullAhead(image, signal),
     fetchFiles: (files) => fetched.fetch(files, signal),
   });
+  const beforeRequest = async (request: Parameters<RunOperation>[0], signal: AbortSignal) => {
+    if (request.operation === 'discard') await upgrades.cancel(request.operationId);
+    if (request.operation === 'swap' && request.isConversion)
+      for (const { volume, receipt } of request.volumes) await projects.noteCopy(volume, receipt, signal);
+  };
   const runLocally: RunOperation = async function* (request, input, signal) {
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
     if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);
+    if (isUpgradeRequest(request)) return yield* upgrades.run(request, input, signal);
     // A Docker Engine does not report its limits.
     if (request.operation === 'ulimits') return node.engine.kind === 'embedded' ? await readFiniteCeilings() : [];
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
@@ -140,8 +159,7 @@ export async function openNodeVolumes(
       yield* projects.archivePrefix(request.volume, request.snapshot.hasUntracked, signal);
     if (request.operation === 'verify')
       return await projects.noteSnapshot(request.volume.Name, input, (all) => resultOf(host.run(request, all, signal)));
-    if (request.operation === 'swap' && request.isConversion)
-      for (const { volume, receipt } of request.volumes) await projects.noteCopy(volume, receipt, signal);
+    await beforeRequest(request, signal);
     if (!('task' in request)) return yield* host.run(request, input, signal);
     return await taskOperations[request.operation](request.task, downloadsWith(signal));
   };
@@ -177,7 +195,10 @@ export async function openNodeVolumes(
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
     copies: host.copies,
-    checkVolume: (binding, signal) => host.checkForTask(binding, signal),
+    async checkVolume(binding, signal) {
+      await upgrades.fence(binding.Name);
+      return await host.checkForTask(binding, signal);
+    },
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
     anonymousVolumes: anonymousVolumeKeeper(engines, host.copies, log),
     port: {
@@ -190,6 +211,8 @@ export async function openNodeVolumes(
       checkVolumes: (...request) => transport.check(...request),
       ulimitCeilings: (...request) => transport.ulimitCeilings(...request),
       findPaths: (...request) => transport.findPaths(...request),
+      findDatabases: (...request) => transport.findDatabases(...request),
+      hasChangedSince: (...request) => transport.hasChangedSince(...request),
       adoptAnonymous: (...request) => transport.adoptAnonymous(...request),
       forgetVolume: (...request) => transport.forget(...request),
       stageImport: (...request) => transport.stageImport(...request),

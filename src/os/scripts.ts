@@ -6,8 +6,13 @@ export const SCRIPT_NAMES = [
   'copy-if-empty.sh',
   'detect-wireguard.sh',
   'enter-jail.sh',
+  'find-databases.sh',
   'ingress-monitor.pl',
   'inspect-machine.sh',
+  'mysql-ready.sh',
+  'mysql.sh',
+  'postgresql-ready.sh',
+  'postgresql.sh',
   'stage-shared-sources.sh',
   'sum-file-sizes.sh',
 ] as const;

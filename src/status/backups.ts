@@ -23,7 +23,7 @@ import {
   hasInheritedDump,
   hasOperationEnded,
   isImplausiblySmall,
-  labelValue,
+  loadCommandOf,
   type NodeId,
   nameOf,
   nameOfOperation,
@@ -119,7 +119,7 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
   const shrunk = snapshots.find(({ FormerSizeBytes }) => FormerSizeBytes !== undefined);
   const partial = snapshots.find(({ OmittedPath }) => OmittedPath !== undefined);
   const dump = snapshots.find(({ Kind, Volumes }) => Kind === 'dump' && Volumes.length > 0);
-  const hasRestoreCommand = labelValue(state?.service?.Spec ?? {}, 'ruche.backup.restore-command') !== undefined;
+  const hasRestoreCommand = loadCommandOf(state?.service?.Spec ?? {}) !== undefined;
   const service = state?.service;
   const isGlobal = service?.Spec.Mode?.Global !== undefined;
   const nodes = new Set(snapshots.filter(({ Volumes }) => Volumes.length > 0).map(({ NodeID }) => NodeID));

@@ -7,6 +7,7 @@ import { loadStart, operationProgress, repositoryAccess, type VolumeOperationIo 
 import { type NodeId, sourceAs } from '../model/index.ts';
 import type { RunnerOptions } from './backups/backup-runner.ts';
 import { withProgress } from './backups/progress.ts';
+import { upgradeRunner } from './databases/upgrade-runner.ts';
 import { moveRunner } from './move-runner.ts';
 import type { standbySteps } from './standby/steps.ts';
 import { counted, resultOf, withStallTimeout } from './streams.ts';
@@ -51,6 +52,7 @@ export function operationRunner(
 
   return {
     ...moveRunner(options),
+    ...upgradeRunner(options),
     unpack({ ID: operationId, Spec }, signal) {
       const { Snapshots } = sourceAs('snapshot', { Spec });
       const { NodeID } = Spec.Target;

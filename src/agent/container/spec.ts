@@ -32,6 +32,7 @@ import {
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { agentError } from '../errors.ts';
+import { databaseCheck } from './database-check.ts';
 import { hostConfig } from './host-config.ts';
 import { nonEmpty, nonEmptyString, optionalField } from './optional-fields.ts';
 
@@ -91,7 +92,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...(template.RunOf !== undefined && spec.OpenStdin === true && { StdinOnce: true }),
     ...optionalField('StopSignal', nonEmptyString(spec.StopSignal)),
     ...optionalField('StopTimeout', stopTimeout),
-    ...optionalField('Healthcheck', spec.Healthcheck),
+    ...optionalField('Healthcheck', databaseCheck(template) ?? spec.Healthcheck),
     HostConfig: {
       ...hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
       ...(belongsToPreview({ Labels: template.ServiceLabels }) && previewLimits(template)),

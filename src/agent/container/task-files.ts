@@ -12,7 +12,7 @@ const FILES_TIMEOUT_MS = 30_000;
 
 export interface PrepareFilesOptions {
   readonly files: TaskFiles;
-  readonly payloads: PayloadCache;
+  readonly payloads: Pick<PayloadCache, 'get'>;
   readonly clock: Clock;
   readonly log: AgentLog;
 }

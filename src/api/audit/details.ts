@@ -189,8 +189,9 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
         .join(','),
     clusterSchedule: ClusterSchedule,
   }),
-  'POST /services/{id}/backup': ({ CopiesFiles, AcceptsSize }) => ({
+  'POST /services/{id}/backup': ({ CopiesFiles, WithDump, AcceptsSize }) => ({
     acceptSize: AcceptsSize || undefined,
+    dump: WithDump || undefined,
     files: CopiesFiles || undefined,
   }),
   'POST /cluster-restore': ({ IsRehearsal, DryRun }) => ({

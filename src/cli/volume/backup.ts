@@ -14,6 +14,7 @@ import { ageOf, progressPrinter } from './output.ts';
 
 export interface BackupFlags extends ConnectionOptions {
   readonly files?: true;
+  readonly dump?: true;
   readonly acceptSize?: true;
   readonly detach?: true;
   readonly cancel?: true;
@@ -28,10 +29,18 @@ const OPERATOR_ADVICE = `only an administrator can back up the whole cluster; to
 export function withBackupOptions(command: Command): Command {
   return withConnection(command)
     .option('--files', 'Copy the files, even if the service has a backup command')
+    .addOption(
+      new Option('--dump', 'Save a dump of PostgreSQL, MariaDB or MySQL, without any label').conflicts('files'),
+    )
     .option('--accept-size', 'Accept that the last backup was smaller than expected, and let earlier ones expire')
     .addOption(new Option('-d, --detach', "Return as soon as the service's backup has started").conflicts('cancel'))
     .addOption(
-      new Option('--cancel', "Cancel the service's requested backup").conflicts(['files', 'acceptSize', 'json']),
+      new Option('--cancel', "Cancel the service's requested backup").conflicts([
+        'files',
+        'dump',
+        'acceptSize',
+        'json',
+      ]),
     )
     .option('--json', "Print the service's result as JSON");
 }
@@ -44,7 +53,11 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
   };
   if (flags.cancel) return printPlain(await cancel());
 
-  const body = { CopiesFiles: flags.files === true, ...(flags.acceptSize && { AcceptsSize: true }) };
+  const body = {
+    CopiesFiles: flags.files === true,
+    ...(flags.dump && { WithDump: true }),
+    ...(flags.acceptSize && { AcceptsSize: true }),
+  };
   const earlier = flags.detach ? undefined : await savedSnapshotIds(daemon);
   const started = await fetchApi(daemon, v1('POST /services/{id}/backup', { id: service, body }));
   // A backup that has already ended is reported as usual, because it may have failed.

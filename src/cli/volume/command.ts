@@ -98,6 +98,7 @@ export function registerVolume(program: Command): void {
         .argParser(collect)
         .conflicts(['as', 'output', 'cancel']),
     )
+    .option('--accept-data-loss', 'Load a dump into a new volume although the old one may have later writes')
     .option('--as <volume>', 'Restore to a volume with another name')
     .addOption(
       new Option(

@@ -28,6 +28,7 @@ interface RestoreFlags extends ConnectionOptions, SnapshotChoice {
   readonly as?: string;
   readonly volume?: string[];
   readonly output?: string;
+  readonly acceptDataLoss?: true;
   readonly dryRun?: true;
   readonly yes?: true;
   readonly cancel?: string;
@@ -83,8 +84,12 @@ async function restoreState(
   { Steps: steps, Warnings: warnings, IsStack: isWholeStack }: Choice,
   flags: RestoreFlags,
 ): Promise<void> {
-  const submit = (options: SubmitOptions) =>
-    steps.length > 1 ? submitSteps(daemon, steps, flags, options) : submitOne(daemon, steps.flat(), flags, options);
+  const submit = (own: SubmitOptions) => {
+    const options = { ...own, ...(flags.acceptDataLoss && { AcceptsDataLoss: true }) };
+    return steps.length > 1
+      ? submitSteps(daemon, steps, flags, options)
+      : submitOne(daemon, steps.flat(), flags, options);
+  };
   const { Steps: plans } = await submit({ ...(flags.node !== undefined && { Node: flags.node }), DryRun: true });
   for (const [at, plan] of plans.entries()) {
     // The plan of one step knows nothing of the others, and the state of a stack names the data that all leave out.

@@ -116,6 +116,9 @@ export function describeOperationStep(operation: VolumeOperationInfo): string | 
     stopping: 'Stopping the tasks',
     finishing:
       OPERATION_NOUNS[Kind] === 'restore' ? 'Keeping the current data' : 'Copying the last changes and verifying',
+    upgrading: `Copying the data to the new version${amount}`,
+    switching: 'Switching to the new version',
+    opening: 'Starting the new version',
     swapping: 'Putting the volumes in place',
     initializing: 'Starting the task that loads the dump',
     loading: `Loading the dump${amount}`,

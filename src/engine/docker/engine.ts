@@ -132,7 +132,13 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     if (found === undefined) return undefined;
     // The Engine API defines this shape.
     const image = found as ImageInspect;
-    const { Env, Entrypoint, Cmd } = image.Config ?? {};
+    const { Env, Entrypoint, Cmd, Healthcheck } = image.Config ?? {};
+    const process = {
+      Env: Env ?? [],
+      Entrypoint: Entrypoint ?? [],
+      Cmd: Cmd ?? [],
+      HealthTest: Healthcheck?.Test ?? undefined,
+    };
     return {
       id: image.Id,
       repoDigests: image.RepoDigests ?? [],
@@ -140,7 +146,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
       ...(image.Config?.User && { user: image.Config.User }),
       ...(image.Config?.Volumes && { volumes: Object.keys(image.Config.Volumes) }),
       ...(image.Config?.Labels && { labels: image.Config.Labels }),
-      ...(image.Config && { process: { Env: Env ?? [], Entrypoint: Entrypoint ?? [], Cmd: Cmd ?? [] } }),
+      ...(image.Config && { process }),
     };
   }
 
@@ -460,6 +466,7 @@ interface ImageInspect {
     readonly Volumes?: object | null;
     readonly Env?: readonly string[] | null;
     readonly Entrypoint?: readonly string[] | null;
+    readonly Healthcheck?: { readonly Test?: readonly string[] | null } | null;
     readonly Cmd?: readonly string[] | null;
     readonly Labels?: Readonly<Record<string, string>> | null;
   } | null;

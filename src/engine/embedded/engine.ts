@@ -120,7 +120,7 @@ function toEngineImage(image: ResolvedImage): EngineImage {
     ...(config.User ? { user: config.User } : {}),
     ...(config.Volumes && { volumes: Object.keys(config.Volumes) }),
     ...(config.Labels && { labels: config.Labels }),
-    process: { Env: config.Env, Entrypoint: config.Entrypoint, Cmd: config.Cmd },
+    process: { Env: config.Env, Entrypoint: config.Entrypoint, Cmd: config.Cmd, HealthTest: config.Healthcheck?.Test },
   };
 }
 

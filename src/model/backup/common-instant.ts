@@ -2,6 +2,9 @@
 import { formatMs, formatTimestamp } from '../../base/index.ts';
 import type { BackupSnapshot } from './kinds.ts';
 
+/** Returns the time that the snapshots of one backup have in common. */
+export const backupTimeOf = ({ Time, FilesTime = Time }: BackupSnapshot): string => FilesTime;
+
 /** Reports whether two snapshots are archives that one backup has saved from one node. */
 export function areOfOneBackup(a: BackupSnapshot, b: BackupSnapshot): boolean {
   const areArchives = [a, b].every(({ Kind, Local }) => Kind === 'files' && Local === undefined);

@@ -18,6 +18,7 @@ import {
 import type { Service } from '../service/service.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
+import { hasDump } from './dump-commands.ts';
 import type { SavedSnapshot } from './kinds.ts';
 
 export const DUMP_ONLY_LABEL = 'ruche.backup.dump-only';
@@ -46,7 +47,7 @@ export function archivedMounts(
   trustsDump = false,
 ): readonly Mount[] {
   const volumes = localVolumeMounts(spec.TaskTemplate);
-  if (labelValue(spec, 'ruche.backup.command') === undefined) return volumes;
+  if (!hasDump(spec)) return volumes;
   if (replicatesItself(spec)) return [];
   const isShared = others
     .filter(hasBackupSchedule)
@@ -60,9 +61,8 @@ export function archivedMounts(
 
 /** Returns the data of a service that is in no backup, neither as files nor in a dump that is known to cover it. */
 export function mountsWithoutBackup(spec: ServiceSpec): Mount[] {
-  const hasDump = labelValue(spec, 'ruche.backup.command') !== undefined;
-  if (hasDump && (replicatesItself(spec) || labelValue(spec, DUMP_ONLY_LABEL))) return [];
-  const dumped = hasDump ? dedicatedDatabaseMountOf(spec) : undefined;
+  if (hasDump(spec) && (replicatesItself(spec) || labelValue(spec, DUMP_ONLY_LABEL))) return [];
+  const dumped = hasDump(spec) ? dedicatedDatabaseMountOf(spec) : undefined;
   const data = [...potentialDataMounts(spec), ...networkVolumeMounts(spec)];
   return data.filter((mount) => mount !== dumped && !isPlainVolume(spec, mount));
 }
@@ -95,7 +95,7 @@ export function describeDumpChoice(): { readonly reason: string; readonly line: 
   };
 }
 
-function replicatesItself(spec: ServiceSpec): boolean {
+export function replicatesItself(spec: ServiceSpec): boolean {
   return rebuildsVolumes(spec) || hasPrimaryProbe(spec.TaskTemplate?.ContainerSpec);
 }
 

@@ -132,7 +132,14 @@ export interface BackupRecord extends Meta {
     /** The repository that the record describes. */
     readonly Location: string;
     /** The last backup that a user asked for. It is pending until an attempt has its ID. With `AcceptsSize`, it ends the warnings about a size. */
-    readonly Request?: { readonly ID: string; readonly CopiesFiles: boolean; readonly AcceptsSize?: true };
+    readonly Request?: {
+      readonly ID: string;
+      readonly CopiesFiles: boolean;
+      readonly WithDump?: true;
+      readonly AcceptsSize?: true;
+      /** An upgrade has rewritten the data, so its size is not compared with the previous backup. */
+      readonly FollowsUpgrade?: true;
+    };
     /** How much the pending request has read. */
     readonly ProgressBytes?: number;
     /** The last attempt that ended. */
@@ -160,8 +167,10 @@ export const shortImageId = (id: string): string => id.replace('sha256:', '').sl
 /** A snapshot in the repository, as its tags describe it. It may come from another cluster. */
 export interface BackupSnapshot {
   readonly ID: string;
-  /** The time of day at which the backup started, in RFC 3339 format. The snapshots of one backup have the same time. */
+  /** The time of day at which the backup started, in RFC 3339 format. A dump has the time at which its command started. */
   readonly Time: string;
+  /** For a dump, the time of the files that the same backup has saved before it. */
+  readonly FilesTime?: string;
   readonly Kind: SnapshotKind | 'image';
   readonly ClusterID: string;
   readonly NodeID: string;

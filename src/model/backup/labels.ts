@@ -21,6 +21,15 @@ export const backupLabels = {
     description:
       'Backs up the output of this command, such as pg_dumpall. It runs with /bin/sh -e in each task, and the snapshot is stored only if it succeeds. The files are saved too, except as ruche.backup.dump-only describes.',
   },
+  'ruche.backup.dump': {
+    scope: 'service',
+    type: booleanType,
+    level: LEVEL_0_7,
+    privilege: 'none',
+    default: 'false',
+    description:
+      'Backs up a dump of a deployed PostgreSQL, MariaDB or MySQL server, with all databases and accounts. Without a schedule, it does so daily.',
+  },
   'ruche.backup.dump-only': {
     scope: 'service',
     type: booleanType,
@@ -29,7 +38,7 @@ export const backupLabels = {
     defaultText:
       'true for a deployed database with one volume and no snapshots, and for a service that replicates itself',
     description:
-      'Declares that the output of ruche.backup.command has all data of the service, so that a backup copies no files and pauses no task.',
+      'Declares that the dump has all data of the service, so that a backup copies no files and pauses no task.',
   },
   'ruche.backup.restore-command': {
     scope: 'service',

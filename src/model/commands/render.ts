@@ -89,6 +89,8 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'back-up': ({ Service }) => line('ruche backup now', Service),
   'cancel-backup': ({ Service }) => line('ruche backup now --cancel', Service),
   'cancel-run': ({ Service }) => line('ruche cron cancel', Service),
+  'dump-database': ({ Service }) => line('ruche backup now', Service, '--dump'),
+  'upgrade-data': ({ Service }) => line('ruche deploy --upgrade-data', Service),
   'deploy-detached': ({ Service }) => line('ruche deploy --detach', Service),
   'inspect-rollout': ({ Service }) => line('ruche rollout status', Service),
   'list-runs': ({ Service }) => line('ruche cron ls', Service),

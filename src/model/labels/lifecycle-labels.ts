@@ -50,10 +50,19 @@ export const lifecycleLabels = {
     scope: 'service',
     level: LEVEL_0_7,
     privilege: 'none',
-    type: choiceType(['auto', 'off']),
+    type: choiceType(['auto', 'off', 'self-upgrading']),
     default: 'auto',
     description:
-      'With off, the service does not count as a PostgreSQL, MariaDB or MySQL server, whatever its image is.',
+      'With off, the service does not count as a PostgreSQL, MariaDB or MySQL server, whatever its image is. With self-upgrading, its image may open the data of an earlier major version.',
+  },
+  'ruche.database.check': {
+    scope: 'service',
+    level: LEVEL_0_7,
+    isInternal: true,
+    privilege: 'none',
+    type: booleanType,
+    default: 'false',
+    description: `Gives a database without a check of its own the built-in one. The command ${COMMAND.deploy} sets it unless the image has one.`,
   },
   'ruche.database.directory': {
     scope: 'service',
@@ -62,6 +71,14 @@ export const lifecycleLabels = {
     privilege: 'none',
     type: textType,
     description: `Names the data directory of a PostgreSQL, MariaDB or MySQL server. The command ${COMMAND.deploy} sets it.`,
+  },
+  'ruche.database.server': {
+    scope: 'service',
+    level: LEVEL_0_7,
+    isInternal: true,
+    privilege: 'none',
+    type: textType,
+    description: `Names the release of that server, such as PostgreSQL 18. The command ${COMMAND.deploy} sets it.`,
   },
   'ruche.hook.post-start': {
     ...common,

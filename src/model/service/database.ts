@@ -1,16 +1,18 @@
 /** Recognizes the services that run a database server. The name of an image says too little, because teams build their own. */
 import { labelValue } from '../labels/lookup.ts';
+import { probesOf } from '../task/probes.ts';
 import type { Mount } from './container-spec.ts';
+import { type DatabaseName, type DatabaseServer, parseServer, releaseOf } from './database-server.ts';
 import { isWithinPath, mountAbove, normalPath } from './local-volumes.ts';
 import type { ServiceSpec } from './service-spec.ts';
-
-export type DatabaseName = 'PostgreSQL' | 'MariaDB' | 'MySQL';
 
 /** What an image says about the process of its containers. It is untrusted. */
 export interface ImageProcess {
   readonly Env?: readonly string[] | undefined;
   readonly Entrypoint?: readonly string[] | undefined;
   readonly Cmd?: readonly string[] | undefined;
+  /** The command of its `HEALTHCHECK` instruction. */
+  readonly HealthTest?: readonly string[] | undefined;
 }
 
 /** What a deployment reads from an image before any node has pulled it. */
@@ -21,8 +23,9 @@ export interface ImageSettings extends ImageProcess {
 
 interface Database {
   readonly name: DatabaseName;
-  /** The official image declares one of these, and the images that are derived from it inherit that. */
-  readonly variables: readonly string[];
+  /** The official image declares this, and the images that are derived from it inherit it. */
+  readonly variable: string;
+  readonly versionVariable: string;
   readonly servers: readonly string[];
   /** Where the data is, unless the command or a variable says otherwise. */
   readonly directory: string;
@@ -36,7 +39,8 @@ const MYSQL_DATA = { directory: '/var/lib/mysql', directoryOption: /\s--datadir[
 const DATABASES: readonly Database[] = [
   {
     name: 'PostgreSQL',
-    variables: ['PG_MAJOR'],
+    variable: 'PG_MAJOR',
+    versionVariable: 'PG_MAJOR',
     servers: ['postgres', 'postmaster'],
     directory: '/var/lib/postgresql/data',
     directoryOption: /\s-D ?["']?(\/[^\s"';]+)/,
@@ -44,15 +48,26 @@ const DATABASES: readonly Database[] = [
   },
   {
     name: 'MariaDB',
-    variables: ['MARIADB_VERSION'],
+    variable: 'MARIADB_VERSION',
+    versionVariable: 'MARIADB_VERSION',
     servers: ['mariadbd', 'mariadbd-safe', 'mysqld', 'mysqld_safe'],
     ...MYSQL_DATA,
   },
-  { name: 'MySQL', variables: ['MYSQL_MAJOR'], servers: ['mysqld', 'mysqld_safe'], ...MYSQL_DATA },
+  {
+    name: 'MySQL',
+    variable: 'MYSQL_MAJOR',
+    versionVariable: 'MYSQL_VERSION',
+    servers: ['mysqld', 'mysqld_safe'],
+    ...MYSQL_DATA,
+  },
 ];
 
 /** A deployment stores the result of `findDataDirectory` in this service label, because nothing else reads images. */
 export const DATABASE_DIRECTORY_LABEL = 'ruche.database.directory';
+/** Likewise for the result of `findServer`. */
+export const DATABASE_SERVER_LABEL = 'ruche.database.server';
+/** A deployment sets this label if the image of a database has no health check. */
+export const DATABASE_CHECK_LABEL = 'ruche.database.check';
 
 /** The programs that only run the rest of their command. */
 const WRAPPERS = new Set(['bash', 'dumb-init', 'env', 'exec', 'nice', 'sh', 'tini']);
@@ -65,13 +80,42 @@ const USER_SWITCHES = new Set(['gosu', 'su-exec']);
  */
 export function recognizeDatabase(spec: ServiceSpec, image: ImageProcess): DatabaseName | undefined {
   if (labelValue(spec, 'ruche.database') === 'off') return undefined;
-  const declares = (name: string) => image.Env?.some((entry) => entry.startsWith(`${name}=`));
-  const database = DATABASES.find(({ variables }) => variables.some(declares));
+  const database = DATABASES.find(({ variable }) => variableOf(image, variable) !== undefined);
   if (database === undefined) return undefined;
   const shellCommands = effectiveCommand(spec, image)
     .join(' ')
     .split(/[;&|\n]/);
   return shellCommands.some((command) => startsServer(command, database)) ? database.name : undefined;
+}
+
+/** Returns the release of the server that a service starts, if that is a recognized database. */
+export function findServer(spec: ServiceSpec, image: ImageProcess): DatabaseServer | undefined {
+  const name = recognizeDatabase(spec, image);
+  const database = DATABASES.find((each) => each.name === name);
+  return database && releaseOf(database.name, variableOf(image, database.versionVariable) ?? '');
+}
+
+function variableOf({ Env }: ImageProcess, name: string): string | undefined {
+  return Env?.findLast((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1);
+}
+
+export interface RecognizedDatabase extends DatabaseServer {
+  readonly directory: string;
+}
+
+/** Returns the database that a deployment has recognized in a service. */
+export function databaseOf({ Labels = {} }: Pick<ServiceSpec, 'Labels'>): RecognizedDatabase | undefined {
+  const server = parseServer(Labels[DATABASE_SERVER_LABEL] ?? '');
+  const directory = Labels[DATABASE_DIRECTORY_LABEL];
+  if (server === undefined || directory === undefined || Labels['ruche.database'] === 'off') return undefined;
+  return { ...server, directory };
+}
+
+/** Returns the database of a service whose tasks get the built-in readiness check, because they have no other. */
+export function checkedDatabaseOf(spec: ServiceSpec): RecognizedDatabase | undefined {
+  const container = spec.TaskTemplate?.ContainerSpec;
+  if (spec.Labels?.[DATABASE_CHECK_LABEL] !== 'true' || container?.Healthcheck?.Test?.length) return undefined;
+  return probesOf(container).some(({ kind }) => kind !== 'Liveness') ? undefined : databaseOf(spec);
 }
 
 /** Returns the directory in which a recognized database keeps its data. */

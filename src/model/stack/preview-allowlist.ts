@@ -30,7 +30,8 @@ const labels = (text: string): string[] => words(text).map((name) => `ruche.${na
 export const previewLabels: Classification = {
   allowed: new Set([
     ...labels('api.role database dns.publish-unhealthy lb may-complete network.forwarding startup update.overlap'),
-    ...labels('backup.command backup.dump-only backup.restore-command database.directory'),
+    ...labels('backup.command backup.dump backup.dump-only backup.restore-command'),
+    ...labels('database.check database.directory database.server'),
     ...labels('container.cpuset-cpus container.cpuset-mems container.device-cgroup-rules container.devices'),
     ...labels('container.ipc container.memory-swappiness container.pid container.privileged'),
     ...labels('container.security-opt container.shm-size container.userns'),

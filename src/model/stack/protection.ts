@@ -1,6 +1,8 @@
 /** Decides which services of a stack can be protected together, and finds those that lack the protection of the others. */
+
 import { formatList, mergeOverlapping } from '../../base/index.ts';
 import { DUMP_ONLY_LABEL, isPlainVolume, mountsWithoutBackup } from '../backup/coverage.ts';
+import { hasDump } from '../backup/dump-commands.ts';
 import { labelValue } from '../labels/lookup.ts';
 import { OFF } from '../labels/rule.ts';
 import { isAutoscaled } from '../service/autoscale.ts';
@@ -42,7 +44,7 @@ export function declinesGroup(spec: ServiceSpec): boolean {
 export function canBackUp(spec: ServiceSpec): boolean {
   const volumes = localVolumeMounts(spec.TaskTemplate);
   const hasVolumeData = potentialDataMounts(spec).some((mount) => volumes.includes(mount));
-  return hasVolumeData || spec.Labels?.['ruche.backup.command'] !== undefined;
+  return hasVolumeData || hasDump(spec);
 }
 
 /**
@@ -134,8 +136,8 @@ function describeGap(spec: ServiceSpec, { key, source, omitted, obstacle }: Gap)
     uncopyable.length > 0 || obstacle === undefined
       ? 'only plain named volumes can be copied'
       : `the service ${obstacle}`;
-  const hasDump = key === 'backup' && spec.Labels?.['ruche.backup.command'] !== undefined;
-  const alternative = hasDump ? `; if the dump has that data, set the label ${DUMP_ONLY_LABEL} to "true"` : '';
+  const alternative =
+    key === 'backup' && hasDump(spec) ? `; if the dump has that data, set the label ${DUMP_ONLY_LABEL} to "true"` : '';
   const reason = `${source} does not protect ${data}, because ${cause}${alternative}`;
   // With `off`, the other volumes of the service would lose their protection too.
   const hasOtherData = uncopyable.length > 0 && potentialDataMounts(spec).some((mount) => isPlainVolume(spec, mount));

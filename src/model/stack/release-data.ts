@@ -55,6 +55,21 @@ export interface DataRollback {
   readonly OperationID?: string;
 }
 
+/** The move of PostgreSQL's data to a new major version, before a deployment writes its services. See docs/design/databases.md. */
+export interface DataUpgrade {
+  readonly Service: string;
+  readonly Volume: string;
+  /** The path of the old data directory in the volume, such as `/` or `/pgdata`. */
+  readonly Path: string;
+  /** The old and the new release, such as `PostgreSQL 15`. */
+  readonly From: string;
+  readonly To: string;
+  /** The volume operation, once it has been created. The deployment then stays in progress until that has ended. */
+  readonly OperationID?: string;
+  /** The operation has replaced the data, and the service has its new spec. */
+  readonly IsSwitched?: true;
+}
+
 export const volumesOfSnapshot = ({ Volumes }: ReleaseSnapshot): string[] => Volumes.map(({ Name }) => Name);
 
 /** Reports whether a task runs the release. The version does not suffice, because a repeated release gets its earlier one again. */

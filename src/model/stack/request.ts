@@ -70,6 +70,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   SkipsSnapshots: bool(),
   /** Fills the volumes of a new preview from the newest snapshots or dumps of its stack, before its jobs run. */
   WithData: bool(),
+  /** The names of the PostgreSQL services whose data is moved to the major version of their new image. */
+  UpgradedData: list(string()),
   /** The volumes of the project directories with files that Git does not track. A change of their files needs confirmation. */
   UnversionedVolumes: list(string()),
   /** The absolute paths inside the project that become new volumes. The plan reports the nodes that have files there. */

@@ -9,7 +9,7 @@ import type { OperationSpec, VolumeSteps } from './operation.ts';
 import type { PreviewSettings, PreviewState } from './preview.ts';
 import { parentStackOf } from './preview-name.ts';
 import type { ReleaseBaseline, ReleaseVerdict } from './release-checks.ts';
-import type { DataRollback, PreReleaseSnapshot, ReleaseSnapshot } from './release-data.ts';
+import type { DataRollback, DataUpgrade, PreReleaseSnapshot, ReleaseSnapshot } from './release-data.ts';
 import type { RevisionSource } from './source.ts';
 
 /** The number of revisions that a stack keeps. */
@@ -143,6 +143,8 @@ export interface Deployment {
   readonly Checkpoints?: readonly PreReleaseSnapshot[];
   readonly Data?: DataRollback;
   readonly VolumeSteps?: VolumeSteps;
+  /** The remaining upgrades. They come after the volume steps and the snapshots. */
+  readonly Upgrades?: readonly DataUpgrade[];
   /** Makes a removal move the stack's volumes to the trash, once its tasks have stopped. */
   readonly VolumeRemoval?: VolumeRemoval;
   /** Makes a removal forget where the volumes are, because the user has deleted them. */

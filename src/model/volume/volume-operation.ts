@@ -29,7 +29,10 @@ export const OPERATION_PHASES = [
   'staging',
   'stopping',
   'finishing',
+  'upgrading',
   'swapping',
+  'switching',
+  'opening',
   ...DUMP_PHASES,
   'starting',
   'complete',
@@ -83,10 +86,22 @@ export interface DumpSource extends SlotReference {
   readonly Command: string;
 }
 
+/** The data of a PostgreSQL server, which a deployment moves to the major version of its new image. */
+export interface UpgradeSource extends SlotReference {
+  readonly Kind: 'upgrade';
+  /** The version of the task template that has written the data. */
+  readonly SpecVersion: number;
+  /** The path of the old data directory in the volume. */
+  readonly Path: string;
+  /** The keys of the slots of the services that depend on the server. They stop before it, and start after it. */
+  readonly ClientSlots: readonly string[];
+}
+
 export type VolumeSource =
   | NodeSource
   | StandbySource
   | DumpSource
+  | UpgradeSource
   /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
   | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
   /** A snapshot in the pool of one node for each volume, in the same order. That node need not be the target. */
@@ -269,6 +284,8 @@ export function undoCommandOf(operation: VolumeOperation): string | undefined {
   const { Source } = operation.Spec;
   const { UndoSnapshots, OldCopies = [] } = operation.Status;
   if (Source.Kind === 'node') return commandOf({ Kind: 'move-data', Replica: Source.Replica, Node: Source.Hostname });
+  // The replaced data needs the previous image too, which only a rollback brings back.
+  if (Source.Kind === 'upgrade') return undefined;
   // If the data in use was on another node, the target has kept something else.
   if (changesNode(Source) || Source.Kind === 'conversion' || OldCopies.length > 0) return undefined;
   const ids = UndoSnapshots ?? trashedVolumesOf(operation).map((name) => keptCopyId(name, operation.ID));

@@ -41,6 +41,7 @@ export const OPERATION_NOUNS = {
   dump: 'restore',
   upload: 'import',
   conversion: 'storage change',
+  upgrade: 'upgrade',
 } as const;
 
 /** The key under which a `VariableTemplate` has the text that the user wrote. */

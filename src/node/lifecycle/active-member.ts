@@ -6,6 +6,8 @@ import {
   createAgent,
   type ProbeCounts,
   type SessionClusterInfo,
+  type StandIn,
+  type StandInRequest,
   type TaskImage,
 } from '../../agent/index.ts';
 import { dnsChallengeMethod, examinationMethod, type ImagesPort } from '../../api/index.ts';
@@ -399,6 +401,11 @@ export class ActiveMember {
 
   openImage(id: string, signal: AbortSignal): Promise<ImageSource> {
     return this.#images.open(id, signal);
+  }
+
+  async startStandIn(request: StandInRequest, signal: AbortSignal): Promise<StandIn> {
+    if (this.#agent === undefined) throw agentError('agent-stopped');
+    return await this.#agent.startStandIn(request, signal);
   }
 
   async pullAhead(image: TaskImage, signal: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { agentError, type TaskImage } from '../../agent/index.ts';
+import { agentError, type StandIn, type StandInRequest, type TaskImage } from '../../agent/index.ts';
 import {
   apiError,
   type ImagesPort,
@@ -372,6 +372,12 @@ export class SwarmNode implements SwarmControl, TunnelsPort, LogsPort {
     const { member } = this.#supervisor;
     if (member === undefined) throw agentError('agent-stopped');
     await member.pullAhead(image, signal);
+  }
+
+  async startStandIn(request: StandInRequest, signal: AbortSignal): Promise<StandIn> {
+    const { member } = this.#supervisor;
+    if (member === undefined) throw agentError('agent-stopped');
+    return await member.startStandIn(request, signal);
   }
 
   /** Finds a manager from which this node can read an image. */

@@ -10,6 +10,7 @@ import {
   backupStateOf,
   currentImages,
   findMissingBackups,
+  hasStoppingClients,
   imagesToReplicate,
   isLockAbandoned,
   type MaintenanceIo,
@@ -21,6 +22,7 @@ import {
   repositoryAccess,
   requireRepository,
   storedError,
+  withDump,
 } from '../../control/index.ts';
 import {
   CLUSTER_BACKUP,
@@ -64,6 +66,9 @@ const MAX_CORRECTION_ROUNDS = 100;
 const MAX_COMPARED_DUMP_BYTES = 64 * 1_024;
 const MEASURE_TIMEOUT_MS = 60_000;
 const IDLE_POLL_MS = 1_000;
+/** How long a dump waits for the tasks that are stopping. */
+const STOP_WAIT_MS = 5 * 60_000;
+const STOP_POLL_MS = 200;
 /** How long scheduled work waits for a lock in the repository. The lock of a dead process expires after 30 minutes. */
 const LOCK_WAIT_MS = 35 * 60_000;
 const LOCK_POLL_MS = 30_000;
@@ -88,7 +93,7 @@ interface Run {
   readonly errors: string[];
   readonly onBytes: (bytes: number) => void;
   readonly signal: AbortSignal;
-  /** The backup includes a dump. Unchanged files are saved again then, because the dump must not be newer than they are. */
+  /** The backup includes a dump. Unchanged files are saved again then, because a restore would otherwise prefer the dump. */
   readonly hasDump?: boolean;
 }
 
@@ -329,9 +334,10 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   async #backUpGroup(service: Service, copiesFiles: boolean, common: Run): Promise<BackupResult> {
     const view = this.#options.manager().view();
     const own = runOf(service, common);
+    const subject = backupStateOf(view, service.ID)?.pendingRequest?.WithDump ? withDump(service) : service;
     const members = backupGroupOf(view, service).map((member) => {
       const run = member.ID === service.ID ? own : runOf(member, common);
-      const { targets, errors } = planBackup(view, member, copiesFiles);
+      const { targets, errors } = planBackup(view, run === own ? subject : member, copiesFiles);
       run.errors.push(...errors);
       return { subject: member.ID, run, targets: targets.map((target) => ({ ...target, run })) };
     });
@@ -378,12 +384,26 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
   async #backUpDump(part: Part, dump: NonNullable<Part['dump']>): Promise<void> {
     const { node, volumes, owners, records, run } = part;
-    const { transport } = this.#options;
+    const { transport, manager } = this.#options;
+    await this.#awaitStoppingTasks(run);
+    const Time = timestamp(manager().storeNow() + clockOffsetMs(manager().view()));
+    const followsFiles = run.snapshots.some(({ Kind, NodeID }) => Kind === 'files' && NodeID === node.ID);
+    const origin = { ...originOf(part, owners ?? records), Kind: 'dump', followsFiles } as const;
     const source: Source = (signal) => transport.dump(node.ID, dump, signal);
     const names = volumes.map(({ Name }) => Name);
-    const saved = await this.#save(run, { ...originOf(part, owners ?? records), Kind: 'dump' }, names, source);
+    const saved = await this.#save({ ...run, origin: { ...run.origin, Time } }, origin, names, source);
     const VolumeBytes = saved.SizeBytes < MAX_COMPARED_DUMP_BYTES ? await this.#measureVolume(part) : undefined;
     run.snapshots.push({ ...saved, ...(VolumeBytes !== undefined && { VolumeBytes }) });
+  }
+
+  /** A user who has just scaled the writers to zero expects their last writes in the dump. */
+  async #awaitStoppingTasks({ origin, signal }: Run): Promise<void> {
+    const { clock, manager } = this.#options;
+    const deadline = clock.now() + STOP_WAIT_MS;
+    while (clock.now() < deadline && hasStoppingClients(manager().view(), origin.ServiceID ?? '')) {
+      await sleep(clock, STOP_POLL_MS, signal);
+      signal.throwIfAborted();
+    }
   }
 
   /** Returns the size of the smallest volume of a replica that could be a database, or `undefined` if that is unknown. */

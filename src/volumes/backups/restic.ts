@@ -31,6 +31,8 @@ import { findExpired, type RetentionOptions } from './retention.ts';
 import {
   backupOptions,
   compareSnapshots,
+  FOLLOWS_FILES_TAG,
+  orderSnapshots,
   parseSnapshot,
   type ResticSnapshot,
   RUCHE_TAG,
@@ -176,14 +178,14 @@ export class Restic {
       query<{ readonly snapshot: string; readonly matches: ReadonlyArray<{ readonly size?: number }> }>('find', '*'),
     ]);
     const sizes = new Map(found.map(({ snapshot, matches }) => [snapshot, matches[0]?.size]));
-    return snapshots
-      .flatMap((snapshot) => {
-        const size = sizes.get(snapshot.id);
-        const parsed = parseSnapshot(snapshot, size ?? 0);
-        if (size === undefined) onUnreadable?.(parsed);
-        return size === undefined ? [] : parsed;
-      })
-      .sort(compareSnapshots);
+    const readable = snapshots.flatMap((snapshot) => {
+      const size = sizes.get(snapshot.id);
+      const parsed = parseSnapshot(snapshot, size ?? 0);
+      if (size === undefined) onUnreadable?.(parsed);
+      return size === undefined ? [] : parsed;
+    });
+    const followers = snapshots.filter(({ tags }) => tags?.includes(FOLLOWS_FILES_TAG));
+    return orderSnapshots(readable, new Set(followers.map(({ id }) => id)));
   }
 
   /** Stores a stream as a snapshot, and returns its ID. If the stream throws, there is no snapshot, and the error is rethrown. */

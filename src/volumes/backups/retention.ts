@@ -1,6 +1,6 @@
 /** Decides which snapshots in the backup repository have expired. */
 import { type BackupSnapshot, type Retention, shortImageId } from '../../model/index.ts';
-import { parseSnapshot, type ResticSnapshot } from './snapshot-tags.ts';
+import { FOLLOWS_FILES_TAG, parseSnapshot, type ResticSnapshot } from './snapshot-tags.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -17,7 +17,7 @@ const PERIODS: Record<Exclude<keyof Retention, 'Last'>, (time: Date) => number> 
 };
 
 /** Tags that change between the snapshots of the same data, and therefore do not start a new series. */
-const VARYING_TAGS = ['replicas=', 'needed-images='];
+const VARYING_TAGS = ['replicas=', 'needed-images=', FOLLOWS_FILES_TAG];
 
 export interface RetentionOptions {
   /** The snapshots of other clusters never expire. */

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { backupOptions, parseSnapshot, tagOf } from './snapshot-tags.ts';
+import { backupOptions, orderSnapshots, parseSnapshot, tagOf } from './snapshot-tags.ts';
 
 const Time = '2027-01-01T00:00:00.000Z';
 const withTags = (tags: string[]) =>
@@ -51,4 +51,27 @@ test('whatever a backup is named, its tags are read without a problem', async ()
     expect(snapshot.Problem).toBeUndefined();
   });
   await fc.assert(property, { seed: 160 });
+});
+
+test('a later dump stays with the files of its backup, which come last', async () => {
+  const backup = fc.record({ hasFiles: fc.boolean(), dumpAfterSeconds: fc.nat(59) });
+  await fc.assert(
+    fc.property(fc.array(backup, { maxLength: 6 }), (backups) => {
+      const at = (seconds: number) => new Date(Date.parse(Time) + seconds * 1_000).toISOString();
+      const expected = backups.flatMap(({ hasFiles, dumpAfterSeconds }, minute) => {
+        const files = { ...withTags(VALID), ID: `files${minute}`, Time: at(minute * 60) };
+        const dump = { ...files, ID: `dump${minute}`, Kind: 'dump', Time: at(minute * 60 + dumpAfterSeconds) } as const;
+        return hasFiles ? [{ ...dump, FilesTime: files.Time }, files] : [dump];
+      });
+      const followers = new Set(expected.filter((each) => 'FilesTime' in each).map(({ ID }) => ID));
+      const stored = expected.map(({ FilesTime: _, ...snapshot }) => snapshot).toReversed();
+      expect(orderSnapshots(stored, followers)).toEqual(expected);
+    }),
+  );
+});
+
+test('all dumps of a replica have the same tags, so that restic can expire them', () => {
+  const origin = { Kind: 'dump', ClusterID: 'c', NodeID: 'n', Hostname: 'node1', followsFiles: true } as const;
+  const tagsAt = (time: string) => backupOptions({ ...origin, Time: time }).filter((each) => each.startsWith('--tag='));
+  expect(tagsAt('2027-02-02T00:00:00.000Z')).toEqual(tagsAt(Time));
 });

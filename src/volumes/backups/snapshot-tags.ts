@@ -6,13 +6,22 @@ import * as Type from 'typebox';
 import { sanitizeLine } from '../../base/index.ts';
 import {
   type BackupSnapshot,
+  backupTimeOf,
   findViolation,
   formatReplicaHostnames,
   parseReplicaHostnames,
 } from '../../model/index.ts';
 import { volumeDataError } from '../errors.ts';
 
-export type SnapshotOrigin = Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes' | 'Problem'>;
+export interface SnapshotOrigin extends Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes' | 'Problem' | 'FilesTime'> {
+  /** The snapshot is a dump, and its backup has saved files of the same replica before it. */
+  readonly followsFiles?: boolean;
+}
+
+/** Its value is constant, because `restic forget` would never expire a dump whose tags no other has. */
+export const FOLLOWS_FILES_TAG = 'follows-files=true';
+/** No backup takes longer than this, in milliseconds. */
+const MAX_BACKUP_MS = 12 * 3_600_000;
 
 /** The tag that marks a snapshot as Ruche's. Other snapshots in the same repository are ignored. */
 export const RUCHE_TAG = 'ruche';
@@ -71,6 +80,7 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     'after-reset': origin.IsAfterReset ? 'true' : undefined,
   };
   const tags = Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [tagOf(name, value)]));
+  if (origin.followsFiles) tags.push(FOLLOWS_FILES_TAG);
   const fileNames = {
     files: `${Volume}.tar`,
     dump: `${Service}.${Slot}.dump`,
@@ -153,9 +163,36 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
 }
 
 /**
+ * Sets `FilesTime` in the dumps that follow the files of their backup, and sorts the snapshots with `compareSnapshots`.
+ * Those files are the replica's last snapshot before the dump, unless they have expired.
+ *
+ * @param followerIds The IDs of the snapshots with `FOLLOWS_FILES_TAG`.
+ */
+export function orderSnapshots(
+  snapshots: readonly BackupSnapshot[],
+  followerIds: ReadonlySet<string>,
+): BackupSnapshot[] {
+  const asSaved = snapshots.toSorted((a, b) => a.Time.localeCompare(b.Time) || filesLast(b, a));
+  const lastOfReplica = new Map<string, BackupSnapshot>();
+  const paired = asSaved.map((snapshot) => {
+    const replica = `${snapshot.ServiceID}/${snapshot.Slot}/${snapshot.NodeID}`;
+    const previous = lastOfReplica.get(replica);
+    lastOfReplica.set(replica, snapshot);
+    if (!followerIds.has(snapshot.ID) || previous?.Kind !== 'files') return snapshot;
+    const isRecent = Date.parse(snapshot.Time) - Date.parse(previous.Time) <= MAX_BACKUP_MS;
+    return isRecent ? { ...snapshot, FilesTime: previous.Time } : snapshot;
+  });
+  return paired.sort(compareSnapshots);
+}
+
+/**
  * Sorts snapshots oldest first. The files of a backup come after its dump, so that every restore of the newest snapshot
  * takes the files. They have all the data, need no command, and show the same instant as the rest of their group.
  */
 export function compareSnapshots(a: BackupSnapshot, b: BackupSnapshot): number {
-  return a.Time.localeCompare(b.Time) || Number(a.Kind === 'files') - Number(b.Kind === 'files');
+  return backupTimeOf(a).localeCompare(backupTimeOf(b)) || filesLast(a, b);
+}
+
+function filesLast(a: BackupSnapshot, b: BackupSnapshot): number {
+  return Number(a.Kind === 'files') - Number(b.Kind === 'files');
 }

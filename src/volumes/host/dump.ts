@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Log, messageOf } from '../../base/index.ts';
 import type { OutputFrame } from '../../engine/index.ts';
-import { type ContainerId, commandFailure } from '../../model/index.ts';
+import { type ContainerId, commandFailure, type DatabaseFunction } from '../../model/index.ts';
 import { readScript } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
 import { resultOf } from '../streams.ts';
@@ -14,7 +14,18 @@ import { syncFileSystem } from './staging.ts';
 const MAX_STDERR_CHARACTERS = 400;
 const STOP_TIMEOUT_MS = 30_000;
 
-const wrapped = (...args: string[]) => ['/bin/sh', '-c', readScript('backup-command.sh'), 'sh', ...args];
+const DATABASE_SCRIPTS = { ruche_postgresql: 'postgresql.sh', ruche_mysql: 'mysql.sh' } as const satisfies Record<
+  DatabaseFunction,
+  string
+>;
+
+/** Returns the arguments of an exec. The command of a recognized database gets the function that it calls. */
+function wrapped(mode: 'dump' | 'load', command: string, ...rest: string[]): string[] {
+  const [name, script] = Object.entries(DATABASE_SCRIPTS).find(([each]) => command.startsWith(`${each} `)) ?? [];
+  const text = script === undefined ? command : `${name}() {\n${readScript(script)}}\n${command}`;
+  return ['/bin/sh', '-c', readScript('backup-command.sh'), 'sh', mode, text, ...rest];
+}
+
 /** Matches the first line that the wrapper script writes to stderr. It has the ID of the command's process group. */
 const GROUP_LINE = /^group (\d{1,10})\n/;
 /** Stops a process group. It sends SIGTERM before SIGKILL, so that a script can release its locks. */
@@ -88,7 +99,7 @@ export async function* dump(
 export async function load(
   engines: HostEngines,
   limits: SpaceLimits,
-  { containerId, command, volumes }: LoadRequest,
+  { containerId, command, volumes }: Omit<LoadRequest, 'operationId'>,
   input: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<void> {

@@ -205,7 +205,7 @@ export async function verify(
   return await receiptOf(directory);
 }
 
-async function receiptOf(directory: string): Promise<string> {
+export async function receiptOf(directory: string): Promise<string> {
   const receipt = await identityOf(directory);
   if (receipt === undefined) throw failed('the staged data has disappeared');
   return receipt;

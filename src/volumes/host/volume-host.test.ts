@@ -23,6 +23,7 @@ import { resultOf } from '../streams.ts';
 import {
   isSnapshotRequest,
   isStandbyRequest,
+  isUpgradeRequest,
   PAUSE_LEASE_MS,
   type SyncPass,
   type VolumeRequest,
@@ -324,8 +325,9 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       runLocally(request, input, signal) {
         if (request.operation === 'prepare' || request.operation === 'fetch' || request.operation === 'compare-files')
           return expect.unreachable();
-        if (isSnapshotRequest(request) || isStandbyRequest(request) || request.operation === 'ulimits')
+        if (isSnapshotRequest(request) || isStandbyRequest(request) || isUpgradeRequest(request))
           return expect.unreachable();
+        if (request.operation === 'ulimits') return expect.unreachable();
         if (request.operation === 'send') passes.push(request.pass);
         const { host } = ['measure', 'send', 'digest'].includes(request.operation) ? source : target;
         return host.run(request, input, signal);

@@ -50,6 +50,7 @@ import {
   reserveInPool,
 } from './directories.ts';
 import { dump, load } from './dump.ts';
+import { findDatabases, hasChangedSince } from './inspection.ts';
 import { openMarkFiles } from './mark-files.ts';
 import { dataGenerationOf, skipRefusedMark, VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
@@ -139,6 +140,10 @@ export class VolumeHost {
         return await Array.fromAsync(request.volumes, (volume) => this.#check(volume, signal));
       case 'probe':
         return await probeHostPath(engines, request.path);
+      case 'find-databases':
+        return await findDatabases(engines, request, signal);
+      case 'find-changes':
+        return await hasChangedSince(engines, request, signal);
       case 'adopt':
         return yield* this.#step(request.volume.Name, signal, (inner) => adoptAnonymous(engines, request, inner));
       case 'supersede':

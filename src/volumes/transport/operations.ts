@@ -8,8 +8,9 @@
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import * as Type from 'typebox';
-import type { TaskImage } from '../../agent/index.ts';
+import type { StandInRequest, TaskImage } from '../../agent/index.ts';
 import {
+  type ContainerId,
   type ExpectedVolume,
   type FileComparisonRequest,
   LOCAL_SNAPSHOT_PREFIX,
@@ -114,7 +115,43 @@ export interface ForgetRequest {
   readonly isPreview?: true;
 }
 
+export interface DatabaseSearch {
+  /** Its name can be a host path. */
+  readonly volume: VolumeReference;
+  readonly subpath: string;
+  /** The directories to examine besides the usual ones, relative to the subpath. */
+  readonly paths: readonly string[];
+}
+
+/** One of the two servers of an upgrade. The paths are those in its container. */
+export interface UpgradeServer extends Omit<StandInRequest, 'id'> {
+  readonly mountPoint: string;
+  readonly directory: string;
+}
+
+/** The input of an `UpgradeRequest`, as JSON. */
+export interface UpgradePlan {
+  readonly volume: VolumeReference;
+  readonly old: UpgradeServer;
+  readonly new: UpgradeServer;
+}
+
+/** The requests that a node's `UpgradeHost` serves. */
+export type UpgradeRequest = { readonly operationId: string } & (
+  | { readonly operation: 'upgrade-rehearse'; readonly containerId: ContainerId }
+  | { readonly operation: 'upgrade-copy' }
+);
+
+export function isUpgradeRequest(request: NodeRequest): request is UpgradeRequest {
+  return request.operation.startsWith('upgrade-');
+}
+
+/** An upgrade reports its progress with one byte for this many that it has copied. */
+export const PROGRESS_UNIT_BYTES = 64 * 1_024;
+
 export type VolumeRequest =
+  | ({ readonly operation: 'find-databases' } & DatabaseSearch)
+  | { readonly operation: 'find-changes'; readonly volume: VolumeReference; readonly sinceMs: number }
   | ({ readonly operation: 'adopt' } & AdoptionRequest)
   | { readonly operation: 'probe'; readonly path: string }
   | { readonly operation: 'measure' | 'digest'; readonly volume: VolumeReference }
@@ -241,6 +278,7 @@ export type NodeRequest =
   | VolumeRequest
   | SnapshotRequest
   | StandbyRequest
+  | UpgradeRequest
   | { readonly operation: 'ulimits' }
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
   | { readonly operation: 'fetch'; readonly task: TaskPreview }
@@ -389,6 +427,9 @@ export const resultSchemas = {
   }),
   ulimits: Type.Array(Type.Object({ name: text, ceiling: Type.Number({ minimum: 0 }) }), { maxItems: MAX_ULIMITS }),
   adopt: Type.Boolean(),
+  'find-databases': Type.Array(Type.Object({ path: text, server: text }), { maxItems: 1_000 }),
+  'find-changes': Type.Boolean(),
+  'upgrade-rehearse': Type.Object({ receipt: receiptSchema, sizeBytes: sizeSchema }),
   import: receiptSchema,
   'stage-empty': receiptSchema,
   verify: receiptSchema,

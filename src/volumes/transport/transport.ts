@@ -24,6 +24,7 @@ import { type Clock, messageOf, RucheError, sanitizeLine, sleep } from '../../ba
 import { volumeTransfer } from '../../contract/index.ts';
 import type { FetchObstacle, Retirement } from '../../control/index.ts';
 import {
+  type ContainerId,
   type CopyReview,
   type ExpectedVolume,
   equalCanonical,
@@ -34,6 +35,7 @@ import {
   type Node,
   type NodeId,
   nameOf,
+  parseServer,
   type ReportedSnapshot,
   type SnapshotGroup,
   type SnapshotHolder,
@@ -52,6 +54,7 @@ import {
   type CommitRequest,
   type CommitResponse,
   type ComparisonRequest,
+  type DatabaseSearch,
   type LoadRequest,
   type NodeRequest,
   type NodeVolume,
@@ -72,6 +75,7 @@ import {
   type SyncSnapshot,
   type TakeRequest,
   type TaskPreview,
+  type UpgradePlan,
   type VolumeResults,
 } from './operations.ts';
 import { callOperation } from './wire.ts';
@@ -150,6 +154,35 @@ export class VolumeTransport {
   ): Promise<Array<{ Name: string; IsEmpty: boolean }>> {
     const states = await Array.fromAsync(paths, (path) => this.#result(nodeId, { operation: 'probe', path }, signal));
     return paths.flatMap((Name, at) => (states[at] === 'missing' ? [] : { Name, IsEmpty: states[at] === 'empty' }));
+  }
+
+  /** Returns the data directories of databases in a volume or a host path, and the servers that have written them. */
+  async findDatabases(nodeId: NodeId, search: DatabaseSearch, signal: AbortSignal) {
+    const found = await this.#result(nodeId, { operation: 'find-databases', ...search }, signal);
+    return found.flatMap(({ path, server: text }) => {
+      const server = parseServer(text);
+      return server === undefined ? [] : { path: sanitizeLine(path), server };
+    });
+  }
+
+  /** Reports whether a file of a volume has changed since a time of day, in milliseconds since the epoch. */
+  hasChangedSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#result(nodeId, { operation: 'find-changes', volume, sinceMs }, signal);
+  }
+
+  /** Prepares the staged volume of an upgrade, while the old server runs in a container. */
+  rehearseUpgrade(
+    nodeId: NodeId,
+    request: { readonly operationId: string; readonly containerId: ContainerId },
+    plan: UpgradePlan,
+    signal: AbortSignal,
+  ): Promise<VolumeResults['upgrade-rehearse']> {
+    return this.#result(nodeId, { operation: 'upgrade-rehearse', ...request }, signal, jsonInput(plan));
+  }
+
+  /** Copies the data into that volume, and yields the progress. It can be repeated. */
+  upgrade(nodeId: NodeId, operationId: string, plan: UpgradePlan, signal: AbortSignal): OperationStream {
+    return this.#call(nodeId, { operation: 'upgrade-copy', operationId }, signal, jsonInput(plan));
   }
 
   /** Returns the highest hard limit that a node allows, for each ulimit that has a known one. */

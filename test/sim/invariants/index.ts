@@ -19,6 +19,7 @@ import { featureLevelSupported } from './feature-level-supported.ts';
 import { globalUpdatesPassFullNodes } from './global-updates-pass-full-nodes.ts';
 import { historyWithinLimit } from './history-within-limit.ts';
 import { holdsMatchNeeds } from './holds-match-needs.ts';
+import { imagesOpenTheirData } from './images-open-their-data.ts';
 import { indexesMatchTables } from './indexes-match-tables.ts';
 import type { Invariant } from './invariant.ts';
 import { jobsMatchSpec } from './jobs-match-spec.ts';
@@ -72,6 +73,7 @@ export const invariants: readonly Invariant[] = [
   writesStayReachable,
   failoversAreSafe,
   dataSurvives,
+  imagesOpenTheirData,
   holdsMatchNeeds,
   standbysAreSound,
   copiesAreConsistent,

@@ -129,6 +129,8 @@ const memberSchema = Type.Object(
     after: Type.Optional(Type.String()),
     /** The name of its volume, if it is not named after the service. */
     volume: Type.Optional(Type.String()),
+    /** The major version of the PostgreSQL server that it runs. */
+    database: Type.Optional(Type.String()),
     hasAnonymousVolume: Type.Optional(Type.Boolean()),
     hasSnapshots: Type.Optional(Type.Boolean()),
     hasStandby: Type.Optional(Type.Boolean()),
@@ -147,6 +149,7 @@ export const stackActionSchema = Type.Union([
     ignoresVolumes: Type.Optional(Type.Boolean()),
     /** The user leaves out `--allow-empty-volumes`, so the plan is refused if a node that may have a volume does not respond. */
     needsAllNodes: Type.Optional(Type.Boolean()),
+    upgradesData: Type.Optional(Type.Boolean()),
   }),
   request('rollback', { stack, revision: Type.Optional(Type.Integer()), withData: Type.Optional(Type.Boolean()) }),
   request('cancel', { stack }),

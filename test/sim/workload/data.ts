@@ -42,6 +42,8 @@ const params: ServiceParams = {
   volume: 'require',
 };
 
+export { params as databaseParams };
+
 const deployment = {
   kind: 'deploy',
   stack: DATA_STACK,

@@ -13,6 +13,8 @@ import {
   unrestrictedCaller,
 } from '../../../src/control/index.ts';
 import {
+  DATABASE_DIRECTORY_LABEL,
+  DATABASE_SERVER_LABEL,
   hostInPreview,
   parsePreviewStack,
   previewStackName,
@@ -29,6 +31,7 @@ import { simulatedExamination } from '../world/leader-jobs.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
 import { OVERLAPPER } from './data.ts';
+import { examineDatabases } from './databases.ts';
 import { secretContent } from './secrets.ts';
 import { buildSpec } from './service-spec.ts';
 import { adoptAnonymousVolumes, gatherVolumes, observeAnonymousLedger } from './stack-volumes.ts';
@@ -175,7 +178,9 @@ export async function sendStackAction(
       async (_nodeId, query) => simulatedExamination(query),
       new AbortController().signal,
     );
-    const plan = (view: View, now: Instant) => planDeployment(view, request, { ...inputs, running, now }, steps);
+    const databases = examineDatabases(world, draft);
+    const plan = (view: View, now: Instant) =>
+      planDeployment(view, request, { ...inputs, running, databases, now }, steps);
 
     const { preparations } = plan(manager.view(), manager.storeNow()).proposed;
     const acknowledgeLedger = volumes && observeAnonymousLedger(world);
@@ -199,7 +204,8 @@ function planRequestOf(action: Extract<StackAction, { kind: 'deploy' | 'rollback
   if (action.kind === 'remove') return { kind: 'removal', stack, forgetsVolumes: action.forgetsVolumes };
   if (action.kind === 'rollback')
     return { kind: 'rollback', stack, revision: action.revision, withData: action.withData };
-  const sent = { ...requestOf(stack, action.services), AllowsEmptyVolumes: !action.needsAllNodes };
+  const upgraded = action.upgradesData && { UpgradedData: [`${stack}_db`] };
+  const sent = { ...requestOf(stack, action.services), AllowsEmptyVolumes: !action.needsAllNodes, ...upgraded };
   return { kind: 'deploy', accepted: runToCompletion(acceptStackRequest(stack, sent)), sent };
 }
 
@@ -227,6 +233,10 @@ export function requestOf(stack: string, members: readonly StackMember[]): Stack
           ...spec.Labels,
           ...Labels,
           ...restoreLabel,
+          ...(member.database && {
+            [DATABASE_SERVER_LABEL]: `PostgreSQL ${member.database}`,
+            [DATABASE_DIRECTORY_LABEL]: '/data',
+          }),
           ...(hasSnapshots && { 'ruche.volume.snapshots': '1h' }),
           ...(hasStandby && { 'ruche.volume.standby': '5s' }),
           ...(hasStandby && !failsOver && { 'ruche.unreachable.action': 'keep' }),

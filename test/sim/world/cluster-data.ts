@@ -37,6 +37,7 @@ import {
   standbySteps,
 } from '../../../src/volumes/index.ts';
 import type { Micros } from '../virtual/index.ts';
+import { UPGRADED_ENTRY } from '../workload/databases.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -220,11 +221,20 @@ export class ClusterData {
         return taken.length === names.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       },
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
+      rehearseUpgrade: (operation, signal) => stage(operation, signal, async () => []),
+      upgrade: async (operation, signal) => {
+        const { NodeID } = operation.Spec.Target;
+        await stage(operation, signal, async (name) => {
+          if (await call(NodeID, signal, (host) => isInUse(host, name))) throw new Error(`${name} is in use`);
+          return [...(await read(NodeID, name, signal)).entries, UPGRADED_ENTRY];
+        });
+        return undefined;
+      },
       swap: (operation, signal) =>
         call(operation.Spec.Target.NodeID, signal, (host) =>
           swapStaged(host, operation, signal, (name, entries, previous) => {
             const { Source, Stack } = operation.Spec;
-            if (changesNode(Source) || Source.Kind === 'conversion') return;
+            if (changesNode(Source) || Source.Kind === 'conversion' || Source.Kind === 'upgrade') return;
             if (Source.Kind === 'dump') return void this.discarded.delete(name);
             this.discarded.set(
               name,

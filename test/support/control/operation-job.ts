@@ -12,6 +12,8 @@ export const noOperationIo: VolumeOperationIo = {
   clone: noIo,
   preserve: noIo,
   stageEmpty: noIo,
+  rehearseUpgrade: noIo,
+  upgrade: noIo,
   swap: noIo,
   load: noIo,
   revert: noIo,

@@ -4,6 +4,7 @@ import {
   acceptStackRequest,
   cancelDeployment,
   checkRestarts,
+  type DatabaseInputs,
   type DeploymentPlan,
   latestRecord,
   type OperationRequest,
@@ -203,6 +204,9 @@ export class StackWorld extends World {
   /** Returns how the running release behaves. In a world without this method, releases are not compared. */
   examine?(plan: ExaminationPlan): Examinations;
 
+  /** Returns what the volumes of the databases contain. In a world without this method, they are not examined. */
+  examineDatabases?(plan: DeploymentPlan): DatabaseInputs;
+
   /** Plans a request for any stack, and commits the plan. */
   submit(request: PlanRequest, timeoutMs?: number, acceptedStatus?: number): StartedPlan {
     const context = { now: this.clock.now(), random: this.random };
@@ -211,6 +215,7 @@ export class StackWorld extends World {
     const inputs = {
       ...gathered,
       acceptedStatus,
+      databases: this.examineDatabases?.(planDeployment(this.view, request, gathered)),
       running: this.examine?.(planBaselineExamination(this.view, changes())),
     };
     // As in the API, the user sees the findings of the first plan.

@@ -92,6 +92,7 @@ const IMAGE_LABEL_FIELD = 'deploy.labels.com.docker.stack.image';
 /** The labels that a deployment adds by itself. They would only clutter the plan of a new service. */
 const impliedFields = new Map([
   ['deploy.labels.ruche.startup', 'compose'],
+  ['deploy.labels.ruche.database.check', 'true'],
   ['deploy.labels.ruche.may-complete', 'true'],
   ['deploy.labels.ruche.update.overlap', 'if-listening'],
   ['deploy.labels.ruche.update.strategy', 'one-then-all'],

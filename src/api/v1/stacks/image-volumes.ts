@@ -14,11 +14,12 @@ import {
   anonymousPaths,
   filesDataByHostname,
   findDataDirectory,
+  findServer,
   imageReferenceOf,
   isMutableReference,
   pinnedReference,
   pinOf,
-  recognizeDatabase,
+  type RevisionService,
   type Service,
   type ServiceSpec,
   stackId,
@@ -45,7 +46,11 @@ export interface DeclaredVolumes {
 /** Reads the volumes that the images of a request declare. Its tags must have been resolved. */
 export async function readImageVolumes(
   { swarm, imageCopies, clock }: ApiPorts,
-  { stack, services, built }: AcceptedRequest,
+  {
+    stack,
+    services,
+    built,
+  }: Pick<AcceptedRequest, 'stack' | 'built'> & { readonly services: readonly RevisionService[] },
   signal: AbortSignal,
 ): Promise<DeclaredVolumes> {
   const images = imageCopies?.();
@@ -73,7 +78,7 @@ export async function readImageVolumes(
       return [];
     }
   };
-  const read = async ({ Spec, Pin, Credentials }: AcceptedRequest['services'][number]) => {
+  const read = async ({ Spec, Pin, Credentials }: RevisionService) => {
     const reference = imageReferenceOf(Spec);
     const { Name = '' } = Spec;
     if (images === undefined) return;
@@ -101,10 +106,13 @@ export async function readImageVolumes(
       // A stack that has never been deployed has no volumes from earlier builds.
       const mayBeHidden = built.has(Name) && Pin?.Source === 'cluster' && view.get('stack', stackId(stack));
       const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : [];
+      const server = findServer(Spec, settings);
       paths.set(Name, {
         volumes,
         withChangedFiles,
-        database: recognizeDatabase(Spec, settings),
+        database: server?.name,
+        databaseVersion: server?.version,
+        hasHealthCheck: Boolean(settings.HealthTest?.length) || undefined,
         dataDirectory: findDataDirectory(Spec, settings),
         filesDataByHostname: filesDataByHostname(Spec, settings) || undefined,
       });

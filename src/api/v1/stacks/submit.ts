@@ -25,6 +25,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
 import { planDataMoves } from './data-moves.ts';
 import { checkDataRollback } from './data-rollback.ts';
+import { examineDatabases } from './databases.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
 import { planPreviewData } from './preview-data.ts';
@@ -101,7 +102,11 @@ async function submit(
   // Only the operators of a stack get this far, and they can inspect its services anyway.
   const showsValues = booleanParameter(exchange, 'show-values');
   const timeoutMs = timeoutSeconds ? timeoutSeconds * 1_000 : undefined;
-  const decide = (view: View, now: Instant, gathered?: Pick<PlanInputs, 'running' | 'volumeSteps'>): DeploymentPlan => {
+  const decide = (
+    view: View,
+    now: Instant,
+    gathered?: Pick<PlanInputs, 'running' | 'volumeSteps' | 'databases'>,
+  ): DeploymentPlan => {
     if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
     const decided = planDeployment(view, request, {
       ...inputs,
@@ -131,8 +136,11 @@ async function submit(
     preceding.push(await planPreviewData(ports, exchange, draft, forecast));
   }
   const volumeSteps = preceding.flatMap(({ steps }) => steps);
-  const gathered = { running, ...(volumeSteps.length > 0 && { volumeSteps }) };
-  const isComplete = running === undefined && volumeSteps.length === 0;
+  // A request that is only checked has unread images, and a restored stack gets its volumes from the trash.
+  const databases = comparesRelease ? await examineDatabases(ports, draft, signal) : undefined;
+  const asksForUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
+  const gathered = { running, databases, ...(volumeSteps.length > 0 && { volumeSteps }) };
+  const isComplete = running === undefined && volumeSteps.length === 0 && !databases?.servers.size && !asksForUpgrade;
   const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });

@@ -5,13 +5,16 @@ import {
   backupStateOf,
   controlError,
   isPreview,
+  NO_BUILT_IN_DUMP,
   servicesToBackUp,
   stackOf,
   stateBackupRequest,
+  withDump,
 } from '../../../control/index.ts';
-import { CLUSTER_BACKUP, COMMAND, newId, type Service } from '../../../model/index.ts';
+import { CLUSTER_BACKUP, COMMAND, hasDump, newId, type Service } from '../../../model/index.ts';
 import { backupStatuses, describeBackups } from '../../../status/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { findObject, findSubject } from '../../lookup/objects.ts';
@@ -47,14 +50,21 @@ export function backupHandlers(ports: ApiPorts) {
       return json(status);
     },
     'GET /services/{id}/backup': describe,
-    'POST /services/{id}/backup': async (exchange, { CopiesFiles = false, AcceptsSize }) => {
-      const request = { ID: newId(ports.random), CopiesFiles, ...(AcceptsSize && { AcceptsSize }) };
+    'POST /services/{id}/backup': async (exchange, { CopiesFiles = false, WithDump, AcceptsSize }) => {
+      if (CopiesFiles && WithDump) throw invalid('CopiesFiles and WithDump exclude each other');
+      const request = {
+        ID: newId(ports.random),
+        CopiesFiles,
+        ...(WithDump && { WithDump }),
+        ...(AcceptsSize && { AcceptsSize }),
+      };
       await change(exchange, (view, service, now) => {
         // The repository never expires the last snapshots of a volume, so they would outlast the preview.
         if (isPreview(view, stackOf(service)))
           throw controlError('preview-refused', {
             reason: `a preview has no backups; to save its data, use "${COMMAND.volumeExport}"`,
           });
+        if (WithDump && !hasDump(withDump(service).Spec)) throw invalid(NO_BUILT_IN_DUMP);
         return backupRequest(view, service, request, now);
       });
       return describe(exchange);

@@ -133,7 +133,7 @@ export function describeOperation(view: View, operation: VolumeOperation): Volum
 
 function nameOfSource(source: VolumeSource): string {
   if (changesNode(source)) return source.Hostname;
-  if (source.Kind === 'upload' || source.Kind === 'conversion') return source.Kind;
+  if (source.Kind === 'upload' || source.Kind === 'conversion' || source.Kind === 'upgrade') return source.Kind;
   if (source.Kind === 'local-snapshot') return source.SnapshotIDs.map((id) => id.slice(0, 8)).join(', ');
   const snapshots = source.Kind === 'dump' ? [source.Snapshot] : source.Snapshots;
   return snapshots.map(({ ID }) => ID.slice(0, 8)).join(', ');

@@ -39,6 +39,7 @@ import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { newerCopyWarnings, replacementsOf } from './newer-copies.ts';
 import { volumesOnTarget } from './operations.ts';
+import { requireCurrentDump } from './stale-dump.ts';
 
 export function restoreHandlers(ports: ApiPorts) {
   const exports = new Set<Exchange>();
@@ -158,6 +159,9 @@ export async function prepareRestore(
 
   const decided = decide(initial, request.Node);
   const { spec, services, restarted, moved, warnings } = decided;
+  const [first] = snapshots;
+  if (first?.Kind === 'dump' && request.Stack === undefined && !request.AcceptsDataLoss)
+    await requireCurrentDump(ports, initial, decided, first, signal);
   const newerCopies = await newerCopyWarnings(ports, exchange, initial, replacementsOf(initial, spec, snapshots));
   const doubts = snapshots
     .filter(({ Local }) => Local?.IsUnverified)

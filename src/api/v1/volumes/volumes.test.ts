@@ -33,6 +33,8 @@ const volumes: VolumesPort = {
   forgetVolume: async () => undefined,
   ulimitCeilings: async () => ({}),
   findPaths: async () => [],
+  findDatabases: async () => [],
+  hasChangedSince: () => expect.unreachable(),
   readManifest: async () => ({ entries: [], layers: [] }),
   adoptAnonymous: async () => false,
   async stageImport(_node, _staging, _size, archive) {

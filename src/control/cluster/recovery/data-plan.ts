@@ -1,6 +1,7 @@
 import { formatBytes, formatTimestamp } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
+  backupTimeOf,
   commandOf,
   describeSpread,
   describeVolumes,
@@ -136,7 +137,7 @@ function matchPeers(
     (other) => other !== record && other.Claims.some(({ ServiceID }) => memberIds.has(ServiceID)),
   );
   const chosen = peers.flatMap((peer) => snapshotsOfRecord(peer, snapshots).at(-1) ?? []);
-  const previous = snapshotsOfRecord(record, snapshots).findLast(({ Time }) => Time !== newest.Time);
+  const previous = snapshotsOfRecord(record, snapshots).findLast((each) => backupTimeOf(each) !== backupTimeOf(newest));
   return matchOlderBackup(newest, chosen, previous === undefined ? [] : [previous]);
 }
 
@@ -171,7 +172,8 @@ export function snapshotsOfRecord(record: VolumeRecord, snapshots: readonly Back
 function newerDumpWarnings(record: VolumeRecord, chosen: BackupSnapshot | undefined, all: readonly BackupSnapshot[]) {
   const dump = all.findLast(({ Kind, VolumeIDs }) => Kind === 'dump' && VolumeIDs?.includes(record.ID));
   if (chosen === undefined || dump === undefined) return [];
-  if (dump.ServiceID !== chosen.ServiceID || Date.parse(dump.Time) <= Date.parse(chosen.Time)) return [];
+  if (dump.ServiceID !== chosen.ServiceID || Date.parse(backupTimeOf(dump)) <= Date.parse(backupTimeOf(chosen)))
+    return [];
   return [
     `the dump of ${dump.Service} from ${formatTimestamp(dump.Time)} is newer than the backup of ${record.Name}, but it may not cover that volume; see: ${commandOf({ Kind: 'search-snapshots', Name: record.Name })}`,
   ];

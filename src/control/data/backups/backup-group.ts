@@ -2,6 +2,7 @@
 import {
   archivedMounts,
   hasBackupSchedule,
+  hasDump,
   isHostPath,
   isJob,
   type Service,
@@ -37,7 +38,7 @@ export function backupGroupOf(view: View, service: Service): readonly Service[] 
 /** Returns the services that have backup settings, and one writer of each other volume. It has one member of each group. */
 export function servicesToBackUp(view: View): Service[] {
   const isPreview = ({ Spec }: Service) => view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''))?.Preview;
-  const hasSettings = ({ Spec }: Service) => hasBackupSchedule(Spec) || Spec.Labels?.['ruche.backup.command'];
+  const hasSettings = ({ Spec }: Service) => hasBackupSchedule(Spec) || hasDump(Spec);
   const chosen = new Set([...view.list('service')].filter(hasSettings));
   for (const { Name, Claims } of view.list('volumeRecord')) {
     const writers = isHostPath(Name) ? [] : Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);

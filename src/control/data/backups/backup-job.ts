@@ -14,7 +14,7 @@ import { nodesAffectedBy } from '../../placement/groups/index.ts';
 import { needsPrimary } from '../../replicas/tasks/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { allOf, putIfUnchanged } from '../../runtime/writes.ts';
-import { activeDumpRestores, changedOperation, isInRecovery } from '../../volumes/records/index.ts';
+import { activeOperations, changedOperation, isInRecovery } from '../../volumes/records/index.ts';
 import { backupGroupOf } from './backup-group.ts';
 import { findArchivedMounts } from './backup-plan.ts';
 import { storedError } from './errors.ts';
@@ -208,7 +208,7 @@ interface FinishedAttempt {
 /** Returns the update of one subject's backup record, and its new snapshots with all volumes that they cover. */
 function updateOfRecord(
   view: View,
-  { subject, service, record }: BackupState,
+  { subject, service, record, pendingRequest }: BackupState,
   result: Pick<BackupResult, 'snapshots' | 'errors'>,
   { Location, startedAt, now, acceptsSize, requestId }: FinishedAttempt,
 ): { readonly update: Transaction; readonly covering: readonly SavedSnapshot[] } {
@@ -224,7 +224,7 @@ function updateOfRecord(
   const SucceededAt = hasFailed ? lastSuccess : startedAt;
   const saved = result.snapshots
     .map((one) => ({ ...one, Volumes: one.Volumes.slice(0, MAX_RECORDED_VOLUMES) }))
-    .map((one) => comparedWith(one, findPredecessor(one, earlier), acceptsSize));
+    .map((one) => comparedWith(one, findPredecessor(one, pendingRequest?.FollowsUpgrade ? [] : earlier), acceptsSize));
   const keyOf = ({ Kind, NodeID, Volumes }: SavedSnapshot) => `${Kind}/${NodeID}/${Volumes}`;
   const superseded = new Set(saved.map(keyOf));
   const kept = hasFailed ? earlier.filter((snapshot) => !superseded.has(keyOf(snapshot))) : [];
@@ -307,9 +307,10 @@ function withFormerSize(snapshot: SavedSnapshot, previous: SavedSnapshot, accept
   return hasShrunk ? { ...uncompared, FormerSizeBytes } : uncompared;
 }
 
-/** Reports whether a dump is being restored into a service or its stack. The data is incomplete then, so backups wait. */
+/** Reports whether a dump or an upgrade is being loaded into a service or its stack. The data is incomplete then, so backups wait. */
 function awaitsRestore(view: View, { ID, Spec: { Labels } }: Service): boolean {
-  return activeDumpRestores(view).some(({ Spec: { Stack, MovedSlots }, Status }) => {
+  return activeOperations(view).some(({ Spec: { Source, Stack, MovedSlots }, Status }) => {
+    if (Source.Kind !== 'dump' && Source.Kind !== 'upgrade') return false;
     const isInStack = Stack !== undefined && Stack === Labels?.[STACK_LABEL];
     return Status.Phase !== 'staging' && (isInStack || MovedSlots.some(({ ServiceID }) => ServiceID === ID));
   });

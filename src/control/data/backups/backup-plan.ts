@@ -1,5 +1,7 @@
 import {
   archivedMounts,
+  DUMP_LABEL,
+  dumpCommandOf,
   hasInheritedDump,
   isJob,
   labelValue,
@@ -21,6 +23,15 @@ import {
   replicasOf,
   writersOfRecord,
 } from '../../volumes/records/index.ts';
+
+export const NO_BUILT_IN_DUMP =
+  'no deployment has recognized PostgreSQL, MariaDB or MySQL in the service, so a dump needs the label ruche.backup.command';
+
+/** Returns a service as a backup sees it for which a user has requested a dump. */
+export function withDump(service: Service): Service {
+  const Labels = { ...service.Spec.Labels, [DUMP_LABEL]: 'true' };
+  return { ...service, Spec: { ...service.Spec, Labels } };
+}
 
 /** What to save of one replica. */
 export interface BackupTarget {
@@ -53,12 +64,13 @@ export function findArchivedMounts(view: View, service: Service): readonly Mount
  * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
  * There is always a target or an error, except for a job that has not run yet. A replica with a dump can have a second target for its files.
  *
- * @param copiesFiles Ignores the label `ruche.backup.command`.
+ * @param copiesFiles Saves the files, and no dump.
  */
 export function planBackup(view: View, service: Service, copiesFiles: boolean): BackupPlan {
-  const command = copiesFiles ? undefined : labelValue(service.Spec, 'ruche.backup.command');
+  const command = copiesFiles ? undefined : dumpCommandOf(service.Spec);
   const targets: BackupTarget[] = [];
   const errors: string[] = [];
+  if (!copiesFiles && command === undefined && labelValue(service.Spec, DUMP_LABEL)) errors.push(NO_BUILT_IN_DUMP);
   /** The volumes that already have a target. Replicas on one node can share a volume, which is then saved once. */
   const planned = new Set<string>();
   const replicas = replicasOf(view, service).sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0));
@@ -132,7 +144,8 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
   // The author of the command was authorized only for the current spec. A task of an earlier spec may have more
   // privileges, so the command runs there only if that spec had the same command.
   const Labels = view.template(service.ID, runningTask.Internal.SpecVersion)?.ServiceLabels ?? {};
-  if (isOutdated(view, service, runningTask) && labelValue({ Labels }, 'ruche.backup.command') !== command)
+  const earlier = dumpCommandOf({ Labels: { ...Labels, [DUMP_LABEL]: 'true' } });
+  if (isOutdated(view, service, runningTask) && earlier !== command)
     return 'runs an earlier spec; the new backup command runs once it is updated';
   return { node, slot, volumes, dump: { containerId, command } };
 }

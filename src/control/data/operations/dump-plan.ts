@@ -12,7 +12,7 @@ import {
   desiredReplicas,
   isImplausiblySmall,
   isJob,
-  labelValue,
+  loadCommandOf,
   type Node,
   nameOf,
   nextLoader,
@@ -28,8 +28,6 @@ import { impossible } from './errors.ts';
 
 const LABEL = 'ruche.backup.restore-command';
 const ALTERNATIVE = 'or save the dump to a file with --output';
-
-const loadCommandOf = ({ service }: Replica) => labelValue(service.Spec, LABEL);
 
 export function findNamesake(
   replicas: readonly Replica[],
@@ -57,7 +55,7 @@ export function findLoader(
   );
   const owner =
     findNamesake(claimants, snapshot) ??
-    claimants.find(loadCommandOf) ??
+    claimants.find(({ service }) => loadCommandOf(service.Spec)) ??
     findNamesake(replicas, snapshot) ??
     claimants[0];
   // The member that was dumped may have been scaled away.
@@ -77,7 +75,7 @@ export function findLoader(
 
   const { service, slot: Slot } = replica;
   const name = nameOf('service', service);
-  const Command = loadCommandOf(replica);
+  const Command = loadCommandOf(service.Spec);
   if (Command === undefined)
     throw impossible(`${name} has no command that loads a dump; set the service label ${LABEL}, ${ALTERNATIVE}`);
   if (![...view.tasksOfSlot(service.ID, Slot)].some(isLive))

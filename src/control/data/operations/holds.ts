@@ -31,6 +31,12 @@ function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
   if (Status.Phase === 'staging' || !isChangingData(operation)) return holds;
   const Reason = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
   if (Source.Kind === 'node') return holds.set(ID, { Slots: HeldSlots, StopsInOrder: true, Reason });
+  if (Source.Kind === 'upgrade') {
+    const { ClientSlots } = Source;
+    const Slots = [...new Set([...HeldSlots, ...ClientSlots])];
+    if (Status.Phase !== 'opening') holds.set(ID, { Slots, UpdatesTasks: true, StopsInOrder: true, Reason });
+    return holds.set(`${ID}:clients`, { Slots: ClientSlots, StopsInOrder: true, Reason });
+  }
   if (Source.Kind !== 'dump') return holds.set(ID, { Slots: HeldSlots, Reason });
 
   // The replica that loads a dump starts and stops while its clients stay held, so they have a hold of their own.

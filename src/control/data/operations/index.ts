@@ -41,4 +41,5 @@ export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';
 export { approvalOf, volumeStepCreation } from './step-plan.ts';
 export type { OperationPlan, StepInput, StepResult, VolumeOperationIo } from './steps.ts';
+export { planUpgrade } from './upgrade.ts';
 export { operationAbort, phaseCompletion } from './writes.ts';

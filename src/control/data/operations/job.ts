@@ -14,7 +14,7 @@ import { abandonment, operationAbort, phaseCompletion, phaseFailure, statusUpdat
 
 const HOUR_MS = 3_600_000;
 const HISTORY_MS = 24 * HOUR_MS;
-const AWAITED_TABLES: readonly string[] = ['task', 'node', 'service', 'volumeRecord'];
+const AWAITED_TABLES: readonly string[] = ['task', 'node', 'service', 'stack', 'volumeRecord'];
 
 type Action =
   | ({ readonly name: 'proceed'; readonly phase: OperationPhase } & Pick<Transition, 'io' | 'retriesRefusal'>)

@@ -122,7 +122,8 @@ export function operationProgress(
   progress: Pick<Status, 'ProgressBytes' | 'TotalBytes'>,
 ): Transaction | undefined {
   const operation = findOperation(view, id);
-  if (operation?.Status.Phase !== 'staging' && operation?.Status.Phase !== 'loading') return undefined;
+  if (operation === undefined || !['staging', 'loading', 'upgrading'].includes(operation.Status.Phase))
+    return undefined;
   return statusUpdate(view, operation, progress, view.storeTime);
 }
 

@@ -41,7 +41,8 @@ export function workingClients(
   { Spec: { Source, Stack, HeldSlots } }: VolumeOperation,
   now: Instant,
 ): ServiceId[] {
-  if (changesNode(Source) || Stack === undefined || HeldSlots.length === 0) return [];
+  // The deployment of an upgrade judges the clients, which may need their new version.
+  if (changesNode(Source) || Source.Kind === 'upgrade' || Stack === undefined || HeldSlots.length === 0) return [];
   const observation = { since: now, now, version: 'any' } as const;
   return [...view.find('service', 'stack', Stack)]
     .filter((service) => !isJob(service.Spec) && replicasOf(view, service, observation).replicas.every(isSettled))

@@ -68,6 +68,13 @@ export interface VolumeOperationIo {
   preserve: Step;
   /** Checks that the dump can be read, and stages empty volumes. Returns `Receipts`. */
   stageEmpty: Step;
+  /**
+   * Initializes a staged volume with the new image of a database, and loads only the schema while the old server still
+   * runs. Returns `Receipts` and `TotalBytes`.
+   */
+  rehearseUpgrade: Step;
+  /** Copies the data of the stopped database into that volume, and compares the two. */
+  upgrade: Step;
   /** Gives the staged volumes their real names. Returns `KeptVolumes` or `refusal`. If it rejects, the outcome is unknown. */
   swap: Step;
   /**

@@ -11,6 +11,7 @@ import * as move from './move.ts';
 import * as restore from './restore.ts';
 import * as start from './start.ts';
 import type { Verdict, VolumeOperationIo } from './steps.ts';
+import * as upgrade from './upgrade.ts';
 
 export interface Transition {
   readonly next: OperationPhase;
@@ -44,6 +45,7 @@ const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, nex
 /** A move never changes its source, so until the tasks start on the target, any failure can abort it. */
 const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
 const onStandby = { findLoss: failover.findLoss, onFailure: 'abort' } as const;
+const beforeSwitch = { findLoss: upgrade.findLoss, onFailure: 'abort' } as const;
 const awaitingLoader = { dueAt: dump.loaderDueAt, onFailure: 'revert' } as const;
 
 const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, Transition>>> = {
@@ -98,6 +100,21 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     staging: { ...onTarget, dueAt: restore.uploadDeadline, conclude: restore.expireUpload, next: 'stopping' },
     stopping,
     swapping,
+    starting,
+  },
+  upgrade: {
+    staging: { ...beforeSwitch, io: 'rehearseUpgrade', attempts: 3, next: 'stopping' },
+    stopping: { ...beforeSwitch, dueAt: whenStopped, next: 'upgrading' },
+    upgrading: { ...beforeSwitch, io: 'upgrade', attempts: 2, next: 'swapping' },
+    swapping: { ...swapping, next: 'switching' },
+    switching: { dueAt: upgrade.whenSwitched, next: 'opening', onFailure: 'report' },
+    opening: {
+      findLoss: restore.findDownTarget,
+      dueAt: upgrade.whenOpen,
+      conclude: upgrade.requestBackup,
+      next: 'starting',
+      onFailure: 'report',
+    },
     starting,
   },
   dump: {

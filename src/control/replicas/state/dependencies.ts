@@ -1,5 +1,6 @@
 /** `depends_on` outside of deployments. After a reboot, all tasks start at once, and many exit until their database is up. */
 import {
+  checkedDatabaseOf,
   hasHttpRoutes,
   isJob,
   liveRevisionOf,
@@ -22,7 +23,9 @@ import { replicasOf } from './service.ts';
 export const RETRY_PERIOD_MS = 120_000;
 
 /** Reports whether the spec has a check that a new task must pass before it is ready. */
-export function hasCheck({ Labels, TaskTemplate }: ServiceSpec): boolean {
+export function hasCheck(spec: ServiceSpec): boolean {
+  if (checkedDatabaseOf(spec) !== undefined) return true;
+  const { Labels, TaskTemplate } = spec;
   const container = TaskTemplate?.ContainerSpec;
   const [test = 'NONE'] = container?.Healthcheck?.Test ?? [];
   return test !== 'NONE' || hasHttpRoutes(Labels) || probesOf(container).some(({ kind }) => kind === 'Readiness');

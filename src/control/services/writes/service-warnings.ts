@@ -11,6 +11,7 @@ import {
   desiredReplicas,
   type Explanation,
   hasBackupSchedule,
+  hasDump,
   hasRequiredData,
   hasSnapshots,
   hasStandby,
@@ -172,12 +173,11 @@ function restoreWarnings({ Labels = {} }: ServiceSpec): readonly string[] {
 /** Names the writable mounts that scheduled backups leave out. */
 function backupWarnings(spec: ServiceSpec): readonly string[] {
   if (!hasBackupSchedule(spec)) return [];
-  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
-  const omitted = hasDump
+  const omitted = hasDump(spec)
     ? mountsWithoutBackup(spec).map(({ Target = '' }) => Target)
     : targetsWithoutBackup(spec.TaskTemplate);
   if (omitted.length === 0) return [];
-  const advice = hasDump
+  const advice = hasDump(spec)
     ? `if the dump has that data, add the label ${DUMP_ONLY_LABEL}=true`
     : 'use ruche.backup.command for other data';
   return [`backups do not include ${formatList(omitted)}, because they copy only named local volumes: ${advice}`];
@@ -191,11 +191,10 @@ function pauseWarnings(spec: ServiceSpec): readonly string[] {
   if (plain.length === 0) return [];
   const pause = `each backup pauses the tasks while it copies ${formatList(plain.map(({ Target = '' }) => Target))}`;
   if (hasSnapshots(spec)) return [`${pause}, because ruche.volume.ignore excludes that from the snapshots`];
-  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
   const dumpOnly = `the label ${DUMP_ONLY_LABEL}=true`;
   const remedies = [
     ...(spec.Mode?.Global === undefined ? ['add the label ruche.volume.snapshots=24h'] : []),
-    ...(hasDump ? [`add ${dumpOnly} if the dump has all of the data`] : []),
+    ...(hasDump(spec) ? [`add ${dumpOnly} if the dump has all of the data`] : []),
   ];
   return [`${pause}: to avoid that, ${remedies.join(', or ') || `add ruche.backup.command and ${dumpOnly}`}`];
 }

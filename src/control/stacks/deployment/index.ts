@@ -53,6 +53,14 @@ export {
   stacksWithPreparations,
 } from './plan/submission/previews.ts';
 export type { Submission } from './plan/submission/submit.ts';
+export {
+  changedDatabases,
+  type DatabaseInputs,
+  type DatabaseQuery,
+  databaseQueries,
+  type FoundDatabase,
+} from './plan/volumes/database-files.ts';
+export { databaseLabels } from './plan/volumes/databases.ts';
 export type { FoundVolume, VolumeInventory } from './plan/volumes/existing-volumes.ts';
 export { seededMounts } from './plan/volumes/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
@@ -74,6 +82,7 @@ export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volume
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
+export { upgradedServiceOf } from './rollout/data-upgrade.ts';
 export { cancelDeployment, describeDataRollback, stopDeployment } from './rollout/fail-deployment.ts';
 export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './rollout/failure-log.ts';
 export { stackLoop } from './rollout/loop.ts';

@@ -127,7 +127,7 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
     isInCurrentIteration(service, newest) && (!isAssigned(newest) || shouldRestart(view, service, newest));
   const isFinal = isJob(service.Spec) && !mayRepeatJob();
   const startDelay = startDelayFor(view, newest, context.now, 0);
-  // Of all holds, only that of a move stops tasks in order.
+  // Of all holds, only those of a move and an upgrade stop tasks in order.
   const isPlanned = hold.Spec.StopsInOrder === true && letsRequestsWait(view, service);
   const replacement = { slotRef, startDelay, isPlanned };
   const replacements = hasReplacement || isFinal ? [] : [createTask(service, replacement, context)];

@@ -12,7 +12,7 @@ import type { Changed, View } from '../../../../store/index.ts';
 import type { EventSubject } from './swarm-events.ts';
 
 /** The types are part of the API, so they differ from the words that people read. */
-const EVENT_TYPES = { ...OPERATION_NOUNS, upload: 'restore', conversion: 'conversion' } as const;
+const EVENT_TYPES = { ...OPERATION_NOUNS, upload: 'restore', conversion: 'conversion', upgrade: 'conversion' } as const;
 
 /** Returns an event if a change records the end of a backup, or the start or the end of a volume operation. */
 export function backupEvent(changed: Changed, view: View): EventSubject | undefined {

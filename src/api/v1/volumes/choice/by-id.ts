@@ -48,8 +48,8 @@ function findDumpBeside(
   all: readonly BackupSnapshot[],
 ): BackupSnapshot | undefined {
   return all.find(
-    ({ Kind, Time, ServiceID, Slot }) =>
-      Kind === 'dump' && Time === files?.Time && ServiceID === files.ServiceID && Slot === files.Slot,
+    ({ Kind, Time, FilesTime = Time, ServiceID, Slot }) =>
+      Kind === 'dump' && FilesTime === files?.Time && ServiceID === files.ServiceID && Slot === files.Slot,
   );
 }
 

@@ -1,6 +1,7 @@
 /** Decides, from how the running release behaves, what the next one must do. See docs/design/release-checks.md. */
 import {
   COMPARE_LABEL,
+  checkedDatabaseOf,
   type EntryPointBaseline,
   equalCanonical,
   httpRoutes,
@@ -141,10 +142,10 @@ export function hasReadinessRule(change: ServiceChange, running: ServiceExaminat
   return (change.desired !== undefined && hasOwnCheck(change.desired.Spec)) || hasCheckInImage(change, running);
 }
 
-/** Reports whether the user has defined when a task is ready, so that the comparison holds back no task. */
+/** Reports whether the spec defines when a task is ready, so that the comparison holds back no task. */
 function hasOwnCheck(spec: ServiceSpec): boolean {
   const hasProbe = probesOf(spec.TaskTemplate?.ContainerSpec).some(({ kind }) => kind !== 'Liveness');
-  return hasProbe || (healthCheckKind(spec) ?? 'NONE') !== 'NONE';
+  return hasProbe || checkedDatabaseOf(spec) !== undefined || (healthCheckKind(spec) ?? 'NONE') !== 'NONE';
 }
 
 /** Returns the first word of the health check in a spec. Without one, the health check of the image applies. */

@@ -14,6 +14,7 @@ import type { Examinations } from '../comparison/examine.ts';
 import type { HostState } from './placement/start-requirements.ts';
 import type { ProposedRevision, RevisionContext } from './proposed-revision.ts';
 import type { AcceptedRequest } from './request/accept-request.ts';
+import type { DatabaseInputs } from './volumes/database-files.ts';
 import { type VolumeInventory, volumesToLookUp } from './volumes/existing-volumes.ts';
 import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './volumes/implicit-volumes.ts';
 
@@ -104,6 +105,8 @@ export interface PlanInputs extends WriteContext {
   readonly acceptedStatus?: number | undefined;
   /** The moves or restores that come first. The caller has authorized them. A deployment needs one for each of its `dataMoves`. */
   readonly volumeSteps?: readonly VolumeStep[] | undefined;
+  /** What the images and the volumes say about the databases that change. Without it, their data is not examined. */
+  readonly databases?: DatabaseInputs | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
   readonly findings?: readonly Finding[];
 }

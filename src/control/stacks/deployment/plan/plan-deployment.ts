@@ -102,9 +102,9 @@ function copyRevision(
 }
 
 /** Asks before the services stop using any of their data. */
-function dataQuestions({ view, stack, origin }: ProposedRevision, { changes }: Submission): Finding[] {
+function dataQuestions({ view, stack, origin }: ProposedRevision, { changes, upgrades = [] }: Submission): Finding[] {
   return findingsAbout('question', stack, {
-    'data-left-behind': dataLeftBehind(view, stack, changes),
+    'data-left-behind': dataLeftBehind(view, stack, changes, upgrades),
     'data-at-risk': [
       ...dataAtRisk(view, stack, changes),
       ...describeLostProtections(changes),

@@ -12,7 +12,7 @@ import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
 import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
-import { withDatabaseDirectories, withHostnameQuestions } from './volumes/databases.ts';
+import { withDatabaseDirectories, withDumpSchedules, withHostnameQuestions } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
 import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
 import { nameImplicitVolumes } from './volumes/implicit-volumes.ts';
@@ -55,6 +55,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
     name: 'apply-protection',
     run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted),
   },
+  { name: 'schedule-dumps', run: (proposed, _request, { volumes }) => withDumpSchedules(proposed, volumes?.images) },
   { name: 'resolve-names', run: resolveObjects },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
   {

@@ -15,6 +15,7 @@ import { type Decision, QUARANTINE_MS, settled, Worklist } from '../../../runtim
 import { allDeployments, changedDeployments, findDeployment, isOperation } from '../revisions/deployments.ts';
 import { stackOfSpec } from '../revisions/lookup.ts';
 import { advanceDataRollback, type RestoreCreation, releaseServices } from './data-rollback.ts';
+import { awaitUpgrade, startUpgrade, type UpgradeCreation } from './data-upgrade.ts';
 import { endOperation } from './end-operation.ts';
 import { failDeployment } from './fail-deployment.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
@@ -41,6 +42,7 @@ const INTERVAL_PER_TASK_MS = 0.1;
 export interface VolumeCreations {
   readonly restoreCreation: RestoreCreation;
   readonly stepCreation: StepCreation;
+  readonly upgradeCreation: UpgradeCreation;
 }
 
 /**
@@ -123,15 +125,18 @@ function advance(
   stack: StoredStack,
   batch: Batch,
   context: LoopContext,
-  { restoreCreation, stepCreation }: VolumeCreations,
+  { restoreCreation, stepCreation, upgradeCreation }: VolumeCreations,
 ): { readonly next: StoredStack | undefined; readonly scanned?: number } {
-  const { Phase, Data, Rollback, VolumeSteps } = stack.Deployment;
+  const { Phase, Data, Rollback, VolumeSteps, Upgrades: [upgrade] = [] } = stack.Deployment;
+  if (upgrade?.OperationID !== undefined) return { next: awaitUpgrade(stack, upgrade, { ...context, view, batch }) };
   if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
       if (VolumeSteps !== undefined && isStepDue(stack, VolumeSteps))
         return { next: advanceVolumeSteps(stack, VolumeSteps, { ...context, view, batch, stepCreation }) };
       if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };
+      if (upgrade !== undefined && Rollback === undefined)
+        return { next: startUpgrade(stack, upgrade, { ...context, view, batch, upgradeCreation }) };
       if (Data !== undefined && Data.Phase !== 'done')
         return { next: advanceDataRollback(stack, Data, { ...context, view, batch, restoreCreation }) };
       const observed = Rollback === undefined ? observePreReleaseSnapshots(view, stack) : stack;

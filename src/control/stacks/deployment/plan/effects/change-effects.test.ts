@@ -16,7 +16,7 @@ const db = (key: string, mount: Mount, spec: ServiceSpec = {}) =>
 function plan(earlier: readonly RequestedService[], next: RequestedService, world = new StackWorld()) {
   for (const version of earlier) world.deploy([version]);
   const { changes } = world.start([next]);
-  const questions = [...dataLeftBehind(world.view, 'shop', changes), ...dataAtRisk(world.view, 'shop', changes)];
+  const questions = [...dataLeftBehind(world.view, 'shop', changes, []), ...dataAtRisk(world.view, 'shop', changes)];
   return { questions, data: describePlannedData(world.view, changes) };
 }
 

@@ -8,12 +8,18 @@ import { compareText, formatList, trueFirst } from '../../../../../base/index.ts
 import {
   archivedMounts,
   commandOf,
+  type DataUpgrade,
+  databaseMountOf,
+  databaseOf,
   dataMounts,
   dataNameOf,
   describeVolumes,
   desiredReplicas,
   equalCanonical,
+  findDataObstacle,
+  formatServer,
   hasBackupSchedule,
+  hasDump,
   hasRequiredData,
   hasSnapshots,
   hasStandby,
@@ -113,18 +119,28 @@ function countMisplaced(view: View, tasks: readonly Task[], spec: ServiceSpec): 
  *
  * @param view The store with the records that the deployment creates for existing volumes.
  */
-export function dataLeftBehind(view: View, stack: string, changes: readonly ServiceChange[]): string[] {
+export function dataLeftBehind(
+  view: View,
+  stack: string,
+  changes: readonly ServiceChange[],
+  upgrades: readonly DataUpgrade[],
+): string[] {
   const locations = stackVolumeLocations(view, stack);
   const stillMounted = new Set(changes.flatMap(({ desired }) => writableMounts(desired?.Spec).map(sourceOf)));
-  const unmounted = changes.flatMap(({ name, live, desired }) => {
+  const unmounted = changes.flatMap((change) => {
+    const { name, live, desired } = change;
     if (live === undefined) return [];
     const next = desired?.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
-    return writableMounts(live.Spec).flatMap((mount) => {
+    // An upgrade takes the data along to its new path.
+    const isUpgraded = (mount: Mount) =>
+      upgrades.some(({ Service, Volume }) => Service === name && Volume === dataNameOf(mount));
+    const mounts = writableMounts(live.Spec).filter((mount) => !isUpgraded(mount));
+    return mounts.flatMap((mount) => {
       const copies = locations.filter(({ Name }) => Name === dataNameOf(mount));
       const data = sourceOf(mount) + onNodes(copies);
       const successor = next.find((other) => targetOf(other) === targetOf(mount));
       if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
-        return `${name}: ${mount.Target} changes from ${data} to ${describeSuccessor(view, stack, mount, successor, copies)}`;
+        return `${name}: ${mount.Target} changes from ${data} to ${describeSuccessor(view, stack, change, mount, successor, copies)}`;
       if (successor !== undefined && !hasSameData(successor, mount))
         return `${name}: ${mount.Target} changes to another directory of ${data}, and the data is not copied`;
       const isNewTarget = (other: Mount) => !mountsOf(live.Spec).some((old) => targetOf(old) === targetOf(other));
@@ -148,6 +164,7 @@ function hasSameData(a: Mount, b: Mount): boolean {
 function describeSuccessor(
   view: View,
   stack: string,
+  { name, live, desired }: ServiceChange,
   old: Mount,
   successor: Mount,
   copies: readonly StackVolumeLocation[],
@@ -161,6 +178,11 @@ function describeSuccessor(
   if (isPreparedOrInUse) return `the data that is already in ${existing}`;
   const outcome =
     records.length > 0 ? `the older data in ${existing}` : `${sourceOf(successor)}, and the data is not copied`;
+  const [before, after] = [databaseOf(live?.Spec ?? {}), databaseOf(desired?.Spec ?? {})];
+  if (before && after && old === databaseMountOf(live?.Spec ?? {}) && findDataObstacle(after, before)) {
+    const dump = commandOf({ Kind: 'dump-database', Service: name });
+    return `${outcome}; ${formatServer(after)} cannot open those files, so first stop the writers and run "${dump}", and then restore that dump`;
+  }
   const commands = copyCommands(stack, old, successor, copies, records.length === 0);
   const purpose = records.length > 0 ? 'only to replace that with the current data' : 'to take it along';
   return commands === undefined ? outcome : `${outcome}; ${purpose}, first run: ${commands}`;
@@ -348,7 +370,6 @@ function describeData(
   const hasSchedule = hasBackupSchedule(spec);
   const isScheduled = hasSchedule && view.count('backupRepository') > 0;
   const cause = hasSchedule && !isScheduled ? ' until the cluster has a backup repository' : '';
-  const hasDump = spec.Labels?.['ruche.backup.command'] !== undefined;
   const describeMount = (mount: Mount) => {
     const copies = records.filter(
       ({ Name }) => isOverlappingData(Name, dataNameOf(mount)) || mount.Source?.includes('{{'),
@@ -363,7 +384,9 @@ function describeData(
   const archived = archivedMounts(spec, others);
   const describeBackups = (mount: Mount) => {
     if (isScheduled && archived.includes(mount)) return 'with scheduled backups';
-    return isScheduled && hasDump ? 'with scheduled backups of only its dump' : `without scheduled backups${cause}`;
+    return isScheduled && hasDump(spec)
+      ? 'with scheduled backups of only its dump'
+      : `without scheduled backups${cause}`;
   };
   const pooled = snapshotMounts(spec);
   const describeProtection = (mount: Mount) => {

@@ -1,6 +1,7 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
 import {
   advise,
+  type DataUpgrade,
   type Deployment,
   equalCanonical,
   nameOf,
@@ -47,6 +48,7 @@ import {
 } from '../rollback/fallback.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
+import { planDatabases } from '../volumes/database-files.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
@@ -62,6 +64,7 @@ export interface Submission {
    * unchanged. Each has the reason.
    */
   readonly dataStops?: ReadonlyMap<string, string>;
+  readonly upgrades?: readonly DataUpgrade[];
   /** The number of replicas in the canary of each service that starts with one. */
   readonly canaries?: ReadonlyMap<string, number>;
   /** How each changed service will be judged, in one line. */
@@ -110,8 +113,15 @@ export function decideSubmission(
 
   const compared = compareStack(view, name, content, { now, runsJobs: origin !== 'rollback', kept: proposed.kept });
   const { changes, findings: regroupings } = planRegrouping(proposed, compared);
+  const { upgrades: Upgrades, findings: aboutDatabases } = planDatabases(
+    proposed,
+    changes,
+    inputs.databases,
+    upgradedData(request),
+  );
+  enforceRefusals(aboutDatabases);
   // A request that changes nothing is not refused. Any other is, by `checkRevision`.
-  const accepted = proposed.findings.filter(({ severity }) => severity !== 'refusal');
+  const accepted = [...proposed.findings, ...aboutDatabases].filter(({ severity }) => severity !== 'refusal');
   const locations = findingsAbout('note', name, { data: describePlannedData(view, changes) });
   const common = [...accepted, ...locations, ...regroupings];
   const tracksData = origin === 'deploy' && !proposed.kept?.size;
@@ -153,10 +163,11 @@ export function decideSubmission(
   // A removal has no fallback, but it moves the running revision to the trash.
   const dropped = expiredRecords(records, origin === 'removal' ? stored?.Current : runningRevision);
   const TracksDataSince = stored?.TracksDataSince ?? (tracksData ? revision : undefined);
-  const data = planData(proposed, fallback, changes);
+  const ordinary = changes.filter((change) => !Upgrades.some(({ Service }) => Service === change.name));
+  const data = planData(proposed, fallback, ordinary);
   findings.push(...findingsAbout('note', name, { data: [...data.notes, ...freeSpaceNotes(changes)] }));
   if (origin === 'deploy' && fallback !== undefined)
-    findings.push(...noRollbackWarnings(changes, fallback.content, data.deployment.Checkpoints));
+    findings.push(...noRollbackWarnings(ordinary, fallback.content, data.deployment.Checkpoints));
   const Leftovers = findLeftovers(proposed, fallback, changes, now);
   const stack: StoredStack = {
     ID: stackId(name),
@@ -176,6 +187,7 @@ export function decideSubmission(
       ProgressAt: now,
       Notes: noteDigests([...findings, ...notesOfChecks(checks)]),
       ...data.deployment,
+      ...(Upgrades.length > 0 && { Upgrades }),
       ...(Leftovers.length > 0 && { Leftovers }),
       ...volumeFields(request, volumeSteps),
     },
@@ -202,9 +214,20 @@ export function decideSubmission(
   };
   const servicesOf = (number: number) => (number === revision ? content : fallback?.content)?.Services ?? [];
   const waits = plannedWaits(readRolloutState(view, stack, now, servicesOf));
-  const dataStops = dataStopsOf(proposed, changes);
+  const dataStops = dataStopsOf(proposed, changes, Upgrades);
   const oneThenAll = oneThenAllServices(changes, baselines);
-  const submission = { changes, dataStops, canaries, checks, oneThenAll, waits, revision, adopted, transaction };
+  const submission = {
+    changes,
+    dataStops,
+    canaries,
+    checks,
+    oneThenAll,
+    waits,
+    revision,
+    adopted,
+    transaction,
+    upgrades: Upgrades,
+  };
   return { submission, findings };
 }
 
@@ -278,4 +301,8 @@ function checkNoRuns(view: View, name: string): void {
   if (run === undefined) return;
   const reason = advise`stack ${name} has a one-off task; wait for it, or stop it with "${{ Kind: 'remove-service', Service: nameOf('service', run) }}"`;
   throw controlError('stack-conflict', { reason });
+}
+
+function upgradedData(request: PlanRequest): readonly string[] | undefined {
+  return request.kind === 'deploy' ? request.sent.UpgradedData : undefined;
 }

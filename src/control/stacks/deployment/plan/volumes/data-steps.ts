@@ -1,6 +1,14 @@
 /** Plans the snapshots, restores and conversions with which a deployment starts. */
 
-import { type Deployment, hasSnapshots, type RevisionRecord } from '../../../../../model/index.ts';
+import {
+  type DataUpgrade,
+  type Deployment,
+  hasSnapshots,
+  isJob,
+  type RevisionRecord,
+  stackId,
+} from '../../../../../model/index.ts';
+import { dependentsOf } from '../../../../replicas/state/index.ts';
 import { matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
 import { planPreReleaseSnapshots, unusable } from '../../rollout/pre-release-snapshots.ts';
 import { describeOmittedVolumes, describeSnapshot, planSnapshots } from '../../rollout/release-snapshots.ts';
@@ -55,8 +63,14 @@ export function freeSpaceNotes(changes: readonly ServiceChange[]): string[] {
 export function dataStopsOf(
   { view, stack, restores }: ProposedRevision,
   changes: readonly ServiceChange[],
+  upgrades: readonly DataUpgrade[],
 ): Map<string, string> {
   if (restores !== undefined) return new Map(changes.map(({ name }) => [name, 'the data is restored']));
   const stopped = plannedConversions(view, stack, changes).flatMap((conversion) => conversion.stopped);
-  return new Map(stopped.map((name) => [name, 'its volumes are copied']));
+  const stops = new Map(stopped.map((name) => [name, 'its volumes are copied']));
+  const stored = view.get('stack', stackId(stack));
+  for (const { Service } of upgrades)
+    for (const name of [Service, ...(stored === undefined ? [] : dependentsOf(view, stored, Service))])
+      if (!isJob(view.byName('service', name)[0]?.Spec ?? {})) stops.set(name, `the data of ${Service} is upgraded`);
+  return stops;
 }

@@ -2,11 +2,20 @@
 import {
   anonymousPaths,
   COMPOSE_HOSTNAME_ADVICE,
+  DATABASE_CHECK_LABEL,
   DATABASE_DIRECTORY_LABEL,
+  DATABASE_SERVER_LABEL,
+  DUMP_LABEL,
+  databaseOf,
   describeVolumes,
+  formatServer,
+  hasDump,
   hasFeatureLevel,
+  imageReferenceOf,
   LEVEL_0_7,
+  labelValue,
   mountAbove,
+  parentStackOf,
   type ServiceSpec,
 } from '../../../../../model/index.ts';
 import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
@@ -18,7 +27,7 @@ import type { ImagePaths } from './implicit-volumes.ts';
 type Images = ReadonlyMap<string, ImagePaths> | undefined;
 
 /**
- * Stores the data directory of each recognized database in its spec, and refuses one that is scratch space. The
+ * Stores what each recognized database is in its spec, and refuses a data directory that is scratch space. The
  * anonymous volumes that are data must have their names already.
  */
 export function withDatabaseDirectories(proposed: ProposedRevision, images: Images): ProposedRevision {
@@ -28,14 +37,53 @@ export function withDatabaseDirectories(proposed: ProposedRevision, images: Imag
     const { Spec } = service;
     const name = nameOfSpec(Spec);
     const image = images?.get(name);
-    // An image that cannot be read now is probably still that of a database.
-    const known = liveServices.get(name)?.Spec.Labels?.[DATABASE_DIRECTORY_LABEL];
-    const directory = image === undefined ? known : image.dataDirectory;
-    if (directory === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return service;
-    return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, [DATABASE_DIRECTORY_LABEL]: directory } } };
+    const labels = image === undefined ? earlierLabels(Spec, liveServices.get(name)?.Spec) : databaseLabels(image);
+    if (labels === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return service;
+    return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, ...labels } } };
   });
   const refusals = Services.flatMap(({ Spec }) => refuseScratchData(Spec, images?.get(nameOfSpec(Spec))));
   return withFindings({ ...proposed, content: { ...content, Services } }, refusals);
+}
+
+type Labels = Readonly<Record<string, string>>;
+
+/** Returns the labels that record the database in an image. */
+export function databaseLabels(image: ImagePaths): Labels | undefined {
+  const { database: name, databaseVersion: version, dataDirectory, hasHealthCheck } = image;
+  if (name === undefined || dataDirectory === undefined) return undefined;
+  return {
+    [DATABASE_DIRECTORY_LABEL]: dataDirectory,
+    [DATABASE_SERVER_LABEL]: formatServer({ name, version }),
+    ...(!hasHealthCheck && { [DATABASE_CHECK_LABEL]: 'true' }),
+  };
+}
+
+/** An image that cannot be read now is probably still that of a database. Another image may have any version, though. */
+function earlierLabels(spec: ServiceSpec, live: ServiceSpec | undefined): Labels | undefined {
+  if (live?.Labels?.[DATABASE_DIRECTORY_LABEL] === undefined) return undefined;
+  const recorded = [DATABASE_DIRECTORY_LABEL, DATABASE_SERVER_LABEL, DATABASE_CHECK_LABEL];
+  const labels = Object.fromEntries(Object.entries(live.Labels).filter(([label]) => recorded.includes(label)));
+  const { name } = databaseOf(live) ?? {};
+  const isSameImage = imageReferenceOf(spec) === imageReferenceOf(live);
+  return isSameImage || name === undefined ? labels : { ...labels, [DATABASE_SERVER_LABEL]: name };
+}
+
+/** Makes the label `ruche.backup.dump` enough for daily dumps, and refuses it where no command could write them. */
+export function withDumpSchedules(proposed: ProposedRevision, images: Images): ProposedRevision {
+  const wantsDump = (spec: ServiceSpec) => labelValue(spec, DUMP_LABEL);
+  const Services = proposed.content.Services.map((service) => {
+    const { Spec } = service;
+    if (!wantsDump(Spec) || !hasDump(Spec) || parentStackOf(proposed.stack) !== undefined) return service;
+    return { ...service, Spec: { ...Spec, Labels: { 'ruche.backup.schedule': '@daily', ...Spec.Labels } } };
+  });
+  // The plan that only checks a request has not read the images.
+  const unable = Services.filter(({ Spec }) => images !== undefined && wantsDump(Spec) && !hasDump(Spec));
+  const refusals = unable.map(({ Spec }) => {
+    const name = nameOfSpec(Spec);
+    const message = `${name}: the label ${DUMP_LABEL} needs a recognized PostgreSQL, MariaDB or MySQL server; use ruche.backup.command instead`;
+    return finding('refusal', 'half-protected', name, message);
+  });
+  return withFindings({ ...proposed, content: { ...proposed.content, Services } }, refusals);
 }
 
 function refuseScratchData(spec: ServiceSpec, image: ImagePaths | undefined): Finding[] {

@@ -8,6 +8,7 @@ import {
   anonymousPaths,
   checkDataLabels,
   type DatabaseName,
+  databaseMountOf,
   describeLostPaths,
   describeVolumes,
   hasSeveralReplicas,
@@ -52,6 +53,8 @@ export interface ImagePaths {
   readonly withChangedFiles: readonly string[];
   /** The database whose server the service starts. */
   readonly database?: DatabaseName | undefined;
+  readonly databaseVersion?: string | undefined;
+  readonly hasHealthCheck?: true | undefined;
   /** Where that database keeps its data. */
   readonly dataDirectory?: string | undefined;
   readonly filesDataByHostname?: true | undefined;
@@ -162,9 +165,13 @@ class Namer {
     const name = nameOfSpec(spec);
     const live = this.#live.get(name)?.Spec;
     if (live === undefined) return;
+    const database = databaseMountOf(live);
     for (const path of anonymousPaths(live, this.#images.get(name)?.volumes ?? [])) {
       const isCovered = mountsOf(spec).some((mount) => targetOf(mount) === path && !isAnonymous(mount));
-      if (isCovered && scratchReason(live, path) === undefined)
+      // The image of PostgreSQL 18 declares the parent of the directory that earlier versions have mounted.
+      const isAboveDatabase =
+        database !== undefined && !isAnonymous(database) && isWithinPath(targetOf(database), path);
+      if (isCovered && !isAboveDatabase && scratchReason(live, path) === undefined)
         this.#report(
           'question',
           `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied; to take it along, first deploy once without that mount`,

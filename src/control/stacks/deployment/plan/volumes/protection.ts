@@ -12,6 +12,7 @@ import {
   findGroupObstacles,
   findUnprotectedData,
   hasBackupSchedule,
+  hasDump,
   hasFeatureLevel,
   hasInheritedDump,
   hasSnapshots,
@@ -43,7 +44,6 @@ import { type AcceptedRequest, keepsService } from '../request/accept-request.ts
 
 const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
 const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
-const hasDump = (spec: ServiceSpec) => spec.Labels?.['ruche.backup.command'] !== undefined;
 const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
 
 /** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */

@@ -1,0 +1,110 @@
+import { expect, test } from 'vitest';
+import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
+import { type DatabaseName, databaseOf, parseServer } from '../../../../../model/index.ts';
+import type { DeploymentPlan } from '../../index.ts';
+import { changedDatabases, databaseQueries } from './database-files.ts';
+
+const [HOME, OLD_PATH] = ['/var/lib/postgresql', '/var/lib/postgresql/data'];
+
+class DatabaseWorld extends ComposeWorld {
+  /** The data directory in the volume, and the server that has written it. */
+  data: { readonly path: string; readonly server: string } | undefined;
+
+  override examineDatabases({ proposed, submission }: DeploymentPlan) {
+    const changes = changedDatabases(proposed, submission.changes).flatMap((change) => {
+      const server = databaseOf(change.desired.Spec);
+      return server === undefined ? [] : { change, server };
+    });
+    const { path = '', server: writer = '' } = this.data ?? {};
+    const server = parseServer(writer);
+    const found = changes
+      .flatMap((each) => databaseQueries(proposed, each.change, each.server))
+      .flatMap(({ service, target }) => (server === undefined ? [] : { service, directory: target + path, server }));
+    return { servers: new Map(changes.map((each) => [each.change.name, each.server])), found };
+  }
+
+  /** Deploys a release such as `PostgreSQL 17`, with the paths of its official image. */
+  release(text: string, db: { readonly [key: string]: unknown; readonly environment?: { PGDATA: string } } = {}) {
+    const [database, databaseVersion] = text.split(' ') as [DatabaseName, string];
+    const isVersioned = database === 'PostgreSQL' && Number(databaseVersion) >= 18;
+    const volume = database === 'PostgreSQL' ? (isVersioned ? HOME : OLD_PATH) : '/var/lib/mysql';
+    const dataDirectory = db.environment?.PGDATA ?? (isVersioned ? `${HOME}/${databaseVersion}/docker` : volume);
+    const image = { volumes: [volume], withChangedFiles: [], database, databaseVersion, dataDirectory };
+    this.volumeInputs = { ...(this.volumeInputs ?? expect.unreachable()), images: new Map([['shop_db', image]]) };
+    return this.up({
+      db: { image: `${database.toLowerCase()}:${databaseVersion}`, volumes: [`data:${volume}`], ...db },
+    });
+  }
+}
+
+function worldWith(server: string, db = {}): DatabaseWorld {
+  const world = new DatabaseWorld();
+  world.release(server, db);
+  world.data = { path: '', server };
+  return world;
+}
+
+test.each([
+  ['PostgreSQL 15', 'PostgreSQL 17', 'run: ruche deploy --upgrade-data db'],
+  ['PostgreSQL 17', 'PostgreSQL 15', 'keep the image that has written it'],
+  ['MariaDB 11.4', 'MariaDB 10.11', 'keep the image that has written it'],
+  ['MySQL 8.4', 'MariaDB 11.4', 'cannot open the data of MySQL 8.4'],
+  ['MySQL 8.0', 'MySQL 9.6', 'deploy MySQL 8.4 first'],
+])('the data of %s is refused to %s, also while the service is stopped', (from, to, advice) => {
+  const world = worldWith(from);
+  expect(() => world.release(to)).toThrow(advice);
+  world.release(from, { deploy: { replicas: 0 } });
+  expect(() => world.release(to)).toThrow(`cannot open the data of ${from}`);
+});
+
+test.each([
+  ['MariaDB 10.11', 'MariaDB 11.4'],
+  ['MySQL 8.4', 'MySQL 9.6'],
+])('%s can be followed by %s', (from, to) => {
+  expect(worldWith(from).release(to).questions).toEqual([]);
+});
+
+test('the files decide, and not what an earlier deployment has recorded', () => {
+  const world = worldWith('PostgreSQL 15', { deploy: { replicas: 1 } });
+  world.release('PostgreSQL 15', { deploy: { replicas: 0 } });
+  world.data = { path: '', server: 'PostgreSQL 17' };
+  expect(world.release('PostgreSQL 17').questions).toEqual([]);
+});
+
+test('an image that upgrades its data can opt out, but not of a downgrade', () => {
+  const deploy = { labels: { 'ruche.database': 'self-upgrading' } };
+  const world = worldWith('PostgreSQL 15');
+  expect(() => world.release('PostgreSQL 14', { deploy })).toThrow('cannot open');
+  expect(world.release('PostgreSQL 17', { deploy }).questions).toEqual([]);
+});
+
+test('PostgreSQL 18 is refused the mount of earlier versions, with the line that works', () => {
+  const volumes = [`data:${OLD_PATH}`];
+  const advice = `mount volume shop_data at ${HOME} instead`;
+  expect(() => new DatabaseWorld().release('PostgreSQL 18', { volumes })).toThrow(advice);
+  const world = worldWith('PostgreSQL 17');
+  expect(() => world.release('PostgreSQL 18', { volumes })).toThrow(
+    `${advice}, and run: ruche deploy --upgrade-data db`,
+  );
+  expect(() => world.release('PostgreSQL 18')).toThrow('run: ruche deploy --upgrade-data db');
+});
+
+test('a database without a named volume is told how PostgreSQL 18 finds its data', () => {
+  const world = worldWith('PostgreSQL 17', { volumes: [] });
+  expect(() => world.release('PostgreSQL 18', { volumes: [] })).toThrow(
+    `PGDATA=${OLD_PATH}, and ${OLD_PATH} under volumes`,
+  );
+  const advised = { volumes: [OLD_PATH], environment: { PGDATA: OLD_PATH } };
+  expect(() => world.release('PostgreSQL 18', advised)).toThrow(
+    /cannot open the data of PostgreSQL 17.*--upgrade-data db/,
+  );
+});
+
+test('recognizing a database that already runs restarts no task', () => {
+  const world = new DatabaseWorld();
+  world.up({ db: { image: 'postgresql:17', volumes: [`data:${OLD_PATH}`] } });
+  const tasks = () => world.running(world.named('db').ID).map(({ ID }) => ID);
+  const before = tasks();
+  world.release('PostgreSQL 17');
+  expect([databaseOf(world.named('db').Spec)?.version, tasks()]).toEqual(['17', before]);
+});

@@ -1,0 +1,166 @@
+/** Runs the upgrades of databases with which a deployment starts, one at a time. See docs/design/databases.md. */
+import { assert, formatBytes, type Instant, plainMessageOf, RucheError } from '../../../../base/index.ts';
+import {
+  type DataUpgrade,
+  hasOperationEnded,
+  keptCopyId,
+  newId,
+  type RevisionService,
+  type StoredStack,
+  stackId,
+  type TakenSnapshot,
+  type VolumeOperation,
+  volumesOfSnapshot,
+} from '../../../../model/index.ts';
+import type { Transaction, View } from '../../../../store/index.ts';
+import { SECOND_COPY_MESSAGE } from '../../../replicas/tasks/index.ts';
+import type { WriteContext } from '../../../runtime/write-context.ts';
+import { findOperation } from '../../../volumes/records/index.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
+import { describeDataRollback, failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
+import { withDeployment, withPause, withState } from './progress.ts';
+import { lacksSecondCopy, readRolloutState } from './rollout-state.ts';
+import type { Batch } from './write-batch.ts';
+import { writeService } from './write-service.ts';
+
+/** Returns the creation of the volume operation `id`, or throws a `RucheError` that says why there can be none. */
+export type UpgradeCreation = (
+  view: View,
+  request: { readonly id: string; readonly stack: StoredStack; readonly upgrade: DataUpgrade },
+  now: Instant,
+) => Transaction;
+
+interface Step extends WriteContext {
+  readonly view: View;
+  readonly batch: Batch;
+}
+
+/** Returns the version of a service to which an operation upgrades its data, unless the deployment has dropped it. */
+export function upgradedServiceOf(
+  view: View,
+  { ID, Spec }: Pick<VolumeOperation, 'ID' | 'Spec'>,
+): RevisionService | undefined {
+  const stack = view.get('stack', stackId(Spec.Stack ?? ''));
+  const upgrade = stack?.Deployment.Upgrades?.find(({ OperationID }) => OperationID === ID);
+  if (stack === undefined || upgrade === undefined) return undefined;
+  const { Services } = contentOf(view, stack, latestRecord(stack).Number);
+  return Services.find((service) => nameOfSpec(service.Spec) === upgrade.Service);
+}
+
+export function startUpgrade(
+  stack: StoredStack,
+  upgrade: DataUpgrade,
+  step: Step & { readonly upgradeCreation: UpgradeCreation },
+): StoredStack {
+  const { view, batch, now } = step;
+  if (lacksSecondCopy(readRolloutState(view, stack, now))) return withPause(stack, SECOND_COPY_MESSAGE);
+  // After an election, the state of a node is unknown until it reconnects or counts as down.
+  const records = [...view.find('volumeRecord', 'volume', upgrade.Volume)];
+  if (records.some(({ NodeID }) => view.get('node', NodeID)?.Status.State === 'unknown'))
+    return withPause(stack, 'waiting for the node with the data');
+  const planned = stack.Deployment.Services.find(({ Name }) => Name === upgrade.Service);
+  if (servicesOfStack(view, stack.Spec.Name).get(upgrade.Service)?.Version.Index !== planned?.Version)
+    return fail(stack, upgrade, 'someone else changed or removed the service', step);
+  const id = newId(step.random);
+  try {
+    batch.add(step.upgradeCreation(view, { id, stack, upgrade }, now));
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    return fail(stack, upgrade, plainMessageOf(error), step);
+  }
+  return withFirst(stack, { ...upgrade, OperationID: id });
+}
+
+/**
+ * Follows the operation of an upgrade. This continues after a cancellation, because the operation may already be
+ * replacing the data, and the service must then get the image that can open it.
+ */
+export function awaitUpgrade(stack: StoredStack, upgrade: DataUpgrade, step: Step): StoredStack {
+  const operation = findOperation(step.view, upgrade.OperationID ?? '');
+  if (operation === undefined) return fail(stack, upgrade, 'the result is unknown', step);
+  const { Phase, Error: problem = 'it has failed' } = operation.Status;
+  if (Phase === 'switching' && !upgrade.IsSwitched) return switchService(stack, upgrade, operation, step);
+  if (Phase === 'failed') return fail(stack, upgrade, problem, step);
+  if (!hasOperationEnded(operation)) return withPause(stack, describeProgress(upgrade, operation));
+  return withDeployment(withFirst(stack, undefined), { ProgressAt: step.now });
+}
+
+function describeProgress({ Service, To }: DataUpgrade, { Status }: VolumeOperation): string {
+  const { Phase, ProgressBytes, TotalBytes = 0, Error: problem } = Status;
+  const amount =
+    ProgressBytes === undefined ? '' : `, ${formatBytes(ProgressBytes)} of a database of ${formatBytes(TotalBytes)}`;
+  const activities: Partial<Record<typeof Phase, string>> = {
+    staging: 'trying the new image, while the old one serves',
+    stopping: 'stopping the writers',
+    upgrading: `copying and comparing the data${amount}`,
+    starting: 'waiting until it is stable, and any standby has the new data',
+  };
+  return `upgrading ${Service} to ${To}: ${problem ?? activities[Phase] ?? 'switching'}`;
+}
+
+function switchService(before: StoredStack, upgrade: DataUpgrade, operation: VolumeOperation, step: Step): StoredStack {
+  const { view, batch, now } = step;
+  const live = servicesOfStack(view, before.Spec.Name).get(upgrade.Service);
+  const desired = upgradedServiceOf(view, operation);
+  assert(desired !== undefined, 'an upgraded service is in the revision', { service: upgrade.Service });
+  const Services = before.Deployment.Services.map((entry) =>
+    entry.Name === upgrade.Service
+      ? ({ ...withState(entry, 'rolling'), StartedAt: now, HasTouchedData: true } as const)
+      : entry,
+  );
+  const switched = withFirst(withDeployment(before, { Services }), { ...upgrade, IsSwitched: true });
+  const restorable = withRestorableData(switched, upgrade, operation);
+  const stack = withNote(restorable, describeResult(restorable, upgrade));
+  const stop = (Message: string) =>
+    stopDeployment(stack, { Service: upgrade.Service, Message }, 'The stack was not rolled back.');
+  if (live === undefined) return stop('someone else removed it during the deployment');
+  try {
+    // The write is that of a rollback, which has no canary.
+    batch.add(writeService(view, { live, desired, restarts: false, isRollback: true }, step).transaction);
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    return stop(`its data is upgraded, but it cannot be updated: ${plainMessageOf(error)}`);
+  }
+  return isActive(stack) ? stack : stop('its data had already been upgraded');
+}
+
+function describeResult(stack: StoredStack, { Service, From, To }: DataUpgrade): string {
+  const result = `${Service} has the data in ${To}, with the same number of rows in each table. That of ${From} stays in the trash for seven days.`;
+  return [result, describeDataRollback(stack) ?? []].flat().join(' ');
+}
+
+/**
+ * Lets `ruche rollback --data` restore the replaced volume, which has every write up to the switch, and needs no
+ * snapshots. If the release has a snapshot of a larger group, that stays, because it shows all volumes at one instant.
+ */
+function withRestorableData(
+  stack: StoredStack,
+  { Volume: Name }: DataUpgrade,
+  operation: VolumeOperation,
+): StoredStack {
+  const { Snapshots = [] } = latestRecord(stack);
+  const { FormerRecords = [], PhaseStartedAt: At = 0 } = operation.Status;
+  const covering = Snapshots.find((snapshot) => volumesOfSnapshot(snapshot).includes(Name));
+  const record = FormerRecords.find((former) => former.Name === Name);
+  if (record === undefined || (covering !== undefined && covering.Volumes.length > 1)) return stack;
+  const { ID: RecordID, NodeID, Generation } = record;
+  const IDs = [keptCopyId(Name, operation.ID)];
+  const replaced: TakenSnapshot = { State: 'taken', NodeID, Volumes: [{ Name, RecordID, Generation }], At, IDs };
+  return withLatestRecord(stack, { Snapshots: [...Snapshots.filter((each) => each !== covering), replaced] });
+}
+
+function isActive({ Deployment }: StoredStack): boolean {
+  return Deployment.Phase === 'rollout' && Deployment.Rollback === undefined;
+}
+
+function fail(before: StoredStack, { Service, To }: DataUpgrade, reason: string, { view, now }: Step): StoredStack {
+  const stack = withDeployment(before, { Upgrades: [], ProgressAt: now });
+  if (!isActive(stack)) return stack;
+  return failDeployment(view, stack, { Service, Message: `the upgrade to ${To} failed: ${reason}` }, now);
+}
+
+/** Replaces or removes the first of the remaining upgrades. */
+function withFirst(stack: StoredStack, upgrade: DataUpgrade | undefined): StoredStack {
+  const { Upgrades: [, ...rest] = [] } = stack.Deployment;
+  return withDeployment(stack, { Upgrades: upgrade === undefined ? rest : [upgrade, ...rest] });
+}

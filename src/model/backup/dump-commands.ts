@@ -1,0 +1,37 @@
+/** Chooses the commands that write and load the dump of a service: those in its labels, or else the built-in ones. */
+import { formatShellArgument } from '../../base/index.ts';
+import { labelValue } from '../labels/lookup.ts';
+import { databaseOf } from '../service/database.ts';
+import type { DatabaseName } from '../service/database-server.ts';
+import type { ServiceSpec } from '../service/service-spec.ts';
+
+export const DUMP_LABEL = 'ruche.backup.dump';
+
+type Labeled = Pick<ServiceSpec, 'Labels'>;
+
+/** A node defines these shell functions for a command that starts with one. See `src/volumes/host/dump.ts`. */
+export type DatabaseFunction = 'ruche_postgresql' | 'ruche_mysql';
+
+/** Returns the shell command for an action of a built-in script. */
+export function databaseCommand(
+  { name, directory }: { readonly name: DatabaseName; readonly directory: string },
+  action: string,
+  ...args: readonly string[]
+): string {
+  const program: DatabaseFunction = name === 'PostgreSQL' ? 'ruche_postgresql' : 'ruche_mysql';
+  return [program, action, ...[directory, ...args].map(formatShellArgument)].join(' ');
+}
+
+/** Returns the command whose output each backup of a service saves. */
+export function dumpCommandOf(spec: Labeled): string | undefined {
+  const database = labelValue(spec, DUMP_LABEL) ? databaseOf(spec) : undefined;
+  return labelValue(spec, 'ruche.backup.command') ?? (database && databaseCommand(database, 'dump'));
+}
+
+export const hasDump = (spec: Labeled): boolean => dumpCommandOf(spec) !== undefined;
+
+/** Returns the command that loads a dump. The built-in one does not know the format of the service's own command. */
+export function loadCommandOf(spec: Labeled): string | undefined {
+  const database = labelValue(spec, 'ruche.backup.command') === undefined ? databaseOf(spec) : undefined;
+  return labelValue(spec, 'ruche.backup.restore-command') ?? (database && databaseCommand(database, 'load'));
+}

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Prints the end of each file that tells the version of a database in /volume, after its directory and its name.
+# Usage: SUBPATH [DIRECTORY...]. It also looks in the directories that the official images use.
+cd "/volume/$1" 2>/dev/null || exit 0
+shift
+for directory in . data [0-9]/docker [0-9][0-9]/docker "$@"; do
+  for name in PG_VERSION mariadb_upgrade_info mysql_upgrade_history mysql.ibd mysql_upgrade_info; do
+    [ -f "./$directory/$name" ] || continue
+    printf '%s\t%s\t%s\n' "$directory" "$name" "$(tail -c 200 "./$directory/$name" | tr -cd ' -~')"
+    break
+  done
+done

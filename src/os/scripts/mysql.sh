@@ -1,0 +1,103 @@
+#!/bin/sh
+# Dumps or loads the MariaDB or MySQL server of this container. It runs with -e and -o pipefail.
+# Usage: dump DATA_DIRECTORY, or load. See docs/design/databases.md.
+action=$1 data=$2
+
+fail() {
+  echo "$*" >&2
+  exit 1
+}
+
+# Prints a variable of the official images, which has two prefixes and a form for files.
+setting() {
+  for variable in "MARIADB_$1" "MYSQL_$1"; do
+    value='' file=''
+    eval "value=\${$variable:-} file=\${${variable}_FILE:-}"
+    if [ -n "$value" ]; then printf %s "$value"; return; fi
+    if [ -n "$file" ]; then cat "$file"; return; fi
+  done
+}
+
+client=$(command -v mariadb || command -v mysql) || fail 'the image has no client program'
+dumper=$(command -v mariadb-dump || command -v mysqldump) || fail 'the image has no dump program'
+user=root
+MYSQL_PWD=$(setting ROOT_PASSWORD)
+if [ -z "$MYSQL_PWD" ] && [ -n "$(setting RANDOM_ROOT_PASSWORD)$(setting ROOT_PASSWORD_HASH)" ]; then
+  user=$(setting USER)
+  MYSQL_PWD=$(setting PASSWORD)
+  [ -n "$user" ] || fail 'the password of root is unknown; set MYSQL_ROOT_PASSWORD to it'
+fi
+export MYSQL_PWD
+
+route=--protocol=socket
+run() {
+  program=$1
+  shift
+  "$program" --user="$user" "$route" --default-character-set=utf8mb4 --max-allowed-packet=1G "$@"
+}
+query() { run "$client" --batch --raw --skip-column-names --execute="$1" </dev/null; }
+query 'do 0' 2>/dev/null || route=--host=127.0.0.1
+version=$(query 'select version()')
+system="('information_schema', 'mysql', 'performance_schema', 'sys')"
+schemas="from information_schema.schemata where schema_name not in $system and schema_name not like '#%'"
+
+# Dumps the rows of the grant tables, because a GRANT would fail for a table that has been dropped since. The accounts of
+# the image stay as they are, because the new volume has their passwords.
+dump_accounts() {
+  own="'mariadb.sys', 'mysql.infoschema', 'mysql.session', 'mysql.sys'"
+  [ ! -f "$data/.my-healthcheck.cnf" ] || own="$own, 'healthcheck'"
+  tables=$(query "select table_name from information_schema.tables where table_schema = 'mysql' and table_type = 'BASE TABLE'
+    and table_name in ('global_priv', 'user', 'db', 'tables_priv', 'columns_priv', 'procs_priv', 'proxies_priv',
+    'roles_mapping', 'global_grants', 'default_roles', 'role_edges', 'password_history')")
+  echo 'USE mysql;'
+  for table in $tables; do
+    condition="User not in ($own) and (User, Host) <> ('root', 'localhost')"
+    [ "$table" != role_edges ] || condition=true
+    echo "DELETE FROM $table WHERE $condition;"
+    dump_with --single-transaction --no-create-info --skip-triggers --skip-add-locks --skip-disable-keys --complete-insert \
+      --where="$condition" mysql "$table"
+  done
+  echo 'FLUSH PRIVILEGES;'
+}
+
+dump_with() {
+  case $version in *MariaDB*) ;; *) set -- --set-gtid-purged=OFF "$@" ;; esac
+  run "$dumper" --hex-blob --no-tablespaces "$@"
+}
+
+# Without root, the dump is complete only if the user sees a database for each directory.
+require_all_databases() {
+  count=0
+  for directory in "$data"/*/; do
+    case ${directory#"$data"/} in mysql/ | performance_schema/ | sys/ | lost+found/ | '#'*) ;; *) count=$((count + 1)) ;; esac
+  done
+  [ "$(query "select count(*) $schemas")" = "$count" ] ||
+    fail "the user $user cannot read all databases; set MYSQL_ROOT_PASSWORD to the password of root"
+}
+
+dump() {
+  [ "$user" = root ] || require_all_databases
+  # A transaction shows one instant only of InnoDB tables.
+  others=$(query "select count(*) from information_schema.tables where engine <> 'InnoDB' and table_schema not in $system")
+  if [ "$others" = 0 ]; then locking=--single-transaction
+  elif [ "$user" = root ]; then locking=--lock-all-tables
+  else locking=--lock-tables
+  fi
+  names=$(query "select schema_name $schemas")
+  set --
+  while IFS= read -r name; do [ -z "$name" ] || set -- "$@" "$name"; done <<END
+$names
+END
+  echo "-- All databases of $version"
+  [ "$user" != root ] || dump_accounts
+  [ $# = 0 ] || dump_with "$locking" --routines --events --databases -- "$@"
+}
+
+load() {
+  if [ "$user" = root ]; then query 'set global max_allowed_packet = 1073741824, global log_bin_trust_function_creators = 1'; fi
+  # The entrypoint and its init scripts have created databases.
+  query "select concat('drop database \`', replace(schema_name, '\`', '\`\`'), '\`;') $schemas" | run "$client"
+  run "$client" --binary-mode --comments
+}
+
+"$action"
