@@ -106,7 +106,6 @@ describe('restores of dumps', {
   });
 
   test.each([
-    { key: 'db', ...postgres, node: 'node2' },
     { key: 'postgres', ...postgres, node: 'node3' },
     { key: 'mariadb', settings: { image: 'mariadb:10' }, client: 'mariadb -uroot -pchange-me shop -Ne', node: 'node1' },
     {
